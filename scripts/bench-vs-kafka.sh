@@ -10,6 +10,7 @@
 # Durability `page-cache`: Kafka's default. DistributedMQ topics get flush.policy=os.
 #
 # DMQ       path of an existing binary; without it, the script builds one
+# OLD       path of an older binary, which then replaces Kafka; no result may be 5 % worse
 # RECORDS   number of records, 200000 by default
 # SIZE      size of a record in bytes, 1024 by default
 # WAYS      durabilities to measure, "fsync page-cache" by default
@@ -71,7 +72,7 @@ print(json.dumps({'system': '$system', 'way': '$way', 'run': $run, 'figure': '$f
 # measure SETTING: all measurements with a new cluster of $system and durability $way.
 measure() {
     local setting=$1 bootstrap pids
-    load ready - ready 3 0 "$dir/started" "$cluster" start "$dir"
+    DMQ=$server load ready - ready 3 0 "$dir/started" "$cluster" start "$dir"
     bootstrap=$(field bootstrap)
     pids=$("$cluster" pids "$dir" | paste -sd,)
     load create "$bootstrap" create replicated 6 3 min.insync.replicas=2 $setting
@@ -79,8 +80,7 @@ measure() {
     # Gives the JIT compiler time to optimize.
     load warm-up "$bootstrap" produce replicated "$((records / 4))" --size "$size"
     load produce-rf3 "$bootstrap" produce replicated "$records" --size "$size" --pids "$pids"
-    # All runs of both systems use half of the maximum rate from Kafka's first run with this
-    # durability.
+    # All runs of both systems use half of the maximum rate from the first run with this durability.
     [ -e "$out/rate-$way" ] || echo $(($(field recordsPerSecond) / 2)) >"$out/rate-$way"
     load produce-rf1 "$bootstrap" produce single "$records" --size "$size" --pids "$pids"
     load latency-rf3 "$bootstrap" produce replicated "$((records / 4))" --size "$size" --rate "$(cat "$out/rate-$way")" --linger 0
@@ -95,13 +95,14 @@ measure() {
     [ "$way" = "${ways##* }" ] && ! skipped restart-1000 || return 0
     for number in $(seq 10); do load create "$bootstrap" create "many-$number" 100 3; done
     "$cluster" stop "$dir"
-    load restart-1000 - ready 3 1000 "$dir/started" "$cluster" start "$dir"
+    DMQ=$server load restart-1000 - ready 3 1000 "$dir/started" "$cluster" start "$dir"
 }
 
 # run_system SYSTEM SETTING: starts a cluster, measures it and stops it.
 run_system() {
     system=$1 dir=$(mktemp -d)
-    case $system in kafka) cluster=scripts/bench/kafka-cluster.sh ;; dmq) cluster=scripts/bench/our-cluster.sh ;; esac
+    cluster=scripts/bench/our-cluster.sh server=${DMQ:-}
+    case $system in kafka) cluster=scripts/bench/kafka-cluster.sh ;; old) server=$OLD ;; esac
     trap '"$cluster" stop "$dir"' EXIT
     measure "$2"
     trap - EXIT
@@ -112,10 +113,12 @@ run_system() {
 for run in $(seq "$runs"); do
     for way in $ways; do
         case $way in
-        fsync) run_system kafka flush.messages=1; run_system dmq "" ;;
-        page-cache) run_system kafka ""; run_system dmq flush.policy=os ;;
+        fsync) ours='' of_kafka=flush.messages=1 ;;
+        page-cache) ours=flush.policy=os of_kafka='' ;;
         *) echo "WAYS contains $way; use fsync or page-cache" >&2; exit 2 ;;
         esac
+        if [ -n "${OLD:-}" ]; then run_system old "$ours"; else run_system kafka "$of_kafka"; fi
+        run_system dmq "$ours"
     done
 done
 "$python" scripts/bench/compare.py "$out/results.jsonl"

@@ -49,6 +49,9 @@ GOALS = [
     ("job-one-copy", "p50Ms", "<=", 2.0),
 ]
 
+# Compared with an older binary, no result may be more than 5 % worse.
+GOALS_OF_RELEASE = {">=": 0.95, "<=": 1.05}
+
 # Measurement of DistributedMQ, field, and the goal for its value. `p99ToIdle` is the ratio to an idle store.
 ABSOLUTE_GOALS = [
     ("put-256", "perSecond", ">=", 15_000),
@@ -90,6 +93,8 @@ def compare(results, other):
             if not theirs or not ours or not statistics.median(theirs):
                 continue
             ratio = statistics.median(ours) / statistics.median(theirs)
+            if other == "old":
+                goal = GOALS_OF_RELEASE.get(sign)
             result = f"{sign} {goal}x {verdict(ratio, sign, goal)}" if goal else "-"
             print(
                 f"{way:<11} {measurement:<20} {field:<22} {summary(theirs):>34} {summary(ours):>34} {ratio:>6.2f}x  "
