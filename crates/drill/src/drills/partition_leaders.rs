@@ -15,7 +15,8 @@ pub(super) async fn find_leader(run: &DrillRun<'_>) -> Result<(BrokerId, Vec<Par
             led.entry(leader).or_default().push(partition.id);
         }
     }
-    let most = led.into_iter().max_by_key(|(_, partitions)| partitions.len());
+    // In a balanced cluster, repeated drills would otherwise always choose the same broker.
+    let most = led.into_iter().max_by_key(|(_, partitions)| (partitions.len(), fastrand::u32(..)));
     most.ok_or_else(|| DrillError::failed("no partition has a leader"))
 }
 
