@@ -4,7 +4,8 @@
 #
 # usage: scripts/suites/java.sh [--short] [CLASS...]
 #
-# Example of a CLASS: kafka.server.JoinGroupRequestTest. `programs` runs the programs.
+# Example of a CLASS: kafka.server.JoinGroupRequestTest. `programs` runs the programs, and
+# `programs::TransactionalMessageCopier` one of them.
 #
 # The jars come from Maven Central. Kafka's tests start Kafka's brokers. The classes in java/
 # precede Kafka's on the class path and start a new cluster of DistributedMQ for each test instead.
@@ -67,7 +68,8 @@ export -f junit
 sed '/^programs$/d' "$out/selected" | xargs -r -P 2 --process-slot-var=SLOT -I CLASS bash -c 'junit CLASS'
 if grep -qx programs "$out/selected"; then
     cluster num.partitions=4
-    python3 "$here/java/programs.py" "$bootstrap" "$build/lib" "$out"
+    mapfile -t programs < <(selected_tests java all | sed -n 's/^programs:://p')
+    python3 "$here/java/programs.py" "$bootstrap" "$build/lib" "$out" "${programs[@]}"
 fi
 judge java "Apache Kafka $version, some tests of $older (Maven Central, test jars)" junit $(ls "$out"/*/TEST-junit-jupiter.xml "$out"/TEST-programs.xml 2>/dev/null)
 finish

@@ -1,6 +1,8 @@
 """Runs Kafka's own programs that check a cluster. Writes the results in JUnit's XML format.
 
-usage: programs.py BOOTSTRAP JARS OUT
+usage: programs.py BOOTSTRAP JARS OUT [NAME...]
+
+Without a NAME, all programs run.
 """
 
 import json
@@ -269,10 +271,10 @@ PROGRAMS = {
 
 def main():
     cases = []
-    for name, program in PROGRAMS.items():
+    for name in sys.argv[4:] or PROGRAMS:
         begun = time.monotonic()
         try:
-            program()
+            PROGRAMS[name]()
             failure = ""
         except Exception as error:  # any error is the result of this program
             failure = f"<failure message={quoteattr(f'{type(error).__name__}: {error}')}/>"
