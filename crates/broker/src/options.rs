@@ -29,7 +29,7 @@ pub struct Options {
     /// port.
     #[arg(long, env = "DMQ_ADVERTISED_KAFKA_PORT")]
     pub advertised_kafka_port: Option<u16>,
-    /// Kafka listeners with their addresses to listen on; other brokers use the first one. Replaces
+    /// Kafka listeners and their bind addresses; other brokers connect to the first one. Replaces
     /// those in `services.json`.
     #[arg(
         long,
@@ -48,25 +48,26 @@ pub struct Options {
         conflicts_with = "advertised_kafka_port"
     )]
     pub advertised_listeners: Vec<Listener>,
-    /// Data directories, separated by commas. Override `services.json`. Write a comma in a path as
+    /// Comma-separated data directories. Overrides `services.json`. Escape a comma in a path as
     /// `\,`.
     #[arg(long, env = "DMQ_DATA_DIR", value_name = "DIR")]
     pub data_dir: Vec<PathBuf>,
-    /// Time until the files of a deleted topic are removed, in milliseconds (Kafka:
+    /// Delay before a deleted topic's files are removed, in milliseconds (Kafka:
     /// `file.delete.delay.ms`).
     #[arg(long, env = "DMQ_FILE_DELETE_DELAY_MS", default_value_t = 60_000)]
     pub file_delete_delay_ms: u64,
-    /// Report a disk as almost full if less than this and less than 5 % of it are free.
+    /// Report a disk as almost full when its free space is below both this size and 5 %.
     #[arg(long, env = "DMQ_MIN_FREE_BYTES", default_value_t = MIN_FREE_BYTES_DEFAULT)]
     pub min_free_bytes: u64,
-    /// Time that a shutdown waits for the transfer of partition leadership, in milliseconds.
+    /// Maximum time to wait for partition leadership to be transferred during shutdown, in
+    /// milliseconds.
     #[arg(long, env = "DMQ_CONTROLLED_SHUTDOWN_TIMEOUT_MS", default_value_t = 5_000)]
     pub controlled_shutdown_timeout_ms: u64,
     /// Additional host name that HTTP clients may use, for example `dmq.example.com` or
     /// `*.example.com`; can be repeated.
     #[arg(long, env = "DMQ_ALLOWED_HOSTS", value_name = "NAME", value_delimiter = ',')]
     pub allowed_hosts: Vec<HostPattern>,
-    /// Broker setting with Kafka's name, for example `num.partitions=4`; can be repeated.
+    /// Broker setting, by its Kafka name, for example `num.partitions=4`; can be repeated.
     #[arg(long = "set", env = "DMQ_SET", value_name = "NAME=VALUE", value_delimiter = ',')]
     pub set: Vec<String>,
 }

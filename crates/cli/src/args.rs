@@ -67,22 +67,22 @@ pub(crate) struct CommandLine {
 enum Command {
     /// Start a whole cluster on this machine; Ctrl-C stops it
     ///
-    /// Without a services.json in the working directory, it has 3 metadata nodes and 3 brokers, or
-    /// those of the last run. `--port-offset 100` runs it next to another cluster.
-    /// `dmq broker add` adds a broker to the running cluster.
+    /// Without a services.json in the working directory, the cluster consists of 3 metadata nodes
+    /// and 3 brokers, or as many as in the previous run. `--port-offset 100` runs it next to
+    /// another cluster. `dmq broker add` adds a broker to the running cluster.
     ///
-    /// To choose ports or other settings, list the processes in services.json. The running cluster
-    /// has an example in data/services.running.json.
+    /// To choose ports or other settings, list the processes in services.json. For an example, see
+    /// data/services.running.json while the cluster is running.
     Up(UpCommand),
     /// Serve the web console of a cluster; `dmq up` includes it
     Console(ConsoleCommand),
-    /// Show the throughput, the lag and the problems of the cluster live
+    /// Show a live view of the cluster's throughput, lag and problems
     Top(TopCommand),
-    /// Find the problems of the cluster and of the connections from this machine
+    /// Diagnose problems with the cluster and with connections from this machine
     ///
-    /// The exit code is 1 if there is an error.
+    /// The exit code is 1 if an error is found.
     Doctor,
-    /// Show the state and the settings of the cluster
+    /// Show the cluster's state and settings
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Create, list, describe, change and delete topics; move replicas
@@ -91,7 +91,7 @@ enum Command {
     /// Create, verify, restore and expire backups
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Copy the topics and groups of another cluster, and move its clients here
+    /// Mirror another cluster's topics and groups, and migrate its clients to this cluster
     #[command(subcommand)]
     Mirror(MirrorCommand),
     /// Check an object store before you use it for tiered storage or backups
@@ -132,22 +132,22 @@ enum Command {
     /// Create and revoke API tokens
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Give roles to users
+    /// Assign roles to users
     #[command(subcommand)]
     Role(RoleCommand),
-    /// Give permissions to a user: `dmq allow alice produce orders`
+    /// Grant permissions to a user: `dmq allow alice produce orders`
     Allow(RuleArgs),
     /// Deny permissions to a user, even if another rule allows them
     Deny(RuleArgs),
-    /// List ACLs, and explain decisions
+    /// List ACLs and explain authorization decisions
     #[command(subcommand)]
     Acl(AclCommand),
     /// Show logins, refused requests and changes
     Audit(AuditArgs),
-    /// Limit the data and requests of users, client ids and addresses
+    /// Limit throughput and request rates by user, client id or address
     #[command(subcommand)]
     Quota(QuotaCommand),
-    /// Create the certificates of an encrypted cluster
+    /// Create TLS certificates for a cluster
     #[command(subcommand)]
     Cert(CertCommand),
     /// Inspect and verify log files without a broker
@@ -162,9 +162,9 @@ enum Command {
     /// Name clusters and switch between them
     #[command(subcommand)]
     Context(ContextCommand),
-    /// Print a script that completes commands in a shell
+    /// Print a shell completion script
     Completion(CompletionCommand),
-    /// Write manual pages
+    /// Generate man pages
     Man(ManCommand),
     /// Show the version of this program
     Version,

@@ -37,19 +37,19 @@ pub(crate) struct ConnectionArgs {
     /// Metadata nodes to connect to [default: those in services.json, else localhost:9091-9093]
     #[arg(long, value_name = "URL[,URL]", env = "DMQ_METADATA", value_delimiter = ',', global = true)]
     pub(crate) metadata: Vec<String>,
-    /// Cluster configuration file [default: that of a `dmq up` which runs in this directory, else
-    /// services.json]
+    /// Cluster configuration file [default: the one used by `dmq up` if it is running in this
+    /// directory, else services.json]
     #[arg(long, value_name = "FILE", env = "DMQ_SERVICES", global = true)]
     pub(crate) services: Option<PathBuf>,
-    /// Directory with the CA certificate `ca.crt`; all connections are then encrypted [default:
-    /// `security.directory` in services.json, if `security.mode` is not `off`]
+    /// Directory containing the CA certificate `ca.crt`; enables encryption for all connections
+    /// [default: `security.directory` in services.json, if `security.mode` is not `off`]
     #[arg(long, value_name = "DIR", env = "DMQ_SECURITY_DIRECTORY", global = true)]
     pub(crate) security_directory: Option<PathBuf>,
-    /// User to log in as. The password or API token is in `DMQ_PASSWORD` or in --password-file
-    /// [default: the user of the certificate `client.crt` in the security directory]
+    /// User to log in as. The password or API token is read from `DMQ_PASSWORD` or --password-file
+    /// [default: the user named in `client.crt` in the security directory]
     #[arg(long = "user", value_name = "NAME", env = "DMQ_USER", global = true)]
     pub(crate) login_user: Option<String>,
-    /// File with the password or API token of --user
+    /// File containing the password or API token for --user
     #[arg(long, value_name = "FILE", env = "DMQ_PASSWORD_FILE", global = true)]
     pub(crate) password_file: Option<PathBuf>,
     /// Named cluster to connect to, see `dmq context` [default: the current one, unless
@@ -59,8 +59,8 @@ pub(crate) struct ConnectionArgs {
     /// Output format
     #[arg(long, short, value_name = "FORMAT", value_enum, default_value_t, global = true)]
     pub(crate) output: Format,
-    /// Time to retry while the cluster has no controller or does not respond: 30s, 2m, or a number
-    /// of seconds
+    /// How long to keep retrying while the cluster has no controller or does not respond: 30s, 2m,
+    /// or a number of seconds
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_timeout, global = true)]
     pub(crate) timeout: Duration,
 }

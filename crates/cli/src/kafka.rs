@@ -29,8 +29,7 @@ const TOPIC_WAIT: Duration = Duration::from_secs(2);
 /// The cluster that a command connects to. It can be any that speaks Kafka's protocol.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct BootstrapArgs {
-    /// Brokers to connect to first [default: those in services.json, else localhost:19092, 19093,
-    /// 19094]
+    /// Bootstrap brokers [default: those in services.json, else localhost:19092, 19093, 19094]
     #[arg(long, short, value_name = "HOST:PORT[,...]", env = "DMQ_BOOTSTRAP", alias = "bootstrap-server")]
     bootstrap: Option<String>,
 }
@@ -129,14 +128,14 @@ pub(crate) async fn find_topic(cluster: &Cluster, name: &str) -> Result<Arc<Topi
 /// When a record counts as written. The comments are part of the help.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum AcksArg {
-    /// When all in-sync replicas have stored it
+    /// Wait until all in-sync replicas have stored the record
     #[default]
     #[value(alias = "-1")]
     All,
-    /// When the leader has stored it
+    /// Wait until the leader has stored the record
     #[value(name = "1", alias = "leader")]
     Leader,
-    /// When it has been sent
+    /// Do not wait for an acknowledgement
     #[value(name = "0", alias = "none")]
     None,
 }

@@ -20,7 +20,7 @@ pub(crate) enum Format {
     Table,
     /// Tables with more columns and complete values.
     Wide,
-    /// The JSON of the REST API, indented.
+    /// The REST API's JSON, indented.
     Json,
     /// The same data as YAML.
     Yaml,

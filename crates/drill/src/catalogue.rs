@@ -36,7 +36,8 @@ const SHORT_CHECK_INTERVAL: &str = "log.retention.check.interval.ms=500";
 pub enum Drill {
     /// Kill the controller; another node must take over
     KillController,
-    /// Pause the controller until another node leads; after it resumes, it must refuse all writes
+    /// Pause the controller until another node takes over; after it resumes, it must refuse all
+    /// writes
     PauseController,
     /// Stop the controller with SIGTERM; it must transfer leadership first
     StopController,
@@ -49,8 +50,8 @@ pub enum Drill {
     KillBroker,
     /// Kill a broker that leads partitions; no acknowledged record may be lost
     KillPartitionLeader,
-    /// Pause a broker that leads partitions until others lead them; its pending writes must not
-    /// count
+    /// Pause a broker that leads partitions until other brokers take over; its pending writes must
+    /// not be acknowledged
     PausePartitionLeader,
     /// Disconnect a broker that leads partitions from the controllers, but not from clients
     /// (temporary clusters only)
@@ -67,37 +68,38 @@ pub enum Drill {
     IsolateBroker,
     /// Kill all brokers at once and restart them; all acknowledged records must be on disk
     KillAllBrokers,
-    /// Kill random brokers at random times, `--times` of them in one run; then all at once
+    /// Kill random brokers at random moments, `--times` times in one run; then kill all at once
     KillRandomBrokers,
     /// Kill random brokers while partitions move between brokers (at least four brokers)
     KillWhileMoving,
     /// Start, stop and crash members of consumer groups (`--churns`) while brokers are killed
     /// (`--kills`) (temporary clusters only)
     RebalanceStorm,
-    /// Copy records in transactions while brokers are killed, paused and disconnected, `--times` of
-    /// them in one run; each record must have one copy, in order (temporary clusters only)
+    /// Copy records in transactions while brokers are killed, paused and disconnected, `--times`
+    /// times in one run; each record must be copied exactly once, in order (temporary clusters
+    /// only)
     ExactlyOnce,
     /// Kill, pause and restart brokers while workers of a share group accept, return and reject
-    /// records, `--times` of them in one run; each record must be finished once
+    /// records, `--times` times in one run; each record must be finished once
     ShareGroup,
-    /// Kill brokers while jobs are enqueued and finished, `--times` of them in one run; no job may
-    /// be lost, and no finished job may run again
+    /// Kill brokers while jobs are enqueued and finished, `--times` times in one run; no job may be
+    /// lost, and no finished job may run again
     Jobs,
-    /// Kill brokers while they copy records to object storage, `--times` of them in one run; no
+    /// Kill brokers while they copy records to object storage, `--times` times in one run; no
     /// record may be lost, and no unpublished object may remain (temporary clusters only)
     KillUploader,
     /// Make the object store unavailable; clients must continue, and no record may be deleted
     /// before it is copied (temporary clusters only)
     StoreOutage,
-    /// Delete the disks of brokers, `--times` of them in one run; they must get all records from
+    /// Delete the disks of brokers, `--times` times in one run; they must recover all records from
     /// other brokers and the object store (temporary clusters only)
     DiskLost,
-    /// Kill brokers during backups, `--times` of them in one run; then restore a complete backup
-    /// and compare all records
+    /// Kill brokers during backups, `--times` times in one run; then restore a complete backup and
+    /// compare all records
     BackupUnderLoad,
     /// Restore a backup `--times` times while brokers are killed, and compare all records
     RestoreAndCompare,
-    /// Mirror records to another cluster, write there, and return; no record may be lost,
+    /// Mirror records to another cluster, write to it, and switch back; no record may be lost,
     /// duplicated or changed (temporary clusters only)
     CutOverAndBack,
     /// Three random faults at a time for `--seconds`: kills, pauses, broken networks, wrong
@@ -106,9 +108,10 @@ pub enum Drill {
     /// Kill a majority of the nodes, but not the controller; writes must fail clearly, reads must
     /// continue
     QuorumLoss,
-    /// Kill a majority of the nodes with the controller, and restart them
+    /// Kill a majority of the nodes, including the controller, and restart them
     QuorumRestore,
-    /// Kill as many metadata nodes as may fail, with the controller (two of five with `--nodes 5`)
+    /// Kill as many metadata nodes as the quorum tolerates, including the controller (two of five
+    /// with `--nodes 5`)
     KillMinority,
     /// Kill all metadata nodes and restart them; all acknowledged writes must be on disk
     KillAllNodes,
@@ -116,8 +119,8 @@ pub enum Drill {
     PauseFollower,
     /// Stop and start every process in turn
     RollingRestart,
-    /// Start a cluster of an earlier release (`--old`), upgrade one process after another, and
-    /// raise the feature level (temporary clusters only)
+    /// Start a cluster on an earlier release (`--old`), upgrade one process at a time, and raise
+    /// the feature level (temporary clusters only)
     Upgrade,
 }
 

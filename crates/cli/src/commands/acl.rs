@@ -31,30 +31,31 @@ pub(crate) enum Activity {
     /// Write records to topics
     #[value(alias = "write")]
     Produce,
-    /// Read records of topics; with --group, as a consumer group
+    /// Read records from topics; with --group, as a consumer group
     #[value(alias = "read")]
     Consume,
     /// Create, change and delete topics
     Manage,
-    /// See the state and the settings of the cluster, all topics and all groups
+    /// View the state and settings of the cluster, all topics and all groups
     Monitor,
-    /// Everything, on the cluster, all topics and all groups
+    /// Perform any operation on the cluster, all topics and all groups
     Admin,
 }
 
 /// The arguments of `dmq allow` and `dmq deny`.
 #[derive(Debug, Args)]
 pub(crate) struct RuleArgs {
-    /// Name of the user, without `User:`; `*` means all users, and `Role:NAME` those with a role
+    /// Name of the user, without `User:`; `*` means all users, and `Role:NAME` all users with that
+    /// role
     user: String,
     /// Activity
     activity: Activity,
     /// Topics; `orders-*` means all names with this prefix, and `*` all topics
     topics: Vec<String>,
-    /// Consumer group of `consume`; `ci-*` means all names with this prefix, and `*` all groups
+    /// Consumer group for `consume`; `ci-*` means all names with this prefix, and `*` all groups
     #[arg(long)]
     group: Option<String>,
-    /// Address or network of the clients, such as `10.0.0.0/8`
+    /// Client IP address or network, such as `10.0.0.0/8`
     #[arg(long, default_value = "*")]
     host: String,
     /// Remove the ACLs instead of adding them
@@ -77,13 +78,14 @@ pub(crate) enum AclCommand {
         #[command(flatten)]
         watch: WatchArgs,
     },
-    /// Allow a single operation. `dmq allow` has the usual combinations
+    /// Allow a single operation. Use `dmq allow` for common combinations
     Add(AddAclArgs),
     /// Show which requests would be refused if `security.authorization` were `enforce`
     ///
-    /// Shows the last 24 hours, with a command that allows each request. The mode must be `report`.
+    /// Covers the last 24 hours and prints the command that would allow each request.
+    /// `security.authorization` must be `report`.
     WouldRefuse,
-    /// Show whether a user may perform an operation on a topic, and the ACL that decides
+    /// Show whether a user may perform an operation on a topic, and which ACL determines this
     Why {
         /// Name of the user, without `User:`
         user: String,
@@ -101,14 +103,15 @@ pub(crate) enum AclCommand {
 /// The arguments of `dmq acl add`.
 #[derive(Debug, Args)]
 pub(crate) struct AddAclArgs {
-    /// Name of the user, without `User:`; `*` means all users, and `Role:NAME` those with a role
+    /// Name of the user, without `User:`; `*` means all users, and `Role:NAME` all users with that
+    /// role
     user: String,
     /// Operation, such as `read` or `describe-configs`
     #[arg(value_parser = parse_operation)]
     operation: Operation,
     #[command(flatten)]
     resource: ResourceArgs,
-    /// Address or network of the clients, such as `10.0.0.0/8`
+    /// Client IP address or network, such as `10.0.0.0/8`
     #[arg(long, default_value = "*")]
     host: String,
 }
@@ -126,7 +129,7 @@ struct ResourceArgs {
     /// Transactional id
     #[arg(long)]
     transactional_id: Option<String>,
-    /// Key of the key-value store; `app/*` means all keys with this prefix
+    /// Key in the key-value store; `app/*` means all keys with this prefix
     #[arg(long)]
     key: Option<String>,
     /// The cluster

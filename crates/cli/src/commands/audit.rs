@@ -37,9 +37,9 @@ pub(crate) struct AuditArgs {
 /// Commands for the audit log.
 #[derive(Debug, Subcommand)]
 enum AuditCommand {
-    /// Show the latest logins, refused requests and changes; the default
+    /// Show the latest logins, refused requests and changes (default subcommand)
     ///
-    /// With `-o json`, each entry is one line of JSON in the format of OCSF.
+    /// With `-o json`, each entry is one line of JSON in OCSF format.
     Tail(TailArgs),
 }
 
@@ -48,14 +48,14 @@ enum AuditCommand {
 struct TailArgs {
     #[command(flatten)]
     bootstrap: BootstrapArgs,
-    /// Number of entries to begin with [default: 20, or all since the time of --since]
+    /// Number of past entries to show [default: 20, or all with --since]
     #[arg(long, short = 'n', value_name = "N")]
     count: Option<u32>,
     /// Show only entries since this time: 15m (ago), yesterday, or 2026-12-01T10:00 (local time;
     /// add Z for UTC)
     #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
     since: Option<i64>,
-    /// Continue with new entries until Ctrl-C
+    /// Keep printing new entries until Ctrl-C
     #[arg(long, short)]
     follow: bool,
 }

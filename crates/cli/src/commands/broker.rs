@@ -45,12 +45,12 @@ pub(crate) enum BrokerCommand {
         #[command(flatten)]
         change: ConfigArgs,
     },
-    /// Add a broker to the cluster of a running `dmq up`
+    /// Add a broker to a cluster started with `dmq up`
     Add(AddArgs),
     /// Move all replicas to other brokers, so that the broker can be removed
     ///
-    /// It starts the moves at once; --dry-run only shows them. Ctrl-C does not stop the moves in
-    /// progress, but ends the limit of --throttle. Run the command again for the rest.
+    /// The moves start immediately; use --dry-run to preview them. After Ctrl-C, moves in progress
+    /// continue without the --throttle limit. Run the command again to start the remaining moves.
     Drain {
         /// Id of the broker
         id: BrokerId,

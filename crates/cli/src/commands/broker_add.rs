@@ -21,7 +21,7 @@ const IDS_START: i32 = 100;
 pub(crate) struct AddArgs {
     /// Id of the new broker [default: the next one]
     id: Option<BrokerId>,
-    /// Port of its REST API [default: 8084 for broker 104, and so on]
+    /// REST API port [default: 8084 for broker 104, and so on]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
     /// Port for Kafka clients [default: 19095 for broker 104, and so on]

@@ -20,9 +20,9 @@ use crate::{connection::ConnectionArgs, exit::Failure, output::Render, services:
 /// Create and revoke certificates.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
-    /// Create the certificate of a node, and the CAs if they do not exist
+    /// Create a node certificate, and the CAs if they do not exist
     Node(NodeCommand),
-    /// Create the certificate of a user, and the CA of the users if it does not exist
+    /// Create a user certificate, and the user CA if it does not exist
     User(UserCommand),
     /// Revoke certificates, so that nodes refuse them
     Revoke(RevokeCommand),
@@ -39,11 +39,11 @@ pub(crate) struct NodeCommand {
     /// Directory of the CA [default: `security.directory` in services.json, else data/security]
     #[arg(long, value_name = "DIR")]
     ca: Option<PathBuf>,
-    /// New directory for the files of the node. Copy it to the machine of the node [default: the
-    /// name of the process]
+    /// Directory to create for the node's files. Copy it to the node's machine [default: the name
+    /// of the process]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Validity in days
+    /// Validity period, in days
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
 }
@@ -71,7 +71,7 @@ impl CertCommand {
 /// The arguments of `dmq cert revoke`.
 #[derive(Debug, Args)]
 pub(crate) struct RevokeCommand {
-    /// The certificates, such as `broker-103/broker-103.crt` or `alice/client.crt`
+    /// Certificates to revoke, such as `broker-103/broker-103.crt` or `alice/client.crt`
     #[arg(value_name = "FILE", required = true)]
     certificates: Vec<PathBuf>,
     /// Directory of the CA [default: `security.directory` in services.json, else data/security]
@@ -121,10 +121,10 @@ pub(crate) struct UserCommand {
     /// Directory of the CA [default: `security.directory` in services.json, else data/security]
     #[arg(long, value_name = "DIR")]
     ca: Option<PathBuf>,
-    /// New directory for `client.crt` and `client.key` [default: the name of the user]
+    /// Directory to create for `client.crt` and `client.key` [default: the name of the user]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Validity in days
+    /// Validity period, in days
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
 }

@@ -17,32 +17,32 @@ use crate::{connection::ConnectionArgs, exit::Failure, watch::WatchArgs};
 /// Commands for the cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Show metadata nodes, brokers, and problems with the next commands to type
+    /// Show metadata nodes, brokers, and any problems with suggested commands
     ///
-    /// Exit code 0: healthy, perhaps with warnings; 1: problems; 4: no controller.
+    /// Exit code 0: healthy, possibly with warnings; 1: problems; 4: no controller.
     Status {
         #[command(flatten)]
         watch: WatchArgs,
     },
     /// Write a services.json for a cluster on several machines, and list the next steps
     ///
-    /// Each machine gets a broker, and an odd number of them, at most 5, also get a metadata node.
+    /// Every machine runs a broker. An odd number of machines, at most 5, also run a metadata node.
     Init(InitArgs),
-    /// List the connected Kafka clients with their software, the most recent request first
+    /// List connected Kafka clients and their software, most recently active first
     Clients {
         #[command(flatten)]
         watch: WatchArgs,
     },
-    /// Move replicas until all brokers have about the same data, replicas and leaders
+    /// Move replicas until data, replicas and leaders are spread evenly across the brokers
     ///
-    /// Run it after adding a broker. It starts the moves at once; --dry-run only shows them. Ctrl-C
-    /// does not stop the moves in progress, but ends the limit of --throttle. Run the command again
-    /// for the rest.
+    /// Run it after adding a broker. The moves start immediately; use --dry-run to preview them.
+    /// After Ctrl-C, moves in progress continue without the --throttle limit. Run the command again
+    /// to start the remaining moves.
     Rebalance(MoveArgs),
-    /// Restart a cluster of `dmq up`, one process at a time; list the steps for any other cluster
+    /// Perform a rolling restart of a `dmq up` cluster; for other clusters, list the steps
     ///
-    /// The next process is restarted when all partitions are in sync again, so clients can
-    /// continue.
+    /// Each process is restarted only after all partitions are back in sync, so clients keep
+    /// working.
     Restart(RestartArgs),
     /// Show or change cluster-wide broker settings; changes apply without a restart
     Config(ConfigArgs),
@@ -50,12 +50,12 @@ pub(crate) enum ClusterCommand {
     Export,
     /// Create and change topics and settings so that the cluster matches a file
     ///
-    /// It makes the changes at once; --dry-run only shows them.
+    /// The changes are applied immediately; use --dry-run to preview them.
     Apply(ApplyArgs),
     /// Show the state of an upgrade to another release, and finalize it
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
-    /// The earlier name of `dmq cluster upgrade`
+    /// Former name of `dmq cluster upgrade`
     #[command(hide = true)]
     FeatureLevel(FeatureLevelArgs),
 }

@@ -44,7 +44,7 @@ pub(crate) struct InitArgs {
         value_parser = check_host
     )]
     hosts: Vec<String>,
-    /// The same as the arguments
+    /// Alternative to the positional arguments
     #[arg(
         long = "hosts",
         value_name = "HOST",
@@ -53,10 +53,10 @@ pub(crate) struct InitArgs {
         value_parser = check_host
     )]
     more_hosts: Vec<String>,
-    /// New file; `-` writes to standard output
+    /// File to create; `-` writes to standard output
     #[arg(long, short, value_name = "FILE", default_value = DEFAULT_FILE)]
     file: PathBuf,
-    /// Do not encrypt connections, for a network that you trust completely
+    /// Do not encrypt connections; use this only on a fully trusted network
     #[arg(long)]
     insecure: bool,
 }

@@ -18,7 +18,7 @@ use crate::{
 /// The shell that gets completions.
 #[derive(Debug, Args)]
 pub(crate) struct CompletionCommand {
-    /// Shell that reads the script
+    /// Shell to generate the script for
     shell: Shell,
 }
 

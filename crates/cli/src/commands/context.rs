@@ -20,12 +20,12 @@ use crate::{
 /// Commands for contexts.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContextCommand {
-    /// Name the cluster of --metadata or --services, with the login of --user; replaces a context
-    /// with the same name
+    /// Save --metadata or --services, and --user, as a named context; replaces any context with the
+    /// same name
     Add {
         /// Name of the context
         name: String,
-        /// Brokers to connect to first [default: ask the cluster]
+        /// Bootstrap brokers [default: ask the cluster]
         #[arg(long, short, value_name = "HOST:PORT[,...]")]
         bootstrap: Option<String>,
     },
@@ -37,7 +37,7 @@ pub(crate) enum ContextCommand {
     /// List contexts
     #[command(visible_alias = "ls")]
     List,
-    /// Remove a context; the cluster does not change
+    /// Remove a context; the cluster is not affected
     #[command(visible_alias = "rm")]
     Remove {
         /// Name of the context

@@ -21,9 +21,9 @@ use crate::{
 /// The topic to delete.
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// Name of the topic; with --purge, also the name or id of a topic that was deleted before
+    /// Name of the topic; with --purge, also the name or id of an already deleted topic
     name: String,
-    /// Delete the records at once, so that the topic cannot be restored
+    /// Delete the records immediately, so that the topic cannot be restored
     #[arg(long)]
     purge: bool,
 }
@@ -31,7 +31,8 @@ pub(crate) struct DeleteArgs {
 /// The topic to restore.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// Name or id of the deleted topic; of several topics with this name, the last one is restored
+    /// Name or id of the deleted topic; if several have this name, the most recently deleted one is
+    /// restored
     name: String,
     /// New name of the topic, if its old name is in use
     #[arg(long = "as", value_name = "NAME")]

@@ -15,7 +15,7 @@ pub(crate) struct ExecutionArgs {
     /// Execute the plan instead of showing it
     #[arg(long)]
     execute: bool,
-    /// Show the plan, which is the default
+    /// Only show the plan (the default)
     #[arg(long, hide = true, conflicts_with = "execute")]
     dry_run: bool,
 }
@@ -30,10 +30,10 @@ impl ExecutionArgs {
 /// The flags of commands that execute their plan by default.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct DryRunArgs {
-    /// Show the plan without executing it [default: execute it at once]
+    /// Show the plan without executing it [default: execute it immediately]
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
-    /// Execute the plan, which is the default
+    /// Execute the plan (the default)
     #[arg(long, hide = true)]
     execute: bool,
 }

@@ -47,9 +47,9 @@ const PAGES_MAX: usize = 10;
 pub(crate) enum MetadataCommand {
     /// Show metadata changes, newest first
     ///
-    /// Omits the routine changes of leaders and in-sync replicas, unless you select a topic, a
-    /// broker, an author or a version, or use --all or -o json. The offsets of groups are not part
-    /// of the metadata, so the history does not contain their resets.
+    /// Omits routine leader and ISR changes, unless you select a topic, a broker, an author or a
+    /// version, or use --all or -o json. Group offsets are not part of the metadata, so offset
+    /// resets do not appear in the history.
     History(HistoryArgs),
     /// Show all brokers and topics, now or at an earlier time
     Show {
@@ -58,11 +58,11 @@ pub(crate) enum MetadataCommand {
         #[arg(long, value_name = "TIME|VERSION", allow_hyphen_values = true)]
         at: Option<Moment>,
     },
-    /// Compare brokers, topics, settings and permissions at two moments
+    /// Compare brokers, topics, settings and permissions at two points in time
     Diff(DiffArgs),
     /// Create a new quorum after most metadata nodes have lost their databases
     ///
-    /// Uses the newest copy of the metadata: of a broker, of a stopped metadata node, or of a
+    /// Uses the newest copy of the metadata found on a broker, on a stopped metadata node, or in a
     /// backup. Stop all metadata nodes first, and leave the brokers running. docs/backup.md
     /// describes all steps.
     Recover(RecoverArgs),
@@ -71,20 +71,20 @@ pub(crate) enum MetadataCommand {
 /// The changes to show.
 #[derive(Debug, Args)]
 pub(crate) struct HistoryArgs {
-    /// Show only changes of this topic
+    /// Show only changes to this topic
     #[arg(long)]
     topic: Option<String>,
-    /// Show only changes of this broker
+    /// Show only changes to this broker
     #[arg(long, value_name = "ID")]
     broker: Option<BrokerId>,
     /// Show only changes whose author contains this text, such as `alice` or `broker:101`
     #[arg(long, value_name = "TEXT")]
     author: Option<String>,
     /// Show only changes since this time: 15m (ago), yesterday, or 2026-12-01T10:00 (local time;
-    /// add Z for UTC). Or show only changes after this metadata version, oldest first
+    /// add Z for UTC). Given a metadata version, show the changes after it, oldest first
     #[arg(long, value_name = "TIME|VERSION", allow_hyphen_values = true)]
     since: Option<Moment>,
-    /// Also show the changes of leaders and in-sync replicas that the cluster makes itself
+    /// Also show automatic leader and ISR changes
     #[arg(long)]
     all: bool,
     /// Maximum number of results [default: 20, or 200 with --since]

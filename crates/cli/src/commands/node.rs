@@ -16,7 +16,7 @@ use crate::{
 /// Commands for brokers and metadata nodes.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Check whether a process can be stopped without an interruption for clients
+    /// Check whether a process can be stopped without disrupting clients
     ///
     /// The exit code is 0 if it can be stopped, and 1 if not. Scripts can wait for it before they
     /// restart a machine: `until dmq node can-stop 102; do sleep 1; done`.
@@ -28,9 +28,9 @@ pub(crate) enum NodeCommand {
     ///
     /// Each process keeps up to 10,000 lines in memory.
     Logs(NodeLogsArgs),
-    /// Show which functions of a process on this machine use the CPU
+    /// Record a CPU profile of a process on this machine
     ///
-    /// Requires `perf`. The process continues normally.
+    /// Requires `perf`. The process keeps running normally.
     Profile(ProfileArgs),
 }
 

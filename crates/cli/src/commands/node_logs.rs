@@ -20,10 +20,10 @@ use crate::{
 pub(crate) struct NodeLogsArgs {
     /// Id of the broker or metadata node
     id: u64,
-    /// Show only lines of this level or a more severe one: error, warn, info, debug or trace
+    /// Show only lines at this level or above: error, warn, info, debug or trace
     #[arg(long, default_value = "trace", value_parser = parse_level)]
     level: LogLevel,
-    /// Show only lines of this event, such as raft.leader
+    /// Show only lines for this event, such as raft.leader
     #[arg(long)]
     event: Option<String>,
     /// Show only lines since this time: 15m (ago), yesterday, or 2026-12-01T10:00 (local time; add

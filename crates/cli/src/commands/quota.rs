@@ -26,7 +26,7 @@ pub(crate) enum QuotaCommand {
     Set {
         #[command(flatten)]
         clients: ClientArgs,
-        /// Kafka's name of the quota, and its value
+        /// Kafka quota name and value
         #[arg(required = true, value_name = "NAME=VALUE", value_parser = parse_limit)]
         limits: Vec<(QuotaKey, QuotaValue)>,
     },
@@ -41,7 +41,7 @@ pub(crate) enum QuotaCommand {
     Delete {
         #[command(flatten)]
         clients: ClientArgs,
-        /// Kafka's names of the quotas [default: all quotas of these clients]
+        /// Kafka quota names [default: all quotas for these clients]
         #[arg(value_name = "NAME", value_parser = parse_key)]
         keys: Vec<QuotaKey>,
     },

@@ -54,10 +54,10 @@ pub(crate) enum RaftCommand {
     Members(MembersCommand),
     /// Reset the Raft term of stopped nodes if it is too high for further elections
     ///
-    /// Stop all metadata nodes first. Run the command for each of them, on the machine with its
+    /// Stop all metadata nodes first. Run the command for each node, on the machine that holds its
     /// database. It prints the new term, which must be the same for all nodes; if it is not, run it
-    /// again with `--term` and the highest one. Then start the metadata nodes, and restart the
-    /// brokers.
+    /// again with `--term` set to the highest term printed. Then start the metadata nodes, and
+    /// restart the brokers.
     ResetTerm(ResetTermArgs),
 }
 
@@ -127,9 +127,9 @@ pub(crate) enum MembersCommand {
     Add {
         /// Id of the new node, which must never have been used before
         id: NodeId,
-        /// Base URL of the REST API of the node
+        /// Base URL of the node's REST API
         url: String,
-        /// Keep the node as a learner, without a vote
+        /// Keep the node as a non-voting learner
         #[arg(long)]
         learner: bool,
     },

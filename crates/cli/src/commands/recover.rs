@@ -32,24 +32,24 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The new quorum, and where to find the metadata.
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// Id of the first node of the new quorum, as in services.json. It must be higher than all ids
-    /// that were ever used
+    /// Id of the new quorum's first node, as in services.json. It must be higher than any id used
+    /// before
     #[arg(long, value_name = "ID")]
     id: NodeId,
     /// Base directory for relative SQLite paths
     #[arg(long, env = "DMQ_DATA_DIR")]
     data_dir: Option<PathBuf>,
-    /// Database of a stopped node of the previous quorum, such as 2=sqlite:/data/raft-2.db; can be
-    /// repeated
+    /// Database of a stopped node from the previous quorum, such as 2=sqlite:/data/raft-2.db; can
+    /// be repeated
     #[arg(long = "database", value_name = "ID=DATABASE")]
     databases: Vec<StoppedNode>,
     /// Location of the backups, as for `dmq backup`; the newest one is used
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
-    /// File with the key of the backup
+    /// File containing the backup's encryption key
     #[arg(long, value_name = "FILE", requires = "backup")]
     key_file: Option<PathBuf>,
-    /// Continue without the logs of some brokers. Records that only these brokers have are lost
+    /// Continue without the logs of some brokers. Records stored only on those brokers are lost
     #[arg(long)]
     allow_missing: bool,
     /// Show what would be recovered, and change nothing

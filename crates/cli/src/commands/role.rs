@@ -21,7 +21,7 @@ use crate::{
 /// Commands for roles.
 #[derive(Debug, Subcommand)]
 pub(crate) enum RoleCommand {
-    /// Give a role to users. `dmq allow Role:NAME ..` gives permissions to the role
+    /// Assign a role to users. Use `dmq allow Role:NAME ..` to grant permissions to the role
     #[command(alias = "create")]
     Add {
         /// Name of the role, without `Role:`
@@ -39,7 +39,7 @@ pub(crate) enum RoleCommand {
         #[arg(required = true)]
         users: Vec<String>,
     },
-    /// List roles with their users, without the roles from OIDC tokens
+    /// List roles and their users, excluding roles from OIDC tokens
     #[command(visible_alias = "ls")]
     List {
         #[command(flatten)]

@@ -24,7 +24,7 @@ pub(crate) enum TierCommand {
     /// Writes, reads, lists and deletes a few objects in a new directory. Does not need a cluster.
     Check {
         /// A directory, s3://bucket/path, gs://bucket/path or az://container/path; credentials are
-        /// in the usual environment variables, such as AWS_ACCESS_KEY_ID
+        /// read from the usual environment variables, such as AWS_ACCESS_KEY_ID
         url: String,
     },
 }

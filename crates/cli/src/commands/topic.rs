@@ -107,10 +107,10 @@ pub(crate) struct CreateArgs {
     /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
     #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
     retention: Option<(String, String)>,
-    /// Setting with Kafka's name, such as `segment.ms=1d`; can be repeated
+    /// Topic setting, by its Kafka name, such as `segment.ms=1d`; can be repeated
     #[arg(long = "config", short, alias = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
-    /// Brokers of each partition, preferred leader first: `101,102;102,103`
+    /// Replica assignment for each partition, preferred leader first: `101,102;102,103`
     #[arg(long, value_name = "IDS;IDS", value_parser = parse_assignment)]
     assignment: Option<Assignment>,
 }

@@ -32,7 +32,7 @@ const PARTITIONS_AT_ONCE: usize = 16;
 pub(crate) struct TrimArgs {
     /// Name of the topic
     name: String,
-    /// Delete the records with lower offsets
+    /// Delete the records before this offset
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     #[arg(required_unless_present = "before", conflicts_with = "before")]
     before_offset: Option<i64>,

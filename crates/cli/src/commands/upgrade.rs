@@ -24,18 +24,18 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Commands for the upgrade to another release.
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// Show whether the cluster can return to the earlier release
+    /// Show whether the cluster can be rolled back to the earlier release
     Status,
-    /// Enable the new features; the cluster can then not return to the earlier release
+    /// Enable the new features; after this, the cluster cannot be rolled back
     ///
-    /// Refused while a process does not respond or runs an earlier release.
+    /// Fails if any process is unreachable or still runs an earlier release.
     Finalize,
 }
 
 /// Options of the earlier name of these commands.
 #[derive(Debug, Args)]
 pub(crate) struct FeatureLevelArgs {
-    /// The same as `dmq cluster upgrade finalize`
+    /// Same as `dmq cluster upgrade finalize`
     #[arg(long)]
     raise: bool,
 }

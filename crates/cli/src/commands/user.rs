@@ -26,7 +26,7 @@ const PASSWORD_BYTES_MAX: u64 = 1024;
 /// Commands for users.
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Create a user, or give an existing one a new password
+    /// Create a user, or change an existing user's password
     #[command(visible_alias = "create", alias = "new")]
     Add(AddUserArgs),
     /// List users with a password, a token or a role
@@ -35,7 +35,7 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         watch: WatchArgs,
     },
-    /// Delete the password, all tokens and all roles of a user
+    /// Delete a user's password, tokens and roles
     #[command(visible_alias = "rm", alias = "remove")]
     Delete {
         /// Name of the user, without `User:`
@@ -52,7 +52,7 @@ pub(crate) struct AddUserArgs {
     /// Read the password from standard input; without a password, one is generated
     #[arg(long, conflicts_with = "new_password_file")]
     password_stdin: bool,
-    /// Read the password of the new user from this file
+    /// Read the new user's password from this file
     #[arg(long = "password-file", value_name = "FILE")]
     new_password_file: Option<PathBuf>,
 }
@@ -64,7 +64,7 @@ fn login_password_file() -> Arg {
         .long("login-password-file")
         .value_name("FILE")
         .value_parser(value_parser!(PathBuf))
-        .help("File with the password or API token of --user, the user who runs this command")
+        .help("File containing the password or API token for --user, who runs this command")
         .help_heading("Connection and output")
 }
 
@@ -74,19 +74,19 @@ pub(crate) enum TokenCommand {
     /// Create a token. Clients use it in place of a password
     #[command(visible_alias = "add", alias = "new")]
     Create {
-        /// User whose permissions the token has, without `User:`
+        /// User that the token authenticates as, without `User:`
         user: String,
         /// Name of the token
         #[arg(default_value = "default")]
         name: String,
-        /// Validity in days
+        /// Validity period, in days
         #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..=3650))]
         days: u32,
     },
-    /// Delete a token. Connections that use it end within seconds
+    /// Delete a token. Connections that use it are closed within seconds
     #[command(visible_alias = "delete", aliases = ["remove", "rm"])]
     Revoke {
-        /// User of the token, without `User:`
+        /// User who owns the token, without `User:`
         user: String,
         /// Name of the token
         #[arg(default_value = "default")]

@@ -60,15 +60,15 @@ pub enum KvPart {
     LinearizableReads,
     /// 64 clients that delete keys
     Deletes,
-    /// Changes of the metadata, without and with 256 clients that write keys (needs a broker)
+    /// Metadata changes, with and without 256 clients that write keys (needs a broker)
     Metadata,
-    /// Time until other nodes return an acknowledged write, the number of stale reads, and the age
-    /// that the responses report
+    /// Time until other nodes return an acknowledged write, the number of stale reads, and the
+    /// reported staleness
     Followers,
     /// Time from the start of a node that missed 19,200 writes until it returns the last one
     /// (temporary clusters only)
     Recovery,
-    /// Longest pause of a counter while the controller is killed (temporary clusters only)
+    /// Longest gap between counter updates when the controller is killed (temporary clusters only)
     Failover,
 }
 
@@ -87,7 +87,7 @@ impl KvPart {
 pub struct KvOptions {
     /// Parts to measure; empty for all that the cluster allows.
     pub parts: Vec<KvPart>,
-    /// Number of kills in the parts that kill processes.
+    /// Number of times a process is killed in each failure test.
     pub kills: u32,
     /// Duration of each load test.
     pub duration: Duration,

@@ -41,9 +41,9 @@ pub enum MetadataPart {
     Heartbeats,
     /// 64 clients that create topics
     Topics,
-    /// Pull of a full image with 10,000 partitions, and of the changes of one topic
+    /// Time to pull a full metadata image with 10,000 partitions, and the changes to one topic
     Pull,
-    /// Time from process start until all are ready (temporary clusters only)
+    /// Time from startup until all processes are ready (temporary clusters only)
     Start,
     /// Time from SIGKILL of the controller to the next acknowledged write (temporary clusters only)
     Failover,
@@ -69,7 +69,7 @@ impl MetadataPart {
 pub struct MetadataOptions {
     /// Parts to measure; empty for all that the cluster allows.
     pub parts: Vec<MetadataPart>,
-    /// Number of kills in the parts that kill processes.
+    /// Number of times a process is killed in each failure test.
     pub kills: u32,
     /// Duration of each load test.
     pub duration: Duration,

@@ -25,7 +25,7 @@ use crate::{
 pub(crate) struct MoveArgs {
     #[command(flatten)]
     execution: DryRunArgs,
-    /// Maximum rate at which each broker copies new replicas, in MiB/s; 0: unlimited
+    /// Maximum rate at which each broker copies new replicas, in MiB/s; 0 means unlimited
     #[arg(
         long,
         value_name = "MIB",

@@ -24,7 +24,7 @@ pub(crate) struct ProduceBench {
     /// Number of records
     #[arg(long, short = 'n', default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
-    /// Number of records before the measurement starts
+    /// Number of warm-up records, which are not measured
     #[arg(long, default_value_t = 0)]
     warm_up: u64,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub(crate) struct ConsumeBench {
     /// Maximum size of a partition's data in a response, in bytes
     #[arg(long, default_value_t = 1 << 20)]
     partition_bytes: usize,
-    /// Give up after this number of seconds without a record
+    /// Give up after this many seconds without a record
     #[arg(long, default_value_t = 10)]
     patience: u64,
 }
@@ -55,7 +55,7 @@ pub(crate) struct EndToEndBench {
     /// Number of records
     #[arg(long, short = 'n', default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
-    /// Number of records before the measurement starts
+    /// Number of warm-up records, which are not measured
     #[arg(long, default_value_t = 500)]
     warm_up: u64,
     #[command(flatten)]
@@ -76,7 +76,7 @@ struct TopicArgs {
     /// Replicas per partition of a new topic
     #[arg(long, default_value_t = 3)]
     replication_factor: i16,
-    /// Setting of a new topic, with Kafka's name; can be repeated
+    /// Setting for a new topic, by its Kafka name; can be repeated
     #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
 }
@@ -93,10 +93,10 @@ struct LoadArgs {
     /// Required acknowledgement
     #[arg(long, value_enum, default_value_t, allow_negative_numbers = true)]
     acks: AcksArg,
-    /// Compression of batches
+    /// Compression codec for record batches
     #[arg(long, value_enum, default_value_t)]
     compression: CompressionArg,
-    /// Time that a batch waits for more records, in ms [default: 5, or 0 with a rate]
+    /// Time to wait for more records before sending a batch, in ms [default: 5, or 0 with a rate]
     #[arg(long, value_name = "MS")]
     linger: Option<u64>,
     /// Maximum batch size, in bytes

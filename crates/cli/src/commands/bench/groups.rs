@@ -20,7 +20,7 @@ pub(crate) struct GroupsBench {
     bootstrap: BootstrapArgs,
     #[command(flatten)]
     temporary: TemporaryClusterArgs,
-    /// Parts to measure [default: all that the cluster allows]
+    /// Parts to measure [default: all that the cluster supports]
     #[arg(long, value_enum, value_delimiter = ',')]
     parts: Vec<GroupsPart>,
     /// Command that is called with `kill ID` and `start ID` to stop and start a broker of an
@@ -30,7 +30,7 @@ pub(crate) struct GroupsBench {
     /// Number of members in the rebalanced group
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(2..=1000))]
     members: u16,
-    /// Number of partitions that they read
+    /// Number of partitions that the group consumes
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     partitions: u16,
     /// Number of rebalances
@@ -39,7 +39,7 @@ pub(crate) struct GroupsBench {
     /// Number of times the coordinator is killed
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     kills: u32,
-    /// Time limit for each result, in seconds; the first round always runs
+    /// Time limit for each measurement, in seconds; the first round always runs
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     within: Option<u64>,
     /// Number of offsets that a new coordinator has to load

@@ -11,10 +11,10 @@ use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, e
 /// `bench<number>/` and deletes them at the end
 #[derive(Debug, Args)]
 pub(crate) struct KvBench {
-    /// Parts to measure [default: all that the cluster allows]
+    /// Parts to measure [default: all that the cluster supports]
     #[arg(long, value_enum, value_delimiter = ',')]
     parts: Vec<KvPart>,
-    /// Number of kills in the parts that kill processes
+    /// Number of times a process is killed in each failure test
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
     kills: u32,
     #[command(flatten)]
@@ -22,7 +22,7 @@ pub(crate) struct KvBench {
     /// Duration of each load test, in seconds
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Also write a picture of the latencies to this file
+    /// Also write an SVG chart of the latencies to this file
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
 }

@@ -11,10 +11,10 @@ use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, e
 /// `bench-<time>-...` and deletes them at the end
 #[derive(Debug, Args)]
 pub(crate) struct MetadataBench {
-    /// Parts to measure [default: all that the cluster allows]
+    /// Parts to measure [default: all that the cluster supports]
     #[arg(long, value_enum, value_delimiter = ',')]
     parts: Vec<MetadataPart>,
-    /// Number of kills in the parts that kill processes
+    /// Number of times a process is killed in each failure test
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
     kills: u32,
     #[command(flatten)]

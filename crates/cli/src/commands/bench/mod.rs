@@ -32,7 +32,7 @@ pub(crate) enum BenchCommand {
     Groups(groups::GroupsBench),
     /// Measure share groups: records per second, latency from producer to acknowledgement
     ShareGroups(share_groups::ShareGroupsBench),
-    /// Measure job queues: jobs per second, latency of one job, lateness of delayed jobs
+    /// Measure job queues: jobs per second, latency per job, lateness of delayed jobs
     Jobs(jobs::JobsBench),
     /// Measure transactions: commits per second, throughput, coordinator failover
     Transactions(transactions::TransactionsBench),

@@ -20,7 +20,7 @@ pub(crate) struct TransactionsBench {
     bootstrap: BootstrapArgs,
     #[command(flatten)]
     temporary: TemporaryClusterArgs,
-    /// Parts to measure [default: all that the cluster allows]
+    /// Parts to measure [default: all that the cluster supports]
     #[arg(long, value_enum, value_delimiter = ',')]
     parts: Vec<TransactionsPart>,
     /// Command that is called with `kill ID` and `start ID` to stop and start a broker of an
@@ -33,10 +33,10 @@ pub(crate) struct TransactionsBench {
     /// Number of times the coordinator is killed
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     kills: u32,
-    /// Time limit for the kills, in seconds; the first always happens
+    /// Time limit for the failover measurement, in seconds; the first round always runs
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     within: Option<u64>,
-    /// Duration of each other measurement, in seconds
+    /// Duration of each of the other measurements, in seconds
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
 }

@@ -39,12 +39,12 @@ pub(crate) struct ApplyArgs {
     /// File in the format of `dmq cluster export`; `-` reads standard input
     #[arg(required_unless_present = "file_option")]
     file: Option<PathBuf>,
-    /// The same file, as an option of `kubectl`
+    /// Alternative to the positional argument, as in `kubectl apply -f`
     #[arg(long = "file", short = 'f', value_name = "FILE", hide = true, conflicts_with = "file")]
     file_option: Option<PathBuf>,
     #[command(flatten)]
     execution: DryRunArgs,
-    /// Also delete topics, users and ACLs, and reset settings, that the file does not list
+    /// Also delete topics, users and ACLs that are not in the file, and reset unlisted settings
     #[arg(long)]
     prune: bool,
 }

@@ -46,10 +46,10 @@ pub(crate) struct ConsumeCommand {
     #[arg(long, value_name = "N", conflicts_with = "count", alias = "last")]
     #[arg(value_parser = clap::value_parser!(u16).range(..=TAIL_MAX))]
     tail: Option<u16>,
-    /// Stop after this number of records
+    /// Stop after this many records
     #[arg(long, short = 'n', value_name = "N", aliases = ["max-messages", "num", "limit"])]
     count: Option<u64>,
-    /// Continue with new records until Ctrl-C
+    /// Keep printing new records until Ctrl-C
     #[arg(long, short)]
     follow: bool,
     /// Read only this partition; can be repeated
@@ -60,10 +60,10 @@ pub(crate) struct ConsumeCommand {
     key: Option<String>,
     /// Read as a member of this consumer group, and commit the offsets
     ///
-    /// The group assigns partitions to this member and continues at its committed offsets. A
-    /// partition without one starts at --from. Offsets are committed every second and at the end,
-    /// after the records have been written to standard output. After a crash, the group may
-    /// therefore deliver records again, but it never skips any.
+    /// The group assigns partitions to this member, which resumes from the committed offsets. A
+    /// partition without a committed offset is read from --from. Offsets are committed every second
+    /// and at the end, after the records have been written to standard output. After a crash, the
+    /// group may therefore deliver records again, but it never skips any.
     ///
     /// Without --follow, the command ends when the group has processed all records that existed at
     /// the start, including those that other members read.

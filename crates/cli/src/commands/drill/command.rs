@@ -35,8 +35,8 @@ pub(crate) struct RunArgs {
     /// Number of repetitions
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     times: u32,
-    /// Pause of each client between two writes of topics or records, in milliseconds [default: 5
-    /// for topics, 10 for records]
+    /// Time each client pauses between topic or record writes, in milliseconds [default: 5 for
+    /// topics, 10 for records]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pause_ms: Option<u32>,
     /// rebalance-storm: number of brokers to kill [default: 4]
@@ -51,13 +51,13 @@ pub(crate) struct RunArgs {
     /// soak: seed of the random faults [default: random]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// upgrade: the `dmq` program of the earlier release
+    /// upgrade: the `dmq` binary of the earlier release
     #[arg(long, value_name = "PATH", required_if_eq("drill", "upgrade"))]
     old: Option<PathBuf>,
-    /// upgrade: return to the earlier release once, before the feature level is raised
+    /// upgrade: roll back to the earlier release once, before the feature level is raised
     #[arg(long, requires = "old")]
     downgrade: bool,
-    /// Add the times of the records around the last fault to the report, for the console
+    /// Include the timing of records around the last fault in the report, for use by the console
     #[arg(long, hide = true)]
     record_times: bool,
     #[command(flatten)]

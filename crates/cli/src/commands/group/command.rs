@@ -24,7 +24,7 @@ use crate::{
 /// Commands for consumer groups and share groups.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
-    /// List groups with their lag, the largest first
+    /// List groups and their lag, highest lag first
     #[command(visible_alias = "ls")]
     List {
         /// List only groups whose id starts with this text
@@ -47,12 +47,12 @@ pub(crate) enum GroupCommand {
         #[command(flatten)]
         change: ConfigArgs,
     },
-    /// Reset the offsets of a group without members; shows the plan unless `--execute` is given
+    /// Reset the offsets of a group that has no members; shows the plan unless `--execute` is given
     Reset(ResetArgs),
     /// List dead letters, the records that a share group does not deliver again, or send them back
     #[command(subcommand)]
     Dead(DeadCommand),
-    /// Delete a group without members, and its offsets
+    /// Delete a group that has no members, including its offsets
     #[command(visible_alias = "rm")]
     Delete {
         /// Id of the group

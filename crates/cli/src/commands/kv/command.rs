@@ -30,9 +30,9 @@ pub(crate) enum KvCommand {
     Put {
         /// Key, for example `app/db`
         key: String,
-        /// JSON; any other text is stored as a string
+        /// JSON value; text that is not valid JSON is stored as a string
         value: String,
-        /// Write only if the key has this revision; 0: only if it does not exist
+        /// Write only if the key is at this revision; 0 means that the key must not exist
         #[arg(long, value_name = "REVISION")]
         if_revision: Option<Revision>,
         /// Delete the key this long after its last write
@@ -41,14 +41,14 @@ pub(crate) enum KvCommand {
         #[command(flatten)]
         sender: SenderArgs,
     },
-    /// Print a value. `-o json` also shows its revision and the age of the response
+    /// Print a value. `-o json` also shows its revision and the staleness of the response
     Get {
         /// Key
         key: String,
-        /// Include every change that was acknowledged before
+        /// Include every change that was acknowledged before this request
         #[arg(long)]
         linearizable: bool,
-        /// Maximum age of the response, such as 50ms
+        /// Maximum staleness of the response, such as 50ms
         #[arg(long, value_name = "TIME", value_parser = parse_age, conflicts_with = "linearizable")]
         max_staleness: Option<Duration>,
         #[command(flatten)]
@@ -59,7 +59,7 @@ pub(crate) enum KvCommand {
     Delete {
         /// Key
         key: String,
-        /// Delete only if the key has this revision
+        /// Delete only if the key is at this revision
         #[arg(long, value_name = "REVISION")]
         if_revision: Option<Revision>,
         #[command(flatten)]
@@ -76,14 +76,14 @@ pub(crate) enum KvCommand {
     },
     /// Print changes until Ctrl-C
     Watch {
-        /// Print only changes of keys that begin with this text
+        /// Print only changes to keys that begin with this text
         #[arg(default_value = "")]
         prefix: String,
         /// Begin after this revision [default: with the next change]
         #[arg(long, value_name = "REVISION")]
         since: Option<Revision>,
     },
-    /// Add to a number and print the result: `dmq kv add visits`
+    /// Add to a counter and print the result: `dmq kv add visits`
     Add {
         /// Key; a missing key counts as 0
         key: String,
@@ -93,9 +93,9 @@ pub(crate) enum KvCommand {
         #[command(flatten)]
         sender: SenderArgs,
     },
-    /// Perform several operations, or none of them
+    /// Perform several operations atomically
     Batch {
-        /// File with the JSON of the REST API; `-` means standard input
+        /// File containing the batch, in the REST API's JSON format; `-` means standard input
         #[arg(default_value = "-")]
         file: String,
         #[command(flatten)]
@@ -103,7 +103,7 @@ pub(crate) enum KvCommand {
     },
     /// Run a command while this process holds a lock: `dmq kv lock backup -- ./backup.sh`
     Lock(LockArgs),
-    /// Run a command while this process is the leader, and try again after it has lost this role
+    /// Run a command while this process is the leader; campaign again if leadership is lost
     Elect(ElectArgs),
     /// Show the size of the store
     Status,

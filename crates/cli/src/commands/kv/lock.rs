@@ -52,9 +52,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The arguments of `dmq kv lock`.
 #[derive(Debug, Args)]
 pub(crate) struct LockArgs {
-    /// Key of the lock
+    /// Key to use as the lock
     name: String,
-    /// Time after which others can get the lock if this process or its network fails
+    /// Session timeout; the lock is released if this process cannot renew its session in time
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_timeout)]
     ttl: Duration,
     /// Maximum time to wait for the lock [default: no limit]
@@ -68,15 +68,15 @@ pub(crate) struct LockArgs {
 /// The arguments of `dmq kv elect`.
 #[derive(Debug, Args)]
 pub(crate) struct ElectArgs {
-    /// Key of the election. Its value is the name of the leader
+    /// Key to use for the election; its value is the leader's name
     name: String,
     /// Name of this candidate [default: host name and process id]
     #[arg(long = "as", value_name = "NAME")]
     candidate: Option<String>,
-    /// Time after which another candidate can lead if this process or its network fails
+    /// Session timeout; leadership is lost if this process cannot renew its session in time
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_timeout)]
     ttl: Duration,
-    /// Command to run while this process leads
+    /// Command to run while this process is the leader
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }

@@ -48,8 +48,8 @@ pub(crate) struct ProduceCommand {
     /// File to read; `-` is standard input, the default
     #[arg(long, short, alias = "input", value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Lines are JSON objects: this field is the key, and the unchanged line is the value.
-    /// `user.id` is the field of a nested object
+    /// Parse each line as a JSON object and use this field as the key; the whole line is the value.
+    /// Use dots for nested fields, as in `user.id`
     #[arg(long, alias = "key-field", value_name = "FIELD", conflicts_with_all = ["json", "key_separator"])]
     key: Option<String>,
     /// Separator between key and value [default: the whole line is the value]
@@ -62,19 +62,19 @@ pub(crate) struct ProduceCommand {
     /// Header for every record; can be repeated
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = parse_header)]
     headers: Vec<(String, String)>,
-    /// Partition of every record [default: chosen by key]
+    /// Partition to write all records to [default: chosen by key]
     #[arg(long, short)]
     partition: Option<i32>,
     /// Required acknowledgement
     #[arg(long, value_enum, default_value_t, allow_negative_numbers = true)]
     acks: AcksArg,
-    /// Compression of batches
+    /// Compression codec for record batches
     #[arg(long, value_enum, default_value_t)]
     compression: CompressionArg,
     /// Maximum rate, in records per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// Time to retry each record: 30s, 2m, or a number of seconds
+    /// How long to keep retrying each record: 30s, 2m, or a number of seconds
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_timeout)]
     delivery_timeout: Duration,
 }

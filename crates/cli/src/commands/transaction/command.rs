@@ -34,7 +34,7 @@ pub(crate) enum TransactionCommand {
     /// List transactional ids
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Show the producer and the partitions of a transactional id
+    /// Show a transactional id's producer and partitions
     Describe {
         /// The transactional id
         id: String,
@@ -43,7 +43,7 @@ pub(crate) enum TransactionCommand {
     },
     /// Find transactions that are open in a partition but unknown to their coordinator
     FindHanging(FindHangingArgs),
-    /// Abort the transaction of a transactional id, or a hanging transaction in one partition
+    /// Abort a transactional id's open transaction, or a hanging transaction in one partition
     Abort(AbortArgs),
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct ListArgs {
     /// Show only ids in this state; can be repeated
     #[arg(long = "state", value_name = "STATE", value_parser = STATES)]
     states: Vec<String>,
-    /// Show only transactions that began longer ago than this, such as 15m
+    /// Show only transactions that have been open for longer than this, such as 15m
     #[arg(long, value_name = "TIME", value_parser = parse_age)]
     longer_than: Option<Duration>,
     #[command(flatten)]
@@ -68,8 +68,8 @@ pub(crate) struct FindHangingArgs {
     /// Search only the partitions of this topic
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Ignore transactions whose last record is newer than this. Must exceed the timeout of all
-    /// transactions
+    /// Ignore transactions whose last record is newer than this. Must exceed the longest
+    /// transaction timeout
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse_age)]
     idle_for: Duration,
     #[command(flatten)]
@@ -85,7 +85,7 @@ pub(crate) struct AbortArgs {
     /// The partition of a hanging transaction
     #[arg(long, value_name = "TOPIC:PARTITION", value_parser = parse_partition, requires = "start_offset")]
     partition: Option<TopicPartition>,
-    /// The start offset of the hanging transaction, as `find-hanging` prints it
+    /// The start offset of the hanging transaction, as printed by `find-hanging`
     #[arg(long, value_name = "OFFSET", requires = "partition")]
     start_offset: Option<i64>,
     #[command(flatten)]

@@ -29,11 +29,12 @@ const ADD_BROKER: &str = "to add a broker to the running cluster, use `dmq broke
 /// Start a cluster and run it until Ctrl-C.
 #[derive(Debug, Args)]
 pub(crate) struct UpCommand {
-    /// Number of metadata nodes in the built-in cluster; odd, at most 9 [default: 3, or as before
-    /// in this directory]
+    /// Number of metadata nodes in the built-in cluster; odd, at most 9 [default: 3, or as in the
+    /// previous run in this directory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(super) nodes: Option<u16>,
-    /// Number of brokers in the built-in cluster [default: 3, or as before in this directory]
+    /// Number of brokers in the built-in cluster [default: 3, or as in the previous run in this
+    /// directory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=50))]
     pub(super) brokers: Option<u16>,
     /// Add N to all default ports, to run the built-in cluster next to another one. Later runs in
@@ -47,8 +48,8 @@ pub(crate) struct UpCommand {
     /// Store all data in a temporary directory and delete it at the end
     #[arg(long, conflicts_with = "data_dir")]
     pub(super) ephemeral: bool,
-    /// Encrypt all connections and enforce permissions. Creates the certificates and files for
-    /// clients in `data/security`
+    /// Encrypt all connections and enforce permissions. Creates certificates and client
+    /// configuration files in `data/security`
     #[arg(long)]
     pub(super) secure: bool,
     /// Use this Postgres server; each metadata node gets its own database, created if missing
@@ -63,7 +64,7 @@ pub(crate) struct UpCommand {
     /// Do not serve the web console
     #[arg(long)]
     no_console: bool,
-    /// Do not print the log output of the processes; their log files still contain it
+    /// Do not print the processes' log output; it is still written to their log files
     #[arg(long, short)]
     quiet: bool,
     #[command(flatten)]

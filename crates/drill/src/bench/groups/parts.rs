@@ -26,11 +26,11 @@ pub enum GroupsPart {
     Start,
     /// One member joins a stable group: time until every member has its partitions
     Join,
-    /// Commits of one offset each to one coordinator, 256 at a time
+    /// Single-offset commits to one coordinator, 256 at a time
     Commits,
     /// The coordinator is killed: time until all members have committed again
     Outage,
-    /// The coordinator of many offsets is killed: time until they can be read again
+    /// A coordinator that stores many offsets is killed: time until they can be read again
     Load,
 }
 
@@ -48,7 +48,7 @@ pub struct GroupsOptions {
     pub parts: Vec<GroupsPart>,
     /// Number of members in the rebalanced group.
     pub members: usize,
-    /// Number of partitions that they read.
+    /// Number of partitions that the group consumes.
     pub partitions: usize,
     /// Number of rebalances.
     pub rebalances: u32,

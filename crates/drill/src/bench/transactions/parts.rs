@@ -20,11 +20,11 @@ const PARTITIONS_PER_TRANSACTION: usize = 3;
 /// A part of the benchmark. The comments are the descriptions in the help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum TransactionsPart {
-    /// One producer, transactions of one record each, one after the other
+    /// One producer that runs single-record transactions sequentially
     Sequential,
-    /// Many producers, transactions of one record in each of three partitions
+    /// Many producers; each transaction writes one record to each of three partitions
     Concurrent,
-    /// Records per second in transactions of 100 ms, compared with none
+    /// Records per second with 100 ms transactions, compared with no transactions
     Throughput,
     /// The coordinator is killed: time until the next commit
     Outage,
@@ -41,7 +41,7 @@ pub struct TransactionsOptions {
     pub kills: u32,
     /// No kill happens after this time, except the first.
     pub time_limit: Option<Duration>,
-    /// Duration of each other measurement.
+    /// Duration of each of the other measurements.
     pub duration: Duration,
 }
 
