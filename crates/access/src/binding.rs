@@ -158,7 +158,7 @@ fn any_host() -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidAcl {
     /// A string is empty or too long.
-    #[error("the {field} of the ACL has {bytes} bytes; it must have 1 to {max}")]
+    #[error("the ACL's {field} is {bytes} bytes long; it must be 1 to {max} bytes")]
     Length {
         /// The field.
         field: &'static str,

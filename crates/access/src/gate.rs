@@ -189,8 +189,8 @@ impl fmt::Display for Denial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { operation, resource_type, name } = self;
         match name {
-            Some(name) => write!(f, "the permission {operation} on {resource_type} `{name}` is missing"),
-            None => write!(f, "the permission {operation} on any {resource_type} is missing"),
+            Some(name) => write!(f, "missing {operation} permission on {resource_type} `{name}`"),
+            None => write!(f, "missing {operation} permission on any {resource_type}"),
         }
     }
 }

@@ -22,8 +22,8 @@ pub struct RoleName(Arc<str>);
 /// The text is not the name of a role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "a role is `Role:` and a name, with at most {PRINCIPAL_BYTES_MAX} bytes and without control characters or \
-     white space at its ends"
+    "a role must have the form `Role:<name>`, be at most {PRINCIPAL_BYTES_MAX} bytes long, and contain no \
+     control characters or leading or trailing white space"
 )]
 pub struct InvalidRoleName;
 

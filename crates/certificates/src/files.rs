@@ -28,7 +28,7 @@ pub enum CertificateError {
         problem: String,
     },
     /// The key of a CA does not belong to its certificate, or `dmq` has not created the CA.
-    #[error("{key} is not the key of a CA in {certificate} that `dmq` has created")]
+    #[error("{key} does not match a CA in {certificate} that was created by `dmq`")]
     ForeignKey {
         /// The file with the key.
         key: PathBuf,
@@ -36,7 +36,7 @@ pub enum CertificateError {
         certificate: &'static str,
     },
     /// No CA in a directory has signed a certificate.
-    #[error("no CA whose key is in {directory} has signed {certificate}")]
+    #[error("{certificate} was not signed by a CA whose key is in {directory}")]
     ForeignCertificate {
         /// The file with the certificate.
         certificate: PathBuf,

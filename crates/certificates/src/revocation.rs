@@ -183,6 +183,6 @@ mod tests {
         assert_eq!(opened.name, former.name);
         write(&directory.path().join("ca.crt"), other.certificate(), 0o644).unwrap();
         let error = CertificateAuthority::open(directory.path()).err().unwrap();
-        assert!(error.to_string().ends_with("that `dmq` has created"), "{error}");
+        assert!(error.to_string().ends_with("that was created by `dmq`"), "{error}");
     }
 }

@@ -52,8 +52,8 @@ impl BootstrapArgs {
         // A named context also has priority over --metadata.
         if connection.context.is_none() && !may_include(&cluster, &connection.metadata) {
             return Err(Failure::usage(
-                "--metadata or DMQ_METADATA names another cluster than the configured brokers; name its \
-                 brokers with --bootstrap HOST:PORT",
+                "--metadata or DMQ_METADATA points to a different cluster than the configured brokers; \
+                 specify that cluster's brokers with --bootstrap HOST:PORT",
             ));
         }
         match cluster {

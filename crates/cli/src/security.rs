@@ -165,7 +165,9 @@ fn refuse_unused_password(file: Option<&PathBuf>, variable: Option<&PathBuf>) ->
     match file.filter(|_| file != variable) {
         Some(file) => {
             let file = file.display();
-            Err(Failure::usage(format!("`{file}` has the password for a login; add --user NAME")))
+            Err(Failure::usage(format!(
+                "`{file}` contains a login password, but no user was specified; add --user NAME"
+            )))
         }
         None => Ok(()),
     }

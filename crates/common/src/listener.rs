@@ -57,7 +57,7 @@ pub struct Listener {
 pub enum InvalidListener {
     /// The name is empty, too long, or has other characters.
     #[error(
-        "the name of a listener must have 1 to {LISTENER_NAME_LENGTH_MAX} characters from a-z A-Z 0-9 . _ -"
+        "a listener name must consist of 1 to {LISTENER_NAME_LENGTH_MAX} characters from a-z A-Z 0-9 . _ -"
     )]
     Name,
     /// The text does not have the form `NAME://host:port`.

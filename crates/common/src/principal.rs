@@ -33,13 +33,16 @@ pub enum InvalidPrincipalName {
     #[error("the principal does not start with `User:`; write `User:alice`")]
     Type,
     /// The text is too long.
-    #[error("the principal has {length} bytes; the maximum is {PRINCIPAL_BYTES_MAX}")]
+    #[error("the principal is {length} bytes long; the maximum is {PRINCIPAL_BYTES_MAX}")]
     TooLong {
         /// The length of the text, in bytes.
         length: usize,
     },
     /// The part after `User:` is not a name.
-    #[error("the user name is empty, `*`, or contains a control character or white space at its ends")]
+    #[error(
+        "the user name must not be empty or `*`, or contain control characters or leading or trailing \
+         white space"
+    )]
     Name,
 }
 

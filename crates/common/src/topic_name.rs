@@ -41,7 +41,7 @@ pub enum InvalidTopicName {
     )]
     Empty,
     /// The name is too long.
-    #[error("the topic name has {length} characters; the maximum is {TOPIC_NAME_LENGTH_MAX}")]
+    #[error("the topic name is {length} characters long; the maximum is {TOPIC_NAME_LENGTH_MAX}")]
     TooLong {
         /// The length of the name, in bytes.
         length: usize,

@@ -73,7 +73,7 @@ impl Readiness {
     /// partitions and hosts, and everyone may send the request.
     pub fn hide_details(&mut self) {
         for check in &mut self.checks {
-            check.detail = "the reason is visible with the permission Describe on the cluster".to_owned();
+            check.detail = "viewing the reason requires Describe permission on the cluster".to_owned();
         }
     }
 }

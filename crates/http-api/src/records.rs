@@ -477,8 +477,8 @@ impl TryFrom<String> for StartOffset {
                 let offset = || parse_non_negative(other).map(|offset| Self::At(Offset(offset)));
                 since.or_else(offset).ok_or_else(|| {
                     format!(
-                        "`{other}` is not a valid start; use an offset from 0, `earliest`, `latest` or \
-                         `timestamp:<Unix milliseconds>`"
+                        "`{other}` is not a valid start position; use a non-negative offset, `earliest`, \
+                         `latest` or `timestamp:<Unix milliseconds>`"
                     )
                 })
             }

@@ -14,7 +14,7 @@ const ACCESS_TOKEN_TYPES: [&str; 4] = ["jwt", "at+jwt", "application/jwt", "appl
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum TokenError {
     /// The text is not a signed token.
-    #[error("the token is not a JWT with a signature")]
+    #[error("the token is not a signed JWT")]
     Malformed,
     /// The header names another algorithm, such as `none` or one with a shared secret.
     #[error("the token is not signed with RS256, ES256 or EdDSA")]

@@ -222,7 +222,7 @@ async fn disk_of(dir: &LogDir, partitions: &Partitions) -> Check {
             explain::disk::check(space.free_bytes, space.total_bytes, needed)
         }
         Ok(Err(error)) => check(explain::disk::CHECK, true, format!("the free space is unknown: {error}")),
-        Err(_) => check(explain::disk::CHECK, true, "the free space is unknown: the disk does not respond"),
+        Err(_) => check(explain::disk::CHECK, true, "the free space is unknown: the disk is not responding"),
     }
 }
 
@@ -269,7 +269,7 @@ fn transactions(transactions: &Transactions, partitions: &Partitions) -> Check {
     let late: Vec<_> = partitions.all().iter().filter_map(late).collect();
     let Some((name, first)) = late.iter().min() else { return check };
     let detail = format!(
-        "{}; {} partitions have a transaction that stays open, for example {name} since offset {first}; \
+        "{}; {} partitions have a long-running open transaction, for example {name} since offset {first}; \
          `read_committed` consumers wait for it; see `dmq transaction find-hanging`",
         check.detail,
         late.len()

@@ -173,7 +173,7 @@ impl KvGateway {
 fn no_response(may_have_effect: bool, failure: Option<HttpError>) -> Problem {
     let reason = failure.map_or_else(|| "all of them failed recently".to_owned(), |error| error.to_string());
     let code = if may_have_effect { ErrorCode::CommitUnknown } else { ErrorCode::QuorumUnavailable };
-    Problem::new(code, format!("no metadata node responds: {reason}"))
+    Problem::new(code, format!("no metadata node responded: {reason}"))
 }
 
 /// Forwards a request to a metadata node, which processes it for the user. The node does not know

@@ -19,7 +19,7 @@ pub fn die_with_parent() {
     };
     #[cfg(target_os = "linux")]
     if let Err(error) = nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL) {
-        eprintln!("cannot detect the end of the parent process {parent}: {error}");
+        eprintln!("cannot watch for the exit of parent process {parent}: {error}");
     }
     #[cfg(not(target_os = "linux"))]
     poll_parent(parent);

@@ -275,7 +275,7 @@ impl CertificateFiles {
             None => return Err(invalid(format!("the certificate does not contain the URI {name}"))),
         }
         nodes.verify_client_cert(certificate, intermediates, UnixTime::now()).map_err(|error| {
-            invalid(format!("{error}; it must be signed by {CA_FILE} and not be expired"))
+            invalid(format!("{error}; it must be signed by {CA_FILE} and must not have expired"))
         })?;
         let key = self.contents.get(&key_file).map(Vec::as_slice).unwrap_or_default();
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| self.invalid(&key_file, error))?;

@@ -58,13 +58,13 @@ pub struct QuotaEntity {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidQuotaEntity {
     /// The entity is empty.
-    #[error("the quota names neither a user, nor a client id, nor an address")]
+    #[error("the quota must specify a user, a client id or an address")]
     Empty,
     /// The entity combines an address with a user or a client id.
     #[error("a quota for an address cannot also name a user or a client id")]
     Combination,
     /// A name is empty or too long.
-    #[error("the {field} of the quota has {bytes} bytes; it must have 1 to {QUOTA_TARGET_BYTES_MAX}")]
+    #[error("the quota's {field} is {bytes} bytes long; it must be 1 to {QUOTA_TARGET_BYTES_MAX} bytes")]
     Length {
         /// The field.
         field: &'static str,

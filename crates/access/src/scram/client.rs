@@ -49,7 +49,7 @@ impl ClientKeys {
         let bare = first.strip_prefix(GS2_HEADER).unwrap_or(first);
         let is_response = bare.rsplit_once(",r=").is_some_and(|(_, own)| nonce.starts_with(own));
         if !is_response {
-            return Err(ScramError::Malformed("the nonce differs from that of the client"));
+            return Err(ScramError::Malformed("the nonce does not start with the client's nonce"));
         }
         let without_proof = format!("c={},r={nonce}", STANDARD.encode(GS2_HEADER));
         let signed = format!("{bare},{text},{without_proof}");

@@ -52,13 +52,13 @@ pub enum InvalidScramCredential {
         iterations: u32,
     },
     /// The salt is empty or too long.
-    #[error("the salt has {bytes} bytes; it must have 1 to {SCRAM_SALT_BYTES_MAX}")]
+    #[error("the salt is {bytes} bytes long; it must be 1 to {SCRAM_SALT_BYTES_MAX} bytes")]
     Salt {
         /// The length of the salt.
         bytes: usize,
     },
     /// A key has the wrong length for the mechanism.
-    #[error("a key has {bytes} bytes; {mechanism} requires {}", mechanism.key_length())]
+    #[error("a key is {bytes} bytes long; {mechanism} requires {}", mechanism.key_length())]
     Key {
         /// The mechanism.
         mechanism: ScramMechanism,

@@ -111,10 +111,10 @@ impl Exchange {
     pub fn finish(self, last: &[u8]) -> Result<ScramLogin, ScramError> {
         let last = ClientFinal::parse(last)?;
         if last.gs2_header != self.first.gs2_header.as_bytes() {
-            return Err(ScramError::Malformed("c= differs from the first message"));
+            return Err(ScramError::Malformed("the channel binding (c=) does not match the first message"));
         }
         if !self.accepts_nonce(last.nonce) {
-            return Err(ScramError::Malformed("the nonce differs from that of the server"));
+            return Err(ScramError::Malformed("the nonce does not match the server's nonce"));
         }
         let mechanism = self.credential.mechanism;
         let signed = format!("{},{},{}", self.first.bare, self.reply, last.without_proof);

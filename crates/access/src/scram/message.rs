@@ -104,7 +104,7 @@ fn decode_name(name: &str) -> Result<Cow<'_, str>, ScramError> {
         let (character, rest) = match (part.strip_prefix("2C"), part.strip_prefix("3D")) {
             (Some(rest), _) => (',', rest),
             (_, Some(rest)) => ('=', rest),
-            (None, None) => return Err(malformed("the user name contains `=` that is not escaped")),
+            (None, None) => return Err(malformed("the user name contains an unescaped `=`")),
         };
         decoded.push(character);
         decoded.push_str(rest);

@@ -45,9 +45,9 @@ fn resources_are_divided_and_denials_are_reported() {
     assert_eq!(
         texts,
         [
-            "the permission Read on Topic `b` is missing",
-            "the permission Read on Group `a` is missing",
-            "the permission Write on any Topic is missing",
+            "missing Read permission on Topic `b`",
+            "missing Read permission on Group `a`",
+            "missing Write permission on any Topic",
         ]
     );
 }

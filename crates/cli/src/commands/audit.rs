@@ -122,8 +122,8 @@ fn explain_missing_log(failure: Failure) -> Failure {
     if !failure.message.contains("does not exist") {
         return failure;
     }
-    let message = "there is no audit log; it needs `security.authorization` = `report` or `enforce`\n     \
-                   `dmq metadata history` shows all changes";
+    let message = "there is no audit log; it requires `security.authorization` = `report` or \
+                   `enforce`\n     `dmq metadata history` shows all changes";
     Failure { message: message.to_owned(), ..failure }
 }
 

@@ -78,7 +78,7 @@ fn of_clocks(here: u64, there: u64) -> Finding {
     }
     let direction = if here > there { "ahead of" } else { "behind" };
     let text = format!(
-        "the clock of this machine is {} {direction} the controller's: synchronize both with NTP",
+        "this machine's clock is {} {direction} the controller's: synchronize both with NTP",
         count(difference / 1_000, "second"),
     );
     Finding { severity: Some(Severity::Warning), text, next: Vec::new() }
@@ -107,8 +107,8 @@ fn of_listeners(broker: BrokerId, results: Vec<(Endpoint, Result<(), String>)>) 
     let (_, error) = results.into_iter().next()?;
     let reason = error.err().unwrap_or_default();
     let text = format!(
-        "Kafka clients on this machine cannot use broker {broker}: {reason}; they need the address that \
-         `advertisedHost` in services.json names"
+        "Kafka clients on this machine cannot use broker {broker}: {reason}; they must be able to reach \
+         the `advertisedHost` in services.json"
     );
     Some(Finding {
         severity: Some(Severity::Error),
@@ -147,7 +147,7 @@ mod tests {
         assert_eq!((found.severity, found.text.contains("at localhost:9092")), (None, true), "{found:?}");
         let found = check(vec![(address("internal"), refused())]);
         assert_eq!(found.severity, Some(Severity::Error));
-        assert!(found.text.contains("connection refused; they need"), "{found:?}");
+        assert!(found.text.contains("connection refused; they must"), "{found:?}");
         assert_eq!(of_listeners(BrokerId(101), Vec::new()), None);
     }
 

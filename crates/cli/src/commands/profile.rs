@@ -72,9 +72,9 @@ impl Target {
         let found = find_started(member);
         match found.as_slice() {
             [pid] => Ok(*pid),
-            [] => Err(Failure::failed(format!("{member} does not run on this machine"))),
+            [] => Err(Failure::failed(format!("{member} is not running on this machine"))),
             _ => Err(Failure::usage(format!(
-                "{member} runs {} times on this machine; use one of the process ids {found:?}",
+                "{member} matches {} processes on this machine; use one of the process ids {found:?}",
                 found.len()
             ))),
         }

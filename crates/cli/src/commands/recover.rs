@@ -185,8 +185,8 @@ impl RecoverArgs {
         if is_complete || self.allow_missing || self.dry_run {
             return Ok(());
         }
-        let message = "some logs are unknown, and could have the newest records: start these brokers, or use \
-                       --allow-missing if they are lost";
+        let message = "some logs could not be inspected and may contain the newest records; start their \
+                       brokers, or use --allow-missing if the logs are lost";
         Err(Failure::failed(message))
     }
 }
@@ -263,11 +263,11 @@ async fn check_stopped(connection: &ConnectionArgs) -> Result<(), Failure> {
     let nodes = QuorumView::fetch(&connection.http(), &connection.nodes()?).await;
     let Some(running) = nodes.0.iter().find(|node| node.status.is_some()) else { return Ok(()) };
     let advice = if nodes.leader().is_some() {
-        "the quorum works; replace lost nodes with `dmq raft members`"
+        "the quorum is still available; replace lost nodes with `dmq raft members`"
     } else {
         "stop all metadata nodes first"
     };
-    Err(Failure::new(Exit::Refused, format!("a metadata node runs at {}: {advice}", running.url)))
+    Err(Failure::new(Exit::Refused, format!("a metadata node is running at {}: {advice}", running.url)))
 }
 
 #[cfg(test)]

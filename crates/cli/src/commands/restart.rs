@@ -123,8 +123,9 @@ async fn select_members(cluster: &UpCluster) -> Result<Vec<Member>, Failure> {
     for broker in brokers.filter(|broker| broker.status == BrokerStatus::Offline) {
         let name = broker_name(broker.broker_id);
         if cluster.members.iter().all(|member| member.name != name) {
-            stopped
-                .push(format!("{name} is OFFLINE, and `dmq up` does not run it; see `dmq cluster status`"));
+            stopped.push(format!(
+                "{name} is OFFLINE, and `dmq up` does not manage it; see `dmq cluster status`"
+            ));
         }
     }
     if stopped.is_empty() { Ok(members) } else { Err(Failure::failed(stopped.join("\n     "))) }
@@ -161,7 +162,7 @@ async fn wait_until_healthy(observer: &Observer, members: &[Member]) -> Result<L
     });
     healthy.await.map_err(|error| {
         Failure::failed(format!(
-            "{error}\n     `dmq cluster status` shows all problems. Solve them, then run the command again"
+            "{error}\n     `dmq cluster status` shows all problems. Fix them, then run the command again"
         ))
     })
 }

@@ -166,7 +166,7 @@ fn read_password(input: impl Read, origin: &str) -> Result<String, Failure> {
     let password = text.trim_end_matches(['\r', '\n']);
     if password.is_empty() || text.len() as u64 > PASSWORD_BYTES_MAX {
         return Err(Failure::usage(format!(
-            "the password from {origin} has {} bytes; it must have 1 to {PASSWORD_BYTES_MAX}",
+            "the password from {origin} is {} bytes long; it must be 1 to {PASSWORD_BYTES_MAX} bytes",
             password.len()
         )));
     }
@@ -270,7 +270,7 @@ mod tests {
     fn a_password_is_one_short_line() {
         let read = |text: &str| read_password(text.as_bytes(), "a test").map_err(|error| error.message);
         assert_eq!(read("pencil\r\n"), Ok("pencil".to_owned()));
-        assert!(read("\n").unwrap_err().contains("has 0 bytes"));
+        assert!(read("\n").unwrap_err().contains("is 0 bytes long"));
         assert!(read(&"x".repeat(1025)).is_err());
     }
 }

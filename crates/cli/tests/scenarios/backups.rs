@@ -152,7 +152,11 @@ async fn the_metadata_is_recovered_from_a_broker() {
     let written = records(&shell, "orders").await;
     kafka(&cluster).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
     let refused = shell.run(&["metadata", "recover", "--id", "4"]).await;
-    assert!(refused.exit == 3 && refused.stderr.contains("the quorum works"), "{}", refused.stderr);
+    assert!(
+        refused.exit == 3 && refused.stderr.contains("the quorum is still available"),
+        "{}",
+        refused.stderr
+    );
 
     let (lost, urls): (Vec<_>, _) = (cluster.observer().nodes().collect(), cluster.observer().urls());
     for node in lost {

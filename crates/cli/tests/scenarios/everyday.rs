@@ -101,7 +101,7 @@ async fn keys(shell: &Shell) {
 
     let missing = shell.run(&["produce", "orders", "--file", ORDERS, "--key", "sku"]).await;
     assert_eq!((missing.exit, missing.stdout.as_str()), (1, ""));
-    assert!(missing.stderr.contains("line 1: the field `sku` for the key is missing"), "{}", missing.stderr);
+    assert!(missing.stderr.contains("line 1: the key field `sku` is missing"), "{}", missing.stderr);
     assert_eq!(shell.run(&["produce", "orders", "--file", "no-such-file"]).await.exit, 2);
     let file_only = shell.run(&["produce", ORDERS]).await;
     assert_eq!((file_only.exit, file_only.stdout.as_str()), (1, ""));

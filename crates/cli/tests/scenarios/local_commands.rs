@@ -103,7 +103,7 @@ fn a_broker_without_a_services_file_names_the_one_of_up() {
 fn a_profile_needs_a_running_process_and_perf() {
     let directory = tempfile::tempdir().unwrap();
     let (exit, _, error) = dmq(directory.path(), &["node", "profile", "broker-999999"]);
-    assert!(exit == 1 && error.contains("broker-999999 does not run on this machine"), "{exit}: {error}");
+    assert!(exit == 1 && error.contains("broker-999999 is not running on this machine"), "{exit}: {error}");
     let own_id = std::process::id().to_string();
     let mut command = Command::new(env!("CARGO_BIN_EXE_dmq"));
     // The directory contains no programs.

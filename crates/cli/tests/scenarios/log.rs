@@ -207,7 +207,7 @@ fn verify_reports_damage_and_changes_nothing() {
     let output = dmq(&["log", "verify", text(dir.path())]);
     assert_eq!(output.exit, 6, "{}", output.stdout);
     assert!(output.stdout.contains("orders-0: DAMAGED"), "{}", output.stdout);
-    let expected = "  damage: 00000000000000000000.log: offsets 0 to 2: the CRC-32C of the batch is ";
+    let expected = "  damage: 00000000000000000000.log: offsets 0 to 2: the batch's CRC-32C is ";
     assert!(output.stdout.contains(expected), "{}", output.stdout);
     assert!(output.stdout.contains("  damage: 00000000000000000000.frames: "), "{}", output.stdout);
     assert!(output.stderr.contains("2 of 2 partitions are damaged"), "{}", output.stderr);
@@ -223,7 +223,7 @@ fn verify_reports_damage_and_changes_nothing() {
     let orders = dir.path().join("orders-0");
     let batches =
         json_of(&["log", "inspect", text(&orders), "-o", "json"])["partitions"][0]["batches"].clone();
-    assert!(batches[0]["problem"].as_str().unwrap().starts_with("the CRC-32C of the batch"), "{batches}");
+    assert!(batches[0]["problem"].as_str().unwrap().starts_with("the batch's CRC-32C"), "{batches}");
     assert_eq!(batches[1]["baseOffset"], 2, "the index contains the start of the next batch");
     assert!(contents(dir.path()) == before, "the command changed a file");
 }

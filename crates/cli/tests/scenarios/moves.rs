@@ -125,7 +125,7 @@ async fn an_interrupted_drain_continues() {
     let output = tokio::task::spawn_blocking(move || drain.wait_with_output().unwrap()).await.unwrap();
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{message}");
-    assert!(message.contains("Run the same command again for the rest"), "{message}");
+    assert!(message.contains("Run the same command again to move the remaining replicas"), "{message}");
     assert_eq!(throttle(&cluster).await, previous, "the command restores the settings");
 
     let drained = run(&metadata, &["broker", "drain", "101", "--throttle", "0"]).await;

@@ -102,11 +102,11 @@ fn check(request: &AckRequest) -> Result<(), Problem> {
     }
     let length = request.error.as_ref().map_or(0, String::len);
     if length > REASON_BYTES_MAX {
-        let detail = format!("`error` has {length} bytes; the maximum is {REASON_BYTES_MAX}");
+        let detail = format!("`error` is {length} bytes long; the maximum is {REASON_BYTES_MAX}");
         return Err(invalid("error", detail));
     }
     if request.error.is_some() && !request.reject {
-        return Err(invalid("error", "`error` is the reason for `\"reject\": true`".to_owned()));
+        return Err(invalid("error", "`error` can only be used with `\"reject\": true`".to_owned()));
     }
     Ok(())
 }

@@ -137,7 +137,7 @@ pub(super) fn check_support(context: &Context) -> Result<(), Problem> {
         return Ok(());
     }
     let detail =
-        "polls work again when the upgrade of the cluster is finished and its feature level is raised";
+        "polling is unavailable until the cluster upgrade is finished and the feature level is raised";
     Err(Problem::new(ErrorCode::NotReady, detail))
 }
 
@@ -253,7 +253,7 @@ impl GroupPoll<'_> {
                 Err(error) if error.code == ErrorCode::PermissionDenied => return Err(error),
                 // The group starts in a partition when its leader responds.
                 Err(error) if error.code == ErrorCode::UnknownGroup => {
-                    let detail = "the leader of a partition does not respond";
+                    let detail = "a partition leader is not responding";
                     problem.get_or_insert_with(|| Problem::new(ErrorCode::LeaderUnreachable, detail));
                 }
                 Err(error) => {
@@ -282,8 +282,10 @@ impl GroupPoll<'_> {
             }
         }
         if total > POLL_PARTITIONS_MAX {
-            let detail =
-                format!("`topics` have {total} partitions in total; the maximum is {POLL_PARTITIONS_MAX}");
+            let detail = format!(
+                "the requested topics have {total} partitions in total; the maximum is \
+                     {POLL_PARTITIONS_MAX}"
+            );
             return Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"));
         }
         leaders.sort_unstable();

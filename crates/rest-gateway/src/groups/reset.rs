@@ -199,7 +199,7 @@ fn new_offset(
 ) -> Result<i64, Problem> {
     let unreachable = || {
         let TopicPartition { topic, partition } = partition;
-        let detail = format!("the leader of {topic}-{partition} does not respond");
+        let detail = format!("the leader of {topic}-{partition} is not responding");
         Problem::new(ErrorCode::LeaderUnreachable, detail)
     };
     let (start, end) = *bounds.get(partition).ok_or_else(unreachable)?;

@@ -186,7 +186,7 @@ impl LineReader {
     fn too_long(&mut self) -> Problem {
         self.ended = true;
         self.buffer.clear();
-        let detail = format!("a line has more than {LINE_BYTES_MAX} bytes, which is the maximum");
+        let detail = format!("a line exceeds the maximum length of {LINE_BYTES_MAX} bytes");
         Problem::new(ErrorCode::RecordTooLarge, detail).with("bound", LINE_BYTES_MAX)
     }
 }

@@ -80,7 +80,7 @@ pub(crate) async fn import(
     };
     let body = timeout(TRANSFER_TIMEOUT, to_bytes(request.into_body(), bytes_max)).await;
     let Ok(Ok(records)) = body else {
-        let detail = format!("the body did not arrive, or has more than {IMPORT_BYTES_MAX} bytes");
+        let detail = format!("the body did not arrive, or is larger than {IMPORT_BYTES_MAX} bytes");
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };
     let (own, end, bytes) = (Arc::clone(&replica), query.end, records.len());

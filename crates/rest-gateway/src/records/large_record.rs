@@ -78,7 +78,7 @@ impl LargeRecord {
             consumer.next().await
         };
         let fetched = timeout(READ_TIMEOUT, fetch).await.map_err(|_| {
-            let detail = format!("the leader of {topic}-{partition} does not respond");
+            let detail = format!("the leader of {topic}-{partition} is not responding");
             Problem::new(ErrorCode::LeaderUnreachable, detail)
         })?;
         let fetched = fetched.map_err(|error| from_consume_error(&error))?;

@@ -86,8 +86,8 @@ fn trace_local(
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
     let Some(batch) = context.kafka.trace(&replica, offset).map_err(problem)? else {
         let detail = format!(
-            "broker {} does not know who wrote offset {offset} of {name}-{partition}: brokers remember only \
-             their latest batches since their start",
+            "broker {} does not know who wrote offset {offset} of {name}-{partition}: a broker tracks \
+             only the most recent batches since it started",
             context.broker_id,
         );
         return Err(Problem::new(ErrorCode::TraceGone, detail)

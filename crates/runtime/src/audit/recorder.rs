@@ -107,7 +107,7 @@ pub(super) fn lost_entries(process: &str, count: u64) -> AuditEntry {
         count,
         user: None,
         address: None,
-        detail: "events are missing, because there were too many".to_owned(),
+        detail: "events were dropped because too many occurred".to_owned(),
         version: None,
     }
 }

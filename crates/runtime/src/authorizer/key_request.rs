@@ -50,7 +50,7 @@ impl KeyRequest {
         let url = format!("{}{DESCRIPTION}", self.issuer.trim_end_matches('/'));
         let description: Description = parse(&url, &get(&connector, &url).await?)?;
         if description.issuer != self.issuer {
-            return Err(format!("{url} describes the issuer `{}`", description.issuer.escape_debug()));
+            return Err(format!("{url} reports a different issuer, `{}`", description.issuer.escape_debug()));
         }
         let url = description.jwks_uri;
         let keys = get(&connector, &url).await?;

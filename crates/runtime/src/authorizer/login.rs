@@ -235,11 +235,11 @@ impl Authorizer {
     /// Returns the reason.
     pub fn check_credentials(&self, session: &ClientSession) -> Result<(), &'static str> {
         if !session.has_valid_certificate() {
-            return Err("the certificate of the client has expired or was revoked");
+            return Err("the client's certificate has expired or was revoked");
         }
         match session.login() {
             Some(login) if !self.is_valid(login) => {
-                Err("the password or the token of the client was changed or deleted, or has expired")
+                Err("the client's password or token was changed or deleted, or has expired")
             }
             _ => Ok(()),
         }

@@ -42,7 +42,7 @@ pub async fn authorize(State(authorizer): State<Arc<Authorizer>>, request: Reque
         response = next.run(Request::from_parts(parts, body)) => response,
         // A request can wait for records after its user was deleted.
         () = permissions.login_end() => {
-            let detail = "the password or the token was changed or deleted, or has expired during the request";
+            let detail = "the password or token was changed, was deleted or expired during the request";
             refuse(Problem::new(ErrorCode::NotAuthenticated, detail))
         }
     }
@@ -259,8 +259,7 @@ async fn identify(
             Arc::new(session)
         }
         None => authorizer.identify(session).ok_or_else(|| {
-            let detail =
-                "no rule in `security.certificateNames` maps the subject of the certificate to a user";
+            let detail = "no rule in `security.certificateNames` maps the certificate's subject to a user";
             Problem::new(ErrorCode::NotAuthenticated, detail)
         })?,
     };

@@ -43,7 +43,7 @@ impl Body for StallTimeoutBody {
         let timeout = this.timeout;
         let timer = this.timer.get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
         ready!(timer.as_mut().poll(cx));
-        let message = format!("no data of the request body arrived for {} ms", timeout.as_millis());
+        let message = format!("no request body data arrived for {} ms", timeout.as_millis());
         Poll::Ready(Some(Err(message.into())))
     }
 

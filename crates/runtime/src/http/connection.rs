@@ -118,7 +118,7 @@ pub(super) async fn serve(
         () = identity.certificate_end() => {
             tracing::info!(
                 event = "http.connection_cut", %peer,
-                "connection closed: the certificate of the client has expired or was revoked"
+                "connection closed: the client's certificate has expired or was revoked"
             );
             connection.as_mut().graceful_shutdown();
             let Ok(result) = tokio::time::timeout(LINGER, connection).await else { return };
@@ -199,7 +199,7 @@ fn encrypt_urls(response_headers: &mut HeaderMap) {
 /// Returns the response for a request whose handler panicked. The process continues.
 fn internal_error(panic: &(dyn Any + Send)) -> Response<Body> {
     tracing::error!(event = "http.handler_panic", "a handler panicked: {}", panic_message(panic));
-    let problem = Problem::new(ErrorCode::Internal, "the request failed; see the log of the server");
+    let problem = Problem::new(ErrorCode::Internal, "the request failed; see the server log");
     let json = serde_json::to_vec(&problem).expect("a problem can be serialized");
     let mut response = Response::new(Body::from(json));
     *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;

@@ -123,14 +123,14 @@ impl KnownHosts {
         let is_allowed_link = self.allows_links && is_link(request);
         for site in headers.get_all(SEC_FETCH_SITE) {
             if !matches!(site.as_bytes(), b"same-origin" | b"none") && !is_allowed_link {
-                let detail = "a web page of another site made this request".to_owned();
+                let detail = "a web page from another site made this request".to_owned();
                 return Err(cross_site(SEC_FETCH_SITE, detail, site.as_bytes()));
             }
         }
         for origin in headers.get_all(ORIGIN).iter().map(HeaderValue::as_bytes) {
             let is_same_site = target.as_ref().is_some_and(|target| target.is_origin(origin));
             if !is_same_site {
-                let detail = format!("a web page of `{}` made this request", shorten(origin));
+                let detail = format!("a web page from `{}` made this request", shorten(origin));
                 return Err(cross_site(ORIGIN, detail, origin));
             }
         }

@@ -119,7 +119,7 @@ impl Acceptor {
             // Best effort: do not wait if the buffer of the socket is full.
             let _ = socket.try_write(OVERLOADED);
             return Err(format!(
-                "rejecting connections: the maximum of {} is open",
+                "rejecting connections: the limit of {} open connections has been reached",
                 self.limits.connections_max
             ));
         };

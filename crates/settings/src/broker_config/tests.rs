@@ -43,12 +43,12 @@ fn invalid_changes_are_rejected_with_the_reason() {
     };
     assert_eq!(
         message("num.flush.threads", "9", false),
-        "`num.flush.threads` is read-only while a broker runs; set it at the start with \
-         `--set num.flush.threads=...`"
+        "`num.flush.threads` is read-only while the broker is running; set it at startup with `--set \
+         num.flush.threads=...`"
     );
     assert_eq!(
         message("min.insync.replicas", "1", true),
-        "`min.insync.replicas` is the same for all brokers: set it for the cluster, not for one broker"
+        "`min.insync.replicas` must be the same on all brokers; set it for the cluster, not for one broker"
     );
     assert_eq!(
         message("log.retention.ms", "soon", true),
@@ -57,7 +57,7 @@ fn invalid_changes_are_rejected_with_the_reason() {
     assert_eq!(message("log.retention", "1", true), "unknown broker setting `log.retention`");
     assert_eq!(
         message("node.id", "1", true),
-        "`node.id` is read-only; it follows from `services.json` and the broker's flags"
+        "`node.id` is read-only; it is derived from `services.json` and the broker's flags"
     );
     assert_eq!(validate(&configs(&[("min.insync.replicas", "1")]), false), Ok(()));
     assert_eq!(validate(&configs(&[("log.retention.ms", "1")]), true), Ok(()));

@@ -24,7 +24,7 @@ pub enum InvalidBrokerConfig {
     #[error("unknown broker setting `{0}`")]
     Unknown(String),
     /// The setting is a property of the broker.
-    #[error("`{0}` is read-only; it follows from `services.json` and the broker's flags")]
+    #[error("`{0}` is read-only; it is derived from `services.json` and the broker's flags")]
     BrokerProperty(String),
     /// The setting does not accept this value.
     #[error("`{name}` is {value:?}; it must be {expected}")]
@@ -38,8 +38,8 @@ pub enum InvalidBrokerConfig {
     },
     /// All values together are too long.
     #[error(
-        "the settings up to `{name}` have {length} bytes; \
-         the maximum for all settings is {TOPIC_CONFIGS_BYTES_MAX}"
+        "`{name}` brings the total size of the settings to {length} bytes; the maximum is \
+         {TOPIC_CONFIGS_BYTES_MAX}"
     )]
     TooLong {
         /// The first setting that exceeds the maximum.
@@ -48,10 +48,10 @@ pub enum InvalidBrokerConfig {
         length: usize,
     },
     /// The setting cannot change while a broker runs.
-    #[error("`{0}` is read-only while a broker runs; set it at the start with `--set {0}=...`")]
+    #[error("`{0}` is read-only while the broker is running; set it at startup with `--set {0}=...`")]
     ReadOnly(String),
     /// The setting must be the same for all brokers.
-    #[error("`{0}` is the same for all brokers: set it for the cluster, not for one broker")]
+    #[error("`{0}` must be the same on all brokers; set it for the cluster, not for one broker")]
     ClusterWide(String),
     /// The setting limits settings of groups, and leaves no valid value or excludes an existing
     /// one.

@@ -125,5 +125,5 @@ fn group_ids_have_a_maximum_length() {
     assert_eq!(check_group_id(&longest), Ok(()));
     assert!(check_group_id("").is_err());
     let error = check_group_id(&format!("{longest}x")).unwrap_err();
-    assert_eq!(error.to_string(), "the group id has 1025 bytes; it must have 1 to 1024");
+    assert_eq!(error.to_string(), "the group id is 1025 bytes long; it must be 1 to 1024 bytes");
 }

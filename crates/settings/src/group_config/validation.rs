@@ -73,7 +73,7 @@ impl InvalidGroupConfig {
 
 /// The length of a group id that is too short or too long, in bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("the group id has {0} bytes; it must have 1 to {GROUP_ID_BYTES_MAX}")]
+#[error("the group id is {0} bytes long; it must be 1 to {GROUP_ID_BYTES_MAX} bytes")]
 pub struct InvalidGroupId(pub usize);
 
 /// Checks that settings can be stored for a group with this id.

@@ -31,7 +31,7 @@ fn authorization(config: &ClusterConfig) -> Option<ConfigError> {
     let mode = config.security.authorization;
     let is_valid = mode == AuthorizationMode::Off || config.security.mode != SecurityMode::Off;
     let problem =
-        format!("`{}` needs certificates; set security.mode to optional or required", mode.as_str());
+        format!("`{}` requires certificates; set security.mode to optional or required", mode.as_str());
     (!is_valid).then(|| ConfigError { path: "security.authorization".to_owned(), problem })
 }
 
@@ -107,7 +107,8 @@ fn listeners(path: &str, broker: &BrokerEntry, mode: SecurityMode) -> Vec<Config
     for (position, listener) in broker.listeners.iter().enumerate() {
         names.add(format!("{path}[{position}].name"), listener.name.to_string(), "listener");
         if listener.protocol.requires_tls() && mode == SecurityMode::Off {
-            let problem = format!("{} needs certificates; set security.mode to optional", listener.protocol);
+            let problem =
+                format!("{} requires certificates; set security.mode to optional", listener.protocol);
             errors.push(ConfigError { path: format!("{path}[{position}].protocol"), problem });
         }
         let host = &listener.advertised_host;

@@ -40,7 +40,7 @@ pub enum InvalidDatabaseUrl {
 
 /// An environment variable that a database URL requires, but that is not set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("the database URL needs the environment variable {name}, which is not set")]
+#[error("the database URL references the environment variable {name}, which is not set")]
 pub struct MissingVariable {
     /// The name of the variable.
     pub name: String,
@@ -215,7 +215,7 @@ mod tests {
         let missing = url.expand(|name| (name == "PW").then(String::new)).unwrap_err();
         assert_eq!(
             missing.to_string(),
-            "the database URL needs the environment variable HOST, which is not set"
+            "the database URL references the environment variable HOST, which is not set"
         );
     }
 

@@ -33,7 +33,7 @@ pub(super) fn cluster(text: &str) -> Result<(ClusterConfig, Vec<ConfigError>), C
     let file_error = |problem: String| ConfigErrors(vec![ConfigError { path: "(file)".to_owned(), problem }]);
     if text.len() > FILE_BYTES_MAX {
         return Err(file_error(format!(
-            "the file has {} bytes; the maximum is {FILE_BYTES_MAX}",
+            "the file is {} bytes long; the maximum is {FILE_BYTES_MAX}",
             text.len()
         )));
     }

@@ -111,7 +111,7 @@ fn listeners_that_clients_cannot_use_are_rejected() {
     );
     assert_eq!(
         with(r#""external""#, r#""SSL""#),
-        [format!("{path}[1].protocol: SSL needs certificates; set security.mode to optional")]
+        [format!("{path}[1].protocol: SSL requires certificates; set security.mode to optional")]
     );
     let problem = "clients cannot connect to 0.0.0.0; set a host name or another address";
     assert_eq!(with("broker-101", "0.0.0.0"), [format!("{path}[0].advertisedHost: {problem}")]);

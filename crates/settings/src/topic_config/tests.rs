@@ -83,7 +83,7 @@ fn messages_name_the_setting_the_value_and_the_bound() {
          has an index entry"
     );
     assert_eq!(message("retention", "1"), "unknown topic setting `retention`");
-    assert!(message("retention.ms", &"9".repeat(5_000)).contains("5000 bytes; the maximum is 4096"));
+    assert!(message("retention.ms", &"9".repeat(5_000)).contains("5000 bytes long; the maximum is 4096"));
     assert!(message(&"x".repeat(5_000), "").len() < 200);
 }
 

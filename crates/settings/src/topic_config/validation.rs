@@ -26,7 +26,7 @@ pub enum InvalidTopicConfig {
         expected: String,
     },
     /// The value is too long.
-    #[error("the value of `{name}` has {length} bytes; the maximum is {TOPIC_CONFIG_VALUE_BYTES_MAX}")]
+    #[error("the value of `{name}` is {length} bytes long; the maximum is {TOPIC_CONFIG_VALUE_BYTES_MAX}")]
     ValueTooLong {
         /// The setting.
         name: String,
@@ -35,8 +35,8 @@ pub enum InvalidTopicConfig {
     },
     /// All values together are too long.
     #[error(
-        "the settings up to `{name}` have {length} bytes; \
-         the maximum for all settings of a topic is {TOPIC_CONFIGS_BYTES_MAX}"
+        "`{name}` brings the total size of the topic's settings to {length} bytes; the maximum is \
+         {TOPIC_CONFIGS_BYTES_MAX}"
     )]
     TooLong {
         /// The first setting that exceeds the maximum.

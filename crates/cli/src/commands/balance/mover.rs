@@ -79,7 +79,7 @@ impl Mover<'_> {
         }
         Err(Failure::failed(
             "interrupted; the moves in progress continue in the cluster, without the limit of --throttle. \
-             Run the same command again for the rest",
+             Run the same command again to move the remaining replicas",
         ))
     }
 

@@ -110,7 +110,7 @@ impl ClusterDocument {
             for setting in mem::take(settings) {
                 let (name, value) = complete_setting(family, setting);
                 if let Some(other) = settings.insert(name.clone(), value) {
-                    return Err(format!("`{name}` has two values; one of them is {other}"));
+                    return Err(format!("`{name}` is set more than once; one of the values is {other}"));
                 }
             }
         }
@@ -201,7 +201,7 @@ mod tests {
         assert_eq!(document.topics.unwrap()["orders"].settings, expected);
         let twice = "{version: 1, groups: {shop: {settings: {consumer.session.timeout: 50s, \
                      consumer.session.timeout.ms: 60000}}}}";
-        assert!(ClusterDocument::parse(twice).unwrap_err().contains("two values"));
+        assert!(ClusterDocument::parse(twice).unwrap_err().contains("is set more than once"));
     }
 
     #[test]

@@ -181,8 +181,8 @@ impl Plan {
     fn create_topic(&mut self, name: &TopicName, section: &TopicSection, brokers: usize) {
         match section.replication_factor.filter(|replicas| *replicas > brokers) {
             Some(replicas) => self.conflicts.push(format!(
-                "topic `{name}` has the replication factor {replicas}, and the cluster has {}; add \
-                 brokers, or remove `replicationFactor` from the file",
+                "topic `{name}` has replication factor {replicas}, but the cluster has {}; add brokers, \
+                 or remove `replicationFactor` from the file",
                 count(brokers, "broker")
             )),
             None => self.changes.push(new_topic(name, section, brokers)),
@@ -194,7 +194,7 @@ impl Plan {
         let partitions = section.partitions.filter(|partitions| *partitions != current);
         if let Some(fewer) = partitions.filter(|partitions| *partitions < current) {
             self.conflicts.push(format!(
-                "topic `{name}` has {}, and the file has {fewer}; partitions cannot be removed",
+                "topic `{name}` has {}, but the file specifies {fewer}; partitions cannot be removed",
                 count(current, "partition")
             ));
             return;
@@ -202,8 +202,8 @@ impl Plan {
         let replicas = replication_factor(topic);
         if let Some(other) = section.replication_factor.filter(|factor| *factor != replicas) {
             self.conflicts.push(format!(
-                "topic `{name}` has the replication factor {replicas}, and the file has {other}; move its \
-                 replicas with `dmq topic reassign`, or remove `replicationFactor` from the file"
+                "topic `{name}` has replication factor {replicas}, but the file specifies {other}; move \
+                 its replicas with `dmq topic reassign`, or remove `replicationFactor` from the file"
             ));
             return;
         }

@@ -128,7 +128,10 @@ impl ReadingMember<'_> {
                 fetched = self.consumer.next() => match fetched {
                     Ok(fetched) => self.print(&fetched, printer)?,
                     Err(ConsumeError::OffsetOutOfRange { partition, offset, .. }) => {
-                        say!("partition {partition} has no offset {offset}; continuing at --from");
+                        say!(
+                            "offset {offset} is out of range for partition {partition}; resuming from the \
+                             position given by --from"
+                        );
                         let partition = TopicPartition::new(self.group.topic, partition);
                         self.release(&[partition.clone()].into());
                         self.start([(partition, None)].into()).await?;

@@ -140,7 +140,7 @@ fn bytes_of_field(json: &[u8], path: &str) -> Result<Option<Vec<u8>>, String> {
     let fields: BTreeMap<String, &RawValue> = match serde_json::from_slice(json) {
         Ok(fields) if is_object => fields,
         Err(error) if is_object => return Err(error.to_string()),
-        _ => return Err(format!("not a JSON object, so it has no field `{path}` for the key")),
+        _ => return Err(format!("not a JSON object, so the key field `{path}` cannot be read")),
     };
     if let Some(value) = fields.get(path) {
         let value: JsonBytes = serde_json::from_str(value.get()).map_err(|error| error.to_string())?;
@@ -148,7 +148,7 @@ fn bytes_of_field(json: &[u8], path: &str) -> Result<Option<Vec<u8>>, String> {
     }
     match path.split_once('.').and_then(|(outer, inner)| Some((fields.get(outer)?, inner))) {
         Some((object, inner)) => bytes_of_field(object.get().as_bytes(), inner),
-        None => Err(format!("the field `{path}` for the key is missing")),
+        None => Err(format!("the key field `{path}` is missing")),
     }
 }
 
@@ -257,11 +257,11 @@ mod tests {
         assert_eq!(key("no", line), Ok(None));
         assert_eq!(key("x", r#"{"x": 1, "x": 2}"#).unwrap().as_deref(), Some("2"));
         for (field, line, error) in [
-            ("sku", line, "the field `sku` for the key is missing"),
-            ("user.sku", line, "the field `sku` for the key is missing"),
-            ("id.x", line, "not a JSON object, so it has no field `x` for the key"),
-            ("id", "7,8", "not a JSON object, so it has no field `id` for the key"),
-            ("id", r#"["id"]"#, "not a JSON object, so it has no field `id` for the key"),
+            ("sku", line, "the key field `sku` is missing"),
+            ("user.sku", line, "the key field `sku` is missing"),
+            ("id.x", line, "not a JSON object, so the key field `x` cannot be read"),
+            ("id", "7,8", "not a JSON object, so the key field `id` cannot be read"),
+            ("id", r#"["id"]"#, "not a JSON object, so the key field `id` cannot be read"),
         ] {
             assert_eq!(key(field, line), Err(error.to_owned()));
         }

@@ -25,7 +25,8 @@ pub(super) fn new_broker(
     for port in [port, kafka_port] {
         if let Some(error) = listen_error("localhost", port) {
             return Err(format!(
-                "{name} cannot listen on port {port}: {error}; choose others with --port and --kafka-port"
+                "{name} cannot listen on port {port}: {error}; choose other ports with --port and \
+                 --kafka-port"
             ));
         }
     }

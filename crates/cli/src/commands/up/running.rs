@@ -226,7 +226,7 @@ impl RunningCluster {
             return Ok(());
         }
         let names: Vec<&str> = names.into_iter().collect();
-        Err(Failure::failed(format!("some processes did not stop properly: {}", names.join(", "))))
+        Err(Failure::failed(format!("some processes did not stop cleanly: {}", names.join(", "))))
     }
 
     fn publish(&self) {

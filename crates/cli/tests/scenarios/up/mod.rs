@@ -596,7 +596,7 @@ async fn a_process_that_stops_properly_is_reported() {
     let others: Vec<u32> = up.pids().into_iter().filter(|pid| *pid != stopped).collect();
     let (status, text) = up.interrupt().await;
     assert_eq!(status.code(), Some(0), "{text}");
-    assert!(!text.contains("did not stop properly"), "{text}");
+    assert!(!text.contains("did not stop cleanly"), "{text}");
     assert!(text.contains("broker-102 exited with exit code 0 and will not be restarted"), "{text}");
     assert!(text.contains("start it again with: dmq broker --id 102 --services "), "{text}");
     wait_until_gone(&others).await;
@@ -707,8 +707,9 @@ async fn errors_are_reported_before_any_process_starts() {
     let output = directory.command().output().await.unwrap();
     assert_eq!(output.status.code(), Some(2));
     assert!(
-        stderr(&output)
-            .contains("metadata node 2: the database URL needs the environment variable DMQ_TEST_NO_SUCH"),
+        stderr(&output).contains(
+            "metadata node 2: the database URL references the environment variable DMQ_TEST_NO_SUCH"
+        ),
         "{}",
         stderr(&output)
     );

@@ -119,8 +119,8 @@ fn impossible_changes_are_conflicts() {
     let expected = [
         "is internal",
         "`dmq topic reassign`",
-        "replication factor 5, and the cluster has 0 brokers",
-        "has 4 partitions, and the file has 3",
+        "replication factor 5, but the cluster has 0 brokers",
+        "has 4 partitions, but the file specifies 3",
     ];
     assert_eq!(conflicts.len(), expected.len());
     for (conflict, expected) in conflicts.iter().zip(expected) {
