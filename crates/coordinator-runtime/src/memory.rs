@@ -67,9 +67,8 @@ impl CoordinatorMemory {
                 event = "coordinator.memory_exhausted",
                 used_bytes = self.budget.used(),
                 refusals = self.budget.refusals(),
-                "refusing new consumer groups, members, offsets or transactional ids, because the memory of \
-                 coordinators is exhausted; delete unused groups, or raise \
-                 `group.coordinator.memory.max.bytes`",
+                "refusing new consumer groups, members, offsets or transactional ids, because coordinator \
+                 memory is exhausted; delete unused groups, or raise `group.coordinator.memory.max.bytes`",
             );
         }
     }

@@ -128,7 +128,7 @@ pub enum CoordinatorTopicError {
     #[error("cannot create the internal topic: {0}")]
     Refused(#[from] CallError),
     /// The topic is not ready yet.
-    #[error("the topic of the coordinators is being created; retry")]
+    #[error("the coordinator's internal topic is being created; retry")]
     NotReady,
 }
 

@@ -10,13 +10,13 @@ use crate::InvalidRegularExpression;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum GroupError {
     /// INVALID_GROUP_ID (24).
-    #[error("the group id must have 1 to {GROUP_ID_BYTES_MAX} bytes")]
+    #[error("the group id must be 1 to {GROUP_ID_BYTES_MAX} bytes long")]
     InvalidGroupId,
     /// UNKNOWN_MEMBER_ID (25): the member has to join again without a member id.
     #[error("the group has no member with this id")]
     UnknownMemberId,
     /// ILLEGAL_GENERATION (22): the member has to join again.
-    #[error("generation is {requested}, but the current one is {current}; join again")]
+    #[error("generation {requested} is not the current generation {current}; rejoin the group")]
     IllegalGeneration {
         /// The value in the request.
         requested: i32,
@@ -24,7 +24,7 @@ pub enum GroupError {
         current: i32,
     },
     /// REBALANCE_IN_PROGRESS (27): the member has to join again.
-    #[error("the group is rebalancing; join again")]
+    #[error("the group is rebalancing; rejoin the group")]
     RebalanceInProgress,
     /// INCONSISTENT_GROUP_PROTOCOL (23).
     #[error("the member has no protocol in common with the group")]
@@ -41,7 +41,7 @@ pub enum GroupError {
     },
     /// MEMBER_ID_REQUIRED (79): the member has to join again with the member id of this reply
     /// (KIP-394).
-    #[error("join again with the member id of this response")]
+    #[error("a member id is required; rejoin the group with the member id in this response")]
     MemberIdRequired,
     /// FENCED_INSTANCE_ID (82): another consumer has joined with the same `group.instance.id`
     /// (KIP-345).
@@ -81,7 +81,7 @@ pub enum GroupError {
     #[error("the group is subscribed to the topic")]
     GroupSubscribedToTopic,
     /// OFFSET_METADATA_TOO_LARGE (12).
-    #[error("the metadata of the offset has {bytes} bytes; the maximum is {max}")]
+    #[error("the offset metadata is {bytes} bytes long; the maximum is {max}")]
     OffsetMetadataTooLarge {
         /// The value in the request.
         bytes: usize,
@@ -89,7 +89,7 @@ pub enum GroupError {
         max: usize,
     },
     /// UNKNOWN_SERVER_ERROR (-1), as in Kafka: the log does not accept a record of this size.
-    #[error("the record would have about {bytes} bytes; the maximum of `__consumer_offsets` is {max}")]
+    #[error("the record would be about {bytes} bytes long; the maximum for `__consumer_offsets` is {max}")]
     RecordTooLarge {
         /// The estimated size.
         bytes: usize,
@@ -101,7 +101,7 @@ pub enum GroupError {
     UnstableOffsetCommit,
     /// FENCED_MEMBER_EPOCH (110): the member has to give up its partitions and join again
     /// (KIP-848).
-    #[error("member epoch is {requested}, but the current one is {current}; join again")]
+    #[error("member epoch {requested} is not the current epoch {current}; rejoin the group")]
     FencedMemberEpoch {
         /// The value in the request.
         requested: i32,
@@ -110,7 +110,7 @@ pub enum GroupError {
     },
     /// STALE_MEMBER_EPOCH (113): the member has to retry with the epoch of the next heartbeat
     /// response (KIP-848).
-    #[error("member epoch is {requested}, but the current one is {current}; retry after the next heartbeat")]
+    #[error("member epoch {requested} is not the current epoch {current}; retry after the next heartbeat")]
     StaleMemberEpoch {
         /// The value in the request.
         requested: i32,
@@ -138,6 +138,6 @@ pub enum GroupError {
     },
     /// UNSUPPORTED_VERSION (35): a member of a consumer group commits with a version that has no
     /// member epoch.
-    #[error("this version has no member epochs; use OffsetCommit v9 or later")]
+    #[error("this request version does not support member epochs; use OffsetCommit v9 or later")]
     UnsupportedVersion,
 }

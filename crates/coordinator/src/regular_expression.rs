@@ -28,7 +28,7 @@ pub(crate) fn compile(expression: &str) -> Result<Regex, InvalidRegularExpressio
         let bytes = expression.len();
         return Err(InvalidRegularExpression {
             expression: expression.chars().take(64).collect(),
-            reason: format!("it has {bytes} bytes; the maximum is {EXPRESSION_BYTES_MAX}"),
+            reason: format!("it is {bytes} bytes long; the maximum is {EXPRESSION_BYTES_MAX}"),
         });
     }
     // Compile the expression on its own first, so that it cannot close the surrounding group.

@@ -207,7 +207,7 @@ impl LoginGuard {
         }
         match self.session_end {
             Some(end) if Instant::now() >= end => {
-                Err("the session of the client has expired, and it did not log in again".to_owned())
+                Err("the client's session expired, and the client did not reauthenticate".to_owned())
             }
             _ => Ok(None),
         }

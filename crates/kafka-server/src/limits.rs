@@ -115,8 +115,7 @@ impl ConnectionLimiter {
         let mut counts = self.lock();
         if counts.total >= limits.connections_max {
             return Err(format!(
-                "{} connections are open, which is the maximum (`max.connections` and the limit of open \
-                 files)",
+                "{} connections are open, which is the maximum (`max.connections` and the open file limit)",
                 counts.total
             ));
         }

@@ -101,7 +101,7 @@ impl<'a> RequestReader<'a> {
         if more > 0 {
             let permit = self.with_timeout(self.budget.acquire(more)).await;
             let full = || {
-                let message = "no memory became free for the request in time (`queued.max.request.bytes`)";
+                let message = "timed out waiting for memory for the request (`queued.max.request.bytes`)";
                 ConnectionEnd::Aborted(message.to_owned())
             };
             self.memory.add(permit.ok_or_else(full)?);
@@ -131,7 +131,8 @@ impl<'a> RequestReader<'a> {
                 readable = self.with_timeout(self.stream.readable()) => readable,
                 () = self.budget.release_requested(started) => {
                     let message =
-                        "the client sends a request too slowly while other requests wait for memory";
+                        "the client is sending a request too slowly while other requests are waiting for \
+                         memory";
                     return Err(ConnectionEnd::Aborted(message.to_owned()));
                 }
             };
@@ -139,7 +140,7 @@ impl<'a> RequestReader<'a> {
                 Some(Ok(())) => {}
                 Some(Err(error)) => return Err(ConnectionEnd::Aborted(error.to_string())),
                 None => {
-                    let message = "the client stopped in the middle of a request";
+                    let message = "the client stopped sending in the middle of a request";
                     return Err(ConnectionEnd::Aborted(message.to_owned()));
                 }
             }
@@ -193,7 +194,7 @@ mod tests {
             let Err(ConnectionEnd::Aborted(reason)) = requests.read_request().await else {
                 panic!("a part of a request")
             };
-            assert_eq!(reason, "the client stopped in the middle of a request");
+            assert_eq!(reason, "the client stopped sending in the middle of a request");
         }
     }
 }

@@ -161,7 +161,7 @@ impl SaslExchange {
     ) -> Result<SaslReply, String> {
         if request.len() > LOGIN_BYTES_MAX {
             let size = request.len();
-            return Err(format!("a request of a login has {size} bytes; the maximum is {LOGIN_BYTES_MAX}"));
+            return Err(format!("the login request is {size} bytes long; the maximum is {LOGIN_BYTES_MAX}"));
         }
         if self.is_raw && self.is_in_progress() {
             let answer = self.answer(authorizer, session, request).await;

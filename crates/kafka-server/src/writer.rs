@@ -104,7 +104,7 @@ impl ResponseWriter<'_> {
             tokio::select! {
                 ready = timeout(self.stall_timeout, self.stream.writable()) => match ready {
                     Ok(ready) => ready?,
-                    Err(_) => return timed_out("the client does not read its responses"),
+                    Err(_) => return timed_out("the client is not reading its responses"),
                 },
                 () = self.budget.release_requested(started), if uses_memory => {
                     return timed_out("the client reads too slowly while other requests wait for memory");

@@ -83,7 +83,7 @@ pub trait CoordinatorRecordValue: Struct + Default + Clone + PartialEq + fmt::De
         let bytes = version.to_be_bytes().to_vec();
         let mut encoder = Encoder::new(bytes, Self::NAME, version, version >= Self::FLEXIBLE_SINCE);
         if !Self::VERSIONS.contains(&version) {
-            return Err(encoder.error("version", "the value does not have this version"));
+            return Err(encoder.error("version", "the value does not support this version"));
         }
         self.encode(&mut encoder)?;
         Ok(encoder.finish().0)

@@ -120,7 +120,7 @@ pub enum IncomingRequest {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IncomingRequestError {
     /// The frame is too short for any request.
-    #[error("the request has {length} bytes; the minimum is 8")]
+    #[error("the request is {length} bytes long; the minimum is 8")]
     TooShort {
         /// The length of the frame.
         length: usize,
@@ -132,7 +132,7 @@ pub enum IncomingRequestError {
         api_key: i16,
     },
     /// The version is not supported.
-    #[error("{} v{version} is not supported; versions {min} to {max} are", .key.name())]
+    #[error("{} v{version} is not supported; the supported versions are {min} to {max}", .key.name())]
     Version {
         /// The API.
         key: ApiKey,

@@ -43,7 +43,7 @@ pub trait Message: Struct + Default + Clone + PartialEq + fmt::Debug {
     fn write_body(&self, bytes: Vec<u8>, version: i16) -> Result<(Vec<u8>, Vec<Insert>), EncodeError> {
         let mut encoder = Encoder::new(bytes, Self::NAME, version, version >= Self::FLEXIBLE_SINCE);
         if !Self::VERSIONS.contains(&version) {
-            return Err(encoder.error("ApiVersion", "the message does not have this version"));
+            return Err(encoder.error("ApiVersion", "the message does not support this version"));
         }
         self.encode(&mut encoder)?;
         Ok(encoder.finish())

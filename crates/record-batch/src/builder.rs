@@ -11,7 +11,7 @@ use crate::{
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
     /// The length field cannot hold the size of the batch.
-    #[error("the batch has {0} bytes, more than the format allows")]
+    #[error("the batch is {0} bytes long, which exceeds the format's limit")]
     TooLarge(usize),
     /// The records could not be compressed.
     #[error("the records cannot be compressed with {codec}: {source}")]

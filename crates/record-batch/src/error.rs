@@ -19,10 +19,10 @@ pub enum BatchError {
     #[error("the batch has magic {0}; only magic 2 is supported")]
     UnsupportedMagic(i8),
     /// The length field is smaller than the header.
-    #[error("the length field of the batch is {0}; the minimum is 49")]
+    #[error("the batch's length field is {0}; the minimum is 49")]
     InvalidLength(i32),
     /// The checksum does not match: the bytes are damaged.
-    #[error("the CRC-32C of the batch is {computed:#010x}, but its header contains {stored:#010x}")]
+    #[error("the batch's CRC-32C is {computed:#010x}, but its header contains {stored:#010x}")]
     CrcMismatch {
         /// The CRC-32C in the header.
         stored: u32,
@@ -30,7 +30,7 @@ pub enum BatchError {
         computed: u32,
     },
     /// An offset is negative or exceeds the range of offsets.
-    #[error("base offset {base} with last offset delta {delta} is outside the range of offsets")]
+    #[error("base offset {base} with last offset delta {delta} is outside the valid offset range")]
     OffsetOutOfRange {
         /// Base offset.
         base: Offset,
@@ -49,7 +49,7 @@ pub enum BatchError {
         reason: String,
     },
     /// The decompressed records exceed the limit of the caller.
-    #[error("the {codec} records have more than {limit} bytes after decompression")]
+    #[error("the {codec} records exceed {limit} bytes after decompression")]
     DecompressedTooLarge {
         /// The codec.
         codec: Compression,
@@ -57,7 +57,7 @@ pub enum BatchError {
         limit: usize,
     },
     /// A record exceeds the limit of the caller.
-    #[error("the record at offset {offset} has {size} bytes; the maximum is {limit}")]
+    #[error("the record at offset {offset} is {size} bytes long; the maximum is {limit}")]
     RecordTooLarge {
         /// Offset of the record.
         offset: Offset,

@@ -171,7 +171,7 @@ impl<'a> Record<'a> {
         let value = nullable(&mut body).ok_or("its value is longer than the record")?;
         let headers = Headers::parse(&mut body).ok_or("its headers are invalid")?;
         if !body.is_empty() {
-            return Err("it has more bytes after its headers");
+            return Err("it has trailing bytes after its headers");
         }
         Ok(Self {
             offset: header.base_offset + i64::from(head.offset_delta),

@@ -58,7 +58,7 @@ impl<'a> SnappyReader<'a> {
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the block exceeds the limit"));
         }
         if len > block.len().saturating_mul(RATIO_MAX) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the length of the block is impossible"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the block length is invalid"));
         }
         self.block.resize(len, 0);
         snap::raw::Decoder::new().decompress(block, &mut self.block)?;

@@ -207,7 +207,10 @@ impl<'a> RecordStream<'a> {
             body.skip_nullable(headers)?;
         }
         if body.left > 0 {
-            return Err(BatchError::InvalidRecord { index, reason: "it has more bytes after its headers" });
+            return Err(BatchError::InvalidRecord {
+                index,
+                reason: "it has trailing bytes after its headers",
+            });
         }
         let Head { offset_delta, timestamp_ms } = head;
         Ok(Outline { offset_delta, timestamp_ms, has_key })

@@ -55,7 +55,7 @@ pub enum InvalidBatch {
     #[error(transparent)]
     Corrupt(#[from] BatchError),
     /// MESSAGE_TOO_LARGE (10).
-    #[error("the batch has {size} bytes; `max.message.bytes` is {max}")]
+    #[error("the batch is {size} bytes long; `max.message.bytes` is {max}")]
     TooLarge {
         /// Size of the batch.
         size: usize,
@@ -67,10 +67,10 @@ pub enum InvalidBatch {
     Malformed(&'static str),
     /// INVALID_RECORD (87). Contains the indexes of up to 100 records without a key, for the
     /// `record_errors` of the response.
-    #[error("records in a compacted topic need a key, but record {} has none", .0.first().unwrap_or(&0))]
+    #[error("records in a compacted topic must have a key, but record {} has none", .0.first().unwrap_or(&0))]
     NullKeys(Vec<usize>),
     /// MESSAGE_TOO_LARGE (10). Clients split such a batch and send the parts.
-    #[error("the records have more than {max} bytes after decompression; send smaller batches")]
+    #[error("the records exceed {max} bytes after decompression; send smaller batches")]
     DecompressedTooLarge {
         /// The maximum number of bytes.
         max: usize,

@@ -15,7 +15,7 @@ pub enum TransactionError {
         reason: &'static str,
     },
     /// INVALID_REQUEST (42).
-    #[error("the transactional id must have 1 to {TRANSACTIONAL_ID_BYTES_MAX} bytes")]
+    #[error("the transactional id must be 1 to {TRANSACTIONAL_ID_BYTES_MAX} bytes long")]
     InvalidTransactionalId,
     /// INVALID_TRANSACTION_TIMEOUT (50).
     #[error("transaction timeout is {requested} ms; it must be 1 to {max} ms (transaction.max.timeout.ms)")]
@@ -26,14 +26,14 @@ pub enum TransactionError {
         max: i32,
     },
     /// INVALID_PRODUCER_ID_MAPPING (49): the id has expired or has another producer id.
-    #[error("the transactional id does not have this producer id")]
+    #[error("this producer id is not currently assigned to the transactional id")]
     InvalidProducerIdMapping,
     /// PRODUCER_FENCED (90). Older versions get INVALID_PRODUCER_EPOCH (47): InitProducerId below
     /// v4, and AddPartitionsToTxn, AddOffsetsToTxn and EndTxn below v2.
-    #[error("a newer producer has this transactional id, or the transaction has timed out")]
+    #[error("a newer producer is using this transactional id, or the transaction has timed out")]
     ProducerFenced,
     /// CONCURRENT_TRANSACTIONS (51): the client retries.
-    #[error("the last transaction is still completing; retry")]
+    #[error("the previous transaction is still completing; retry")]
     ConcurrentTransactions,
     /// INVALID_TXN_STATE (48).
     #[error("the transaction is not in a state that allows this request")]
@@ -42,7 +42,7 @@ pub enum TransactionError {
     #[error("the transactional id does not exist")]
     TransactionalIdNotFound,
     /// UNKNOWN_SERVER_ERROR (-1), as in Kafka: the log does not accept a record of this size.
-    #[error("the record would have about {bytes} bytes; the maximum of `__transaction_state` is {max}")]
+    #[error("the record would be about {bytes} bytes long; the maximum for `__transaction_state` is {max}")]
     RecordTooLarge {
         /// The estimated size.
         bytes: usize,

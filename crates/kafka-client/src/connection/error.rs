@@ -46,7 +46,7 @@ pub enum RequestError {
         source: DecodeError,
     },
     /// The broker and this client have no common version of the API.
-    #[error("broker {address} does not support a version of {} that this client supports", .api.name())]
+    #[error("broker {address} and this client have no version of {} in common", .api.name())]
     Version {
         /// The broker.
         address: Address,

@@ -21,7 +21,7 @@ pub enum GroupError {
         code: ErrorCode,
     },
     /// The member has not joined the group yet, or has lost its assignment.
-    #[error("the client is not a member of group `{group_id}` at the moment")]
+    #[error("the client is not currently a member of group `{group_id}`")]
     NotInGroup {
         /// The group.
         group_id: String,

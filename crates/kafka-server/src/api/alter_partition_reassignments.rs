@@ -95,8 +95,8 @@ fn parse_reassignment(
         // The controller reports partitions that do not exist.
         if let Some(current) = current.filter(|current| *current != new_replicas.len()) {
             let message = format!(
-                "{topic_name}-{id} has {current} replicas, the new number is {}; the request does not allow \
-                 a change",
+                "{topic_name}-{id} has {current} replicas, but the target has {}; the request does not \
+                 allow changing the replication factor",
                 new_replicas.len()
             );
             return Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));

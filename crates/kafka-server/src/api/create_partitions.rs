@@ -34,7 +34,7 @@ pub(super) async fn handle(
     let results = request.topics.iter().map(async |topic| {
         let timed_out = Refusal::new(
             ErrorCode::REQUEST_TIMED_OUT,
-            "this broker does not know the new partitions in time",
+            "timed out waiting for the new partitions to appear in this broker's metadata",
         );
         let created = if duplicates.contains(topic.name.as_str()) {
             Err(duplicate_item())
@@ -65,8 +65,10 @@ async fn create(
     };
     let added = usize::try_from(topic.count).unwrap_or(0).saturating_sub(partitions);
     if added == 0 {
-        let message =
-            format!("`{name}` has {partitions} partitions; the new number {} must be higher", topic.count);
+        let message = format!(
+            "`{name}` already has {partitions} partitions; the requested count {} must be greater",
+            topic.count
+        );
         return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let assignments = topic.assignments.as_ref().map(|assignments| {

@@ -62,7 +62,7 @@ pub(super) async fn handle(
             Err(refusal) => Err(refusal),
             Ok(new_topic) if request.validate_only => validate_only(&context.server, new_topic),
             Ok(new_topic) => {
-                let message = "this broker does not know the new topic in time";
+                let message = "timed out waiting for the new topic to appear in this broker's metadata";
                 let timed_out = Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message);
                 timeout_at(deadline, create_and_wait(&context, new_topic)).await.unwrap_or(Err(timed_out))
             }

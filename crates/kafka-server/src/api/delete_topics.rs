@@ -55,7 +55,7 @@ pub(super) async fn handle(
         };
         let timed_out = Refusal::new(
             ErrorCode::REQUEST_TIMED_OUT,
-            "this broker does not know in time whether the topic is deleted",
+            "timed out waiting for the deletion to appear in this broker's metadata",
         );
         let deleted = if duplicates.contains(&found.topic_id) {
             Err(duplicate_item())

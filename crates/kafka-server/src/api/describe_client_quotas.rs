@@ -76,7 +76,7 @@ fn parse_target(component: &ComponentData) -> Result<TargetFilter, Refusal> {
         (EXACT, Some(name)) => Ok(TargetFilter::Exactly(named_target(&component.entity_type, name))),
         (DEFAULT, None) => Ok(TargetFilter::Exactly(QuotaTarget::Default)),
         (ANY, None) => Ok(TargetFilter::Any),
-        (EXACT, None) => Err(invalid("an exact match needs a name".to_owned())),
+        (EXACT, None) => Err(invalid("an exact match requires a name".to_owned())),
         (DEFAULT | ANY, Some(name)) => {
             Err(invalid(format!("the name `{name}` is only allowed in an exact match")))
         }

@@ -27,8 +27,7 @@ pub(super) async fn handle(
         return DescribeClusterResponse {
             error_code: ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,
             error_message: Some(
-                "only brokers can be described; use the REST API of the controllers for their state"
-                    .to_owned(),
+                "only brokers can be described; use the controllers' REST API to get their state".to_owned(),
             ),
             endpoint_type: request.endpoint_type,
             cluster_id: settings.cluster_id.0.clone(),

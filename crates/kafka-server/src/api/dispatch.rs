@@ -205,7 +205,7 @@ async fn start_handler(context: RequestContext, body: &Bytes) -> Result<PendingO
 fn start_share_handler(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
     let (key, level) = (context.header.key, context.server.config.feature_level());
     if !features::is_supported(key, level) {
-        return Err(format!("{} needs a higher feature level than {level}", key.name()));
+        return Err(format!("{} requires a feature level higher than {level}", key.name()));
     }
     match key {
         ApiKey::ShareGroupHeartbeat => run_in_turn(context, body, share_group_heartbeat::handle),

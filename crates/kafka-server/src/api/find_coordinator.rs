@@ -32,7 +32,7 @@ pub(super) async fn handle(
         GROUP => Ok(context.server.groups.topic()),
         TRANSACTION if !has_transactions(&context) => {
             let message = format!(
-                "transactions need feature level {TRANSACTIONS_LEVEL}; see `dmq cluster upgrade status`"
+                "transactions require feature level {TRANSACTIONS_LEVEL}; see `dmq cluster upgrade status`"
             );
             // Clients do not retry after this code.
             Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message))
@@ -77,7 +77,7 @@ fn find(
         let leader = topic.coordinator_of(&key);
         let node = leader
             .and_then(|id| context.server.image.read(|state| Node::find(state, id, context.listener())));
-        let message = "the partition of the internal topic has no leader".to_owned();
+        let message = "the internal topic's partition has no leader".to_owned();
         node.ok_or((ErrorCode::COORDINATOR_NOT_AVAILABLE, message))
     });
     match found {

@@ -295,7 +295,7 @@ fn failed_partition(index: i32, code: ErrorCode, error: Option<&PartitionError>)
         Some(PartitionError::Refused(RejectedBatch::Invalid(InvalidBatch::NullKeys(records)))) => {
             let record = |index: &usize| BatchIndexAndErrorMessage {
                 batch_index: i32::try_from(*index).unwrap_or(i32::MAX),
-                batch_index_error_message: Some("records of a compacted topic must have a key".to_owned()),
+                batch_index_error_message: Some("records in a compacted topic must have a key".to_owned()),
             };
             records.iter().map(record).collect()
         }

@@ -85,8 +85,8 @@ fn requested_level(update: &FeatureUpdateKey, current: u16) -> Result<u16, Refus
             Ok(level)
         }
         _ => refused(format!(
-            "`{FEATURE}` cannot be set to {max_version_level}; use a level from {current}, the current one, \
-             to {FEATURE_LEVEL_MAX}, the highest that this broker supports"
+            "`{FEATURE}` cannot be set to {max_version_level}; use a level from {current} (the current \
+             level) to {FEATURE_LEVEL_MAX} (the highest that this broker supports)"
         )),
     }
 }
@@ -118,6 +118,6 @@ mod tests {
             assert_eq!(refusal.code, ErrorCode::INVALID_UPDATE_VERSION, "{invalid:?}");
         }
         let refusal = requested_level(&update(FEATURE, 1, UPGRADE), 2).unwrap_err();
-        assert!(refusal.message.contains("from 2, the current one"), "{}", refusal.message);
+        assert!(refusal.message.contains("from 2 (the current level)"), "{}", refusal.message);
     }
 }

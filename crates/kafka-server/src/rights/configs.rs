@@ -16,7 +16,7 @@ const TOPIC: i8 = 2;
 const GROUP: i8 = 32;
 
 /// The message of a refused resource.
-const MESSAGE: &str = "the permission for these settings is missing";
+const MESSAGE: &str = "missing permission for these settings";
 
 /// Returns the error if the client may not perform `operation` on the settings of a resource.
 fn denied(guard: &Guard<'_>, operation: Operation, resource_type: i8, name: &str) -> Option<ErrorCode> {

@@ -192,12 +192,12 @@ impl Guarded for ConsumerGroupHeartbeatRequest {
             })
         };
         if !guard.group(Operation::Read, &self.group_id) {
-            return refuse(DENIED, "the permission Read on the group is missing");
+            return refuse(DENIED, "missing Read permission on the group");
         }
         // The handler limits the matches of a regular expression.
         let mut names = self.subscribed_topic_names.iter().flatten();
         if !names.all(|name| guard.topic(Operation::Describe, name)) {
-            return refuse(TOPIC_DENIED, "the permission Describe on the topics is missing");
+            return refuse(TOPIC_DENIED, "missing Describe permission on the topics");
         }
         allowed(self)
     }

@@ -128,7 +128,7 @@ impl Guarded for CreateTopicsRequest {
         let refused = denied.into_iter().map(|topic| CreatableTopicResult {
             name: topic.name,
             error_code: DENIED,
-            error_message: Some("the permission Create on the topic or the cluster is missing".to_owned()),
+            error_message: Some("missing Create permission on the topic or the cluster".to_owned()),
             num_partitions: -1,
             replication_factor: -1,
             configs: None,

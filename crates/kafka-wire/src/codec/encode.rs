@@ -82,7 +82,7 @@ impl Encoder {
     /// Returns an error otherwise, because omitting the value would change the meaning. Fields that
     /// Kafka calls ignorable are omitted without this check.
     pub fn absent(&self, field: &'static str, default: bool) -> Result<(), EncodeError> {
-        if default { Ok(()) } else { Err(self.error(field, "the version does not have this field")) }
+        if default { Ok(()) } else { Err(self.error(field, "this field does not exist in this version")) }
     }
 
     /// Starts the tagged fields at the end of a structure.

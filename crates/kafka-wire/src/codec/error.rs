@@ -22,7 +22,7 @@ pub struct DecodeError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeProblem {
     /// The message does not have this version.
-    #[error("version is outside of {min} to {max}")]
+    #[error("version is outside the range {min} to {max}")]
     Version {
         /// The lowest known version.
         min: i16,
@@ -54,7 +54,7 @@ pub enum DecodeProblem {
         left: usize,
     },
     /// The length is below -1 or above the maximum.
-    #[error("length {length} is outside of 0 to {max}")]
+    #[error("length {length} is outside the range 0 to {max}")]
     Length {
         /// The length.
         length: i64,

@@ -111,7 +111,7 @@ fn unknown_versions_are_rejected() {
         for version in [-1, *golden.schema.versions.start() - 1, *golden.schema.versions.end() + 1, i16::MAX]
         {
             let error = (golden.body.check)(&golden.bytes, version).unwrap_err();
-            assert!(error.to_string().contains("field ApiVersion: version is outside of"), "{error}");
+            assert!(error.to_string().contains("field ApiVersion: version is outside the range"), "{error}");
         }
     }
 }

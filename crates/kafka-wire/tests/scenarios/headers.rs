@@ -113,7 +113,7 @@ fn unsupported_requests_are_errors() {
     assert_eq!(error(&[0xff, 0xff, 0, 0, 0, 0, 0, 1]), IncomingRequestError::Key { api_key: -1 });
     // Advertised for old versions of librdkafka, but not accepted.
     let old_produce = error(&[0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff]);
-    assert_eq!(old_produce.to_string(), "Produce v0 is not supported; versions 3 to 13 are");
+    assert_eq!(old_produce.to_string(), "Produce v0 is not supported; the supported versions are 3 to 13");
     let truncated_header = error(&[0, 3, 0, 12, 0, 0, 0, 5, 0, 9, b'x']);
     assert_eq!(truncated_header.to_string(), "RequestHeader v1, field ClientId: 9 bytes needed, 1 left");
 }
@@ -143,7 +143,7 @@ fn values_that_a_version_cannot_represent_are_errors() {
     let error = request.write_body(Vec::new(), 2).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "HeartbeatRequest v2, field GroupInstanceId: the version does not have this field"
+        "HeartbeatRequest v2, field GroupInstanceId: this field does not exist in this version"
     );
     // The software name is only informative. Kafka calls it ignorable.
     let request = ApiVersionsRequest { client_software_name: "x".into(), ..ApiVersionsRequest::default() };

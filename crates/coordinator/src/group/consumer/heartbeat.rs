@@ -63,13 +63,13 @@ pub(crate) fn check(request: &ConsumerGroupHeartbeat, config: &CoordinatorConfig
 fn check_join(request: &ConsumerGroupHeartbeat) -> Result<(), GroupError> {
     let reject = |reason| Err(GroupError::InvalidRequest { reason });
     if request.rebalance_timeout_ms.is_none() {
-        return reject("a member that joins must send its rebalance timeout");
+        return reject("a joining member must send its rebalance timeout");
     }
     if request.topic_partitions.as_ref().is_none_or(|partitions| !partitions.is_empty()) {
-        return reject("a member that joins must send an empty list of partitions");
+        return reject("a joining member must send an empty list of partitions");
     }
     if request.subscribed_topic_names.is_none() && request.subscribed_topic_regex.is_none() {
-        return reject("a member that joins must send its subscription");
+        return reject("a joining member must send its subscription");
     }
     Ok(())
 }
