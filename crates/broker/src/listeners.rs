@@ -16,13 +16,13 @@ pub enum InvalidListeners {
     #[error("`--advertised-listeners` contains {0}, but clients cannot connect to it; use a host name")]
     AnyAddress(Listener),
     /// Two listeners have the same name.
-    #[error("`--listeners` contains {0} more than once; use another name for each listener")]
+    #[error("`--listeners` contains {0} more than once; give each listener a unique name")]
     Duplicate(ListenerName),
     /// There are more listeners than a registration can contain.
     #[error("`--listeners` contains {0} listeners; the maximum is {LISTENERS_MAX}")]
     TooMany(usize),
     /// Two listeners have the same port, and their hosts overlap.
-    #[error("listeners {0} and {1} both listen on port {2}; use another port for each listener")]
+    #[error("listeners {0} and {1} both listen on port {2}; give each listener its own port")]
     SamePort(ListenerName, ListenerName, u16),
     /// The protocol needs certificates, but the cluster has none.
     #[error("listener {name} has the protocol {protocol}, but `security.mode` in services.json is `off`")]

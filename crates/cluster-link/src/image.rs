@@ -35,7 +35,7 @@ pub enum ImageError {
     },
     /// The deltas do not continue the version of this image, or do not lead to the version that
     /// they claim.
-    #[error("deltas from version {from} to {to} do not continue version {own}")]
+    #[error("the deltas from version {from} to {to} cannot be applied to metadata version {own}")]
     Gap {
         /// The version before the deltas.
         from: MetadataVersion,

@@ -18,7 +18,7 @@ pub enum ProducerIdError {
     #[error("this broker is not registered with a controller yet")]
     NotRegistered,
     /// The controllers did not assign a block.
-    #[error("the controllers assigned no producer ids: {0}")]
+    #[error("cannot get producer ids from the controller: {0}")]
     Refused(#[from] CallError),
 }
 

@@ -99,9 +99,11 @@ impl ClockState {
     pub fn describe(self) -> String {
         const PAUSED: &str = "nothing is deleted or rejected by time";
         match self {
-            Self::Unknown => format!("the clock is not confirmed by the controllers yet; {PAUSED}"),
-            Self::Disputed => format!("the clocks of the controllers disagree; {PAUSED}: check NTP"),
-            Self::Agrees(ms) => format!("the clock agrees with the controllers' clocks to {} ms", ms.abs()),
+            Self::Unknown => format!("the clock has not been confirmed by the controllers yet; {PAUSED}"),
+            Self::Disputed => format!("the controllers' clocks disagree; {PAUSED}: check NTP"),
+            Self::Agrees(ms) => {
+                format!("the clock agrees with the controllers' clocks to within {} ms", ms.abs())
+            }
             Self::Differs(ms) => {
                 let side = if ms > 0 { "ahead of" } else { "behind" };
                 let seconds = ms.unsigned_abs() / 1_000;

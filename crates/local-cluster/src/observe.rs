@@ -103,7 +103,7 @@ impl Observer {
             leaders.dedup();
             match leaders.as_slice() {
                 [(id, term)] => Ok(Leadership { id: *id, url: self.url(*id).to_owned(), term: *term }),
-                several => Err(format!("the nodes name different leaders and terms: {several:?}")),
+                several => Err(format!("the nodes report different leaders and terms: {several:?}")),
             }
         })
         .await

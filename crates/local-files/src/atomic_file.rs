@@ -59,7 +59,7 @@ pub enum WriteError {
         source: io::Error,
     },
     /// The payload is too large.
-    #[error("{path}: the payload has {length} bytes; the maximum is {PAYLOAD_BYTES_MAX}")]
+    #[error("{path}: the payload is {length} bytes long; the maximum is {PAYLOAD_BYTES_MAX}")]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -171,7 +171,10 @@ pub fn read(path: &Path, format_version: u32) -> Result<Option<Vec<u8>>, ReadErr
         if usize::try_from(metadata.len()).is_ok_and(|length| length <= limit) {
             fs::read(path)
         } else {
-            Err(io::Error::other(format!("the file has {} bytes; the maximum is {limit}", metadata.len())))
+            Err(io::Error::other(format!(
+                "the file is {} bytes long; the maximum is {limit}",
+                metadata.len()
+            )))
         }
     }) {
         Ok(bytes) => bytes,
@@ -211,7 +214,7 @@ fn decode(bytes: &[u8]) -> Result<(u32, &[u8]), String> {
     let version = version.parse().map_err(|_| format!("{version:?} is not a valid format version"))?;
     let length: usize = length.parse().map_err(|_| format!("{length:?} is not a valid length"))?;
     if length != payload.len() {
-        return Err(format!("the payload has {} bytes; the header says {length}", payload.len()));
+        return Err(format!("the payload is {} bytes long; the header says {length}", payload.len()));
     }
     let actual = format!("{:08x}", crc32c::crc32c(payload));
     if actual != *checksum {

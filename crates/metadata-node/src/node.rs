@@ -261,7 +261,7 @@ pub fn create_quorum(
         let config = NodeConfig::load(options)?;
         if config.cluster_id != *state.cluster_id() {
             return Err(StartError::Configuration(format!(
-                "the metadata belongs to cluster `{}`, but services.json to `{}`",
+                "the metadata belongs to cluster `{}`, but services.json specifies `{}`",
                 state.cluster_id(),
                 config.cluster_id
             )));

@@ -55,5 +55,5 @@ impl ObjectStorage {
 }
 
 fn expect(is_met: bool, behavior: &str) -> Result<(), String> {
-    if is_met { Ok(()) } else { Err(format!("the storage cannot be used; expected: {behavior}")) }
+    if is_met { Ok(()) } else { Err(format!("the storage cannot be used; it failed this check: {behavior}")) }
 }

@@ -91,7 +91,7 @@ pub enum DataDirError {
     },
     /// Another directory was the first one until now, and has the files of the broker.
     #[error(
-        "data directory {path} has the files of the broker, so it must stay the first one: list it before \
+        "data directory {path} contains the broker's own files, so it must remain first; list it before \
          {first}"
     )]
     FormerFirst {

@@ -111,7 +111,7 @@ fn wait(child: &mut Child, deadline: Option<Instant>, progress: &Path) -> Result
             let now_ms = simulated_ms(progress);
             if now_ms == checked_ms {
                 end(child)?;
-                return Err(format!("the simulated time has stopped for {STANDSTILL_MAX:?}"));
+                return Err(format!("the simulated time has not advanced for {STANDSTILL_MAX:?}"));
             }
             (checked_ms, checked_at) = (now_ms, Instant::now());
         }

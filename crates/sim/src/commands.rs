@@ -114,7 +114,7 @@ fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<&'st
         finish(args, runner, plan, &report, &format!("--seed {seed}"))?;
     }
     if runs == 0 {
-        return Err("no run has ended in time".to_owned());
+        return Err("no run finished in time".to_owned());
     }
     let missing = coverage::missing(&results.reached);
     println!("rare situations that no run reached: {missing:?}");

@@ -105,7 +105,7 @@ impl Machine {
         match result {
             Ok(()) => Ok(Some(format!("{} has shut down", self.id).into())),
             Err(error) if may_fail => Ok(Some(Event::with_reason(format!("{} has failed", self.id), error))),
-            Err(error) => Err(format!("{} ended without a reason: {error}", self.id)),
+            Err(error) => Err(format!("{} exited unexpectedly: {error}", self.id)),
         }
     }
 

@@ -24,7 +24,7 @@ pub enum TierError {
     #[error("local log: {0}")]
     Log(String),
     /// The controllers refused the new pointer.
-    #[error("the controllers refuse the copied records: {0}")]
+    #[error("the controllers refused the copied records: {0}")]
     Refused(String),
     /// This broker no longer leads the partition. The controllers may have accepted its last
     /// pointer.

@@ -104,7 +104,7 @@ impl TierManifest {
             objects.iter().zip(objects.iter().skip(1)).all(|(one, next)| one.end == next.start);
         let is_valid = |object: &TierObject| object.start < object.end && object.data_bytes < object.bytes;
         if !is_continuous || !objects.iter().all(is_valid) {
-            return Err("its objects do not follow each other".to_owned());
+            return Err("its objects are invalid or not contiguous".to_owned());
         }
         Ok(manifest)
     }

@@ -59,7 +59,7 @@ impl ObjectPart {
         if bytes.len() == self.size_bytes() && self.entries.iter().zip(ends).all(is_unchanged) {
             return Ok(());
         }
-        Err(TierError::damaged(name, format!("the bytes from position {start} have another checksum")))
+        Err(TierError::damaged(name, format!("checksum mismatch in the bytes starting at position {start}")))
     }
 }
 

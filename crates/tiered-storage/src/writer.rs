@@ -239,7 +239,10 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         self.storage().put(&name, bytes.clone()).await?;
         if self.storage().get(&name).await? != bytes {
             self.discard([name.clone()]).await;
-            return Err(TierError::damaged(&name, "the storage returns different bytes than were written"));
+            return Err(TierError::damaged(
+                &name,
+                "the bytes read back from object storage differ from those written",
+            ));
         }
         Ok(())
     }
@@ -333,7 +336,10 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     ) -> Result<(), TierError> {
         let end = self.storage().get_range(name, object.data_bytes..object.bytes).await?;
         if parse_footer(name, object, &end)? != *footer {
-            return Err(TierError::damaged(name, "the storage returns a different footer than was written"));
+            return Err(TierError::damaged(
+                name,
+                "the footer read back from object storage differs from the one written",
+            ));
         }
         let mut index = 0;
         while let Some(part) = ObjectPart::at(footer, index, CHECKED_BYTES) {

@@ -9,7 +9,7 @@ pub fn ensure_installed() -> Result<(), String> {
     }
     eprintln!("xtask: installing libfaketime, which gives tests a wrong clock");
     let install = "DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends libfaketime";
-    run_steps(&["apt-get update", install], "install libfaketime yourself")?;
+    run_steps(&["apt-get update", install], "install libfaketime manually")?;
     if is_installed() {
         Ok(())
     } else {

@@ -13,7 +13,7 @@ pub fn ensure_installed() -> Result<(), String> {
                  grep -qs '^create_main_cluster' /etc/postgresql-common/createcluster.conf || \
                  echo 'create_main_cluster = false' >> /etc/postgresql-common/createcluster.conf";
     let install = "DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends postgresql";
-    run_steps(&[quiet, "apt-get update", install], "install PostgreSQL's server yourself")?;
+    run_steps(&[quiet, "apt-get update", install], "install the PostgreSQL server manually")?;
     if is_installed() {
         Ok(())
     } else {

@@ -145,10 +145,10 @@ impl fmt::Display for LinkEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Left { handed_over: true } => f.write_str("left the cluster and leads no partitions"),
-            Self::Left { handed_over: false } => f.write_str("left without the confirmation of a controller"),
+            Self::Left { handed_over: false } => f.write_str("left without confirmation from a controller"),
             Self::Fenced { detail } => write!(f, "fenced by another process with this broker id: {detail}"),
             Self::DuplicateId { detail } => write!(f, "the broker id is in use: {detail}"),
-            Self::Refused { detail } => write!(f, "the controller refuses the registration: {detail}"),
+            Self::Refused { detail } => write!(f, "the controller refused the registration: {detail}"),
             Self::WrongCluster { detail } => write!(f, "wrong cluster: {detail}"),
         }
     }

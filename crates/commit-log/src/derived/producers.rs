@@ -29,7 +29,7 @@ const REMOVED_TOGETHER: usize = PRODUCERS_MAX / 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
     /// INVALID_PRODUCER_EPOCH (47): another instance of the producer has a higher epoch.
-    #[error("producer {id} has epoch {epoch}, but a producer with epoch {current} has replaced it")]
+    #[error("producer {id} has epoch {epoch}, but was fenced by epoch {current}")]
     Fenced {
         /// The producer.
         id: ProducerId,
@@ -84,7 +84,9 @@ pub enum ProducerError {
     },
     /// NOT_ENOUGH_REPLICAS (19): an earlier batch was refused with a retriable error, and must be
     /// appended first.
-    #[error("producer {id} sent sequence number {sequence}, but must send {expected} again first")]
+    #[error(
+        "producer {id} sent sequence number {sequence}, but must first resend sequence number {expected}"
+    )]
     EarlierBatchRefused {
         /// The producer.
         id: ProducerId,

@@ -77,7 +77,8 @@ impl Inspector {
             verification.add(Finding::new(kind, CHECKPOINT_NAME, detail));
         }
         for missing in checkpoint.missing {
-            let detail = "an earlier start found damage here; the records are not repaired yet";
+            let detail =
+                "damage was found here during an earlier startup; the records have not been repaired yet";
             verification.add(Finding::new(FindingKind::Missing, CHECKPOINT_NAME, detail).at(missing));
         }
         for file in &listing.others {
@@ -148,7 +149,7 @@ impl Verification {
         if recovered.cut_bytes > 0 {
             let last = log.segments().last().map_or(Offset(0), |segment| segment.base);
             let detail = format!(
-                "{} bytes after offset {} were never durable; the next start truncates them",
+                "{} bytes after offset {} were never durable; they will be truncated at the next startup",
                 recovered.cut_bytes,
                 log.log_end()
             );

@@ -105,7 +105,7 @@ impl Log {
             Some(missing) if missing.start <= from && from < limit => Err(LogError::Damaged(Damage {
                 segment: self.segments.get(self.segment_of(from)).map_or(from, |segment| segment.base),
                 range: missing.clone(),
-                reason: "the records were lost and are not repaired yet".to_owned(),
+                reason: "the records were lost and have not been repaired yet".to_owned(),
             })),
             Some(missing) => Ok(limit.min(missing.start.max(from))),
             None => Ok(limit),

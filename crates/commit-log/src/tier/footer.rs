@@ -97,7 +97,10 @@ pub enum FooterError {
     #[error("the object does not end with the trailer of a log object")]
     NoTrailer,
     /// The footer is longer than the object or the limit.
-    #[error("the footer has {footer_bytes} bytes, but the object has {object_bytes}")]
+    #[error(
+        "the footer length is {footer_bytes} bytes, which is invalid for an object of {object_bytes} \
+         bytes"
+    )]
     Length {
         /// The size of the footer according to the trailer.
         footer_bytes: u32,
@@ -214,7 +217,9 @@ impl LogObjectFooter {
         let footer = Self::parse(footer, trailer)?;
         if footer.data_bytes != batches.len() as u64 {
             let (expected, found) = (footer.data_bytes, batches.len());
-            return Err(FooterError::Mismatch(format!("{found} bytes of batches instead of {expected}")));
+            return Err(FooterError::Mismatch(format!(
+                "the batches total {found} bytes, but the footer specifies {expected}"
+            )));
         }
         Ok((footer, batches))
     }
@@ -241,7 +246,9 @@ impl LogObjectFooter {
             let header = batch.header();
             if header.base_offset < next {
                 let base = header.base_offset;
-                return Err(FooterError::Mismatch(format!("offset {base} follows offset {next}")));
+                return Err(FooterError::Mismatch(format!(
+                    "the batch at offset {base} overlaps the previous batch, which ends at {next}"
+                )));
             }
             next = header.next_offset();
             position += batch.bytes().len() as u64;

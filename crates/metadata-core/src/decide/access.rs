@@ -138,7 +138,7 @@ fn check_new_token(
         return Err(invalid_credential(name, "the same token already exists"));
     }
     if !token.is_complete() {
-        return Err(invalid_credential(name, "the digest of the token has the wrong length"));
+        return Err(invalid_credential(name, "the token digest has the wrong length"));
     }
     check_token_name(token_name).map_err(|error| invalid_credential(name, &error))?;
     check_limit("tokens of a user", tokens.map_or(0, BTreeMap::len) + 1, TOKENS_PER_USER_MAX)
@@ -147,10 +147,10 @@ fn check_new_token(
 fn check_token_name(token_name: &str) -> Result<(), String> {
     let (bytes, max) = (token_name.len(), TOKEN_NAME_BYTES_MAX);
     if !(1..=max).contains(&bytes) {
-        return Err(format!("the name of the token has {bytes} bytes; it must have 1 to {max}"));
+        return Err(format!("the token name is {bytes} bytes long; it must be 1 to {max} bytes"));
     }
     if token_name.contains(char::is_control) {
-        return Err("the name of the token contains a control character".to_owned());
+        return Err("the token name contains a control character".to_owned());
     }
     Ok(())
 }
@@ -163,7 +163,8 @@ fn check_decoy_key(secret: &DecoyKey) -> Result<(), Rejection> {
     if bytes == DECOY_KEY_BYTES {
         return Ok(());
     }
-    let detail = format!("the secret for unknown users has {bytes} bytes; it must have {DECOY_KEY_BYTES}");
+    let detail =
+        format!("the secret for unknown users is {bytes} bytes long; it must be {DECOY_KEY_BYTES} bytes");
     Err(Rejection::InvalidCredential { detail })
 }
 

@@ -196,7 +196,8 @@ fn validate(broker: &Broker) -> Result<(), Rejection> {
         Some(rack) if rack.is_empty() || rack.len() > BROKER_RACK_BYTES_MAX => {
             let length = rack.len();
             invalid(format!(
-                "broker {broker_id}: rack has {length} bytes; it must have 1 to {BROKER_RACK_BYTES_MAX}"
+                "broker {broker_id}: rack is {length} bytes long; it must be 1 to {BROKER_RACK_BYTES_MAX} \
+                 bytes"
             ))
         }
         Some(rack) if rack.contains(char::is_control) => {
@@ -228,7 +229,7 @@ fn validate_host(broker_id: BrokerId, host: &str) -> Result<(), Rejection> {
     if host.is_empty() || host.len() > BROKER_HOST_BYTES_MAX {
         let length = host.len();
         return invalid(format!(
-            "broker {broker_id}: host has {length} bytes; it must have 1 to {BROKER_HOST_BYTES_MAX}"
+            "broker {broker_id}: host is {length} bytes long; it must be 1 to {BROKER_HOST_BYTES_MAX} bytes"
         ));
     }
     // The host becomes part of URLs, so it must not contain characters that end the host part.

@@ -183,7 +183,7 @@ fn check_members(
     }
     for (at, IsrMember { broker_id, broker_epoch }) in new_isr.iter().enumerate() {
         if !current.replicas.contains(broker_id) {
-            return invalid(format!("broker {broker_id} of the new ISR has no replica"));
+            return invalid(format!("the new ISR contains broker {broker_id}, which is not a replica"));
         }
         // At this point, all earlier members have replicas, and replicas are few. The search for
         // duplicates is therefore short.

@@ -19,13 +19,16 @@ pub struct Key(Arc<str>);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     /// The text is empty or too long.
-    #[error("the key has {length} bytes; it must have 1 to {KEY_BYTES_MAX}")]
+    #[error("the key is {length} bytes long; it must be 1 to {KEY_BYTES_MAX} bytes")]
     Length {
         /// The length of the text, in bytes.
         length: usize,
     },
     /// The text cannot be part of a URL.
-    #[error("the key has a control character, or `.` or `..` between slashes; URLs cannot contain it")]
+    #[error(
+        "the key contains a control character or a `.` or `..` path segment, so it cannot be used in a \
+         URL"
+    )]
     Characters,
 }
 
@@ -89,13 +92,13 @@ pub struct JsonText(Arc<RawValue>);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidJson {
     /// The value is too large.
-    #[error("the value has {length} bytes; the maximum is {VALUE_BYTES_MAX}")]
+    #[error("the value is {length} bytes long; the maximum is {VALUE_BYTES_MAX}")]
     TooLarge {
         /// The length of the value as compact JSON, in bytes.
         length: usize,
     },
     /// The value has too many nested arrays and objects.
-    #[error("the value has {depth} nested arrays and objects; the maximum is {VALUE_DEPTH_MAX}")]
+    #[error("the value is nested {depth} levels deep; the maximum is {VALUE_DEPTH_MAX}")]
     TooDeep {
         /// The number of nested arrays and objects.
         depth: usize,

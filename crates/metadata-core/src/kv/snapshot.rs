@@ -141,7 +141,7 @@ impl KeyValueStore {
             }
             KvRecord::Key { key, entry } => {
                 if entry.session.is_some_and(|id| self.session(id).is_none()) {
-                    let text = format!("key `{key}` names a session that does not exist");
+                    let text = format!("key `{key}` refers to a session that does not exist");
                     return Err(SnapshotError::Invariant(text));
                 }
                 self.set(&key, Some(entry));

@@ -192,7 +192,7 @@ impl KeyValueStore {
         }
         for (key, entry) in self.entries.iter() {
             if let Some(id) = entry.session.filter(|id| self.session(*id).is_none()) {
-                return Err(format!("key `{key}` names session {id}, which does not exist"));
+                return Err(format!("key `{key}` refers to session {id}, which does not exist"));
             }
             if entry.revision > self.revision || entry.created_revision > entry.revision {
                 return Err(format!("key `{key}` has an invalid revision: {entry:?}"));

@@ -38,8 +38,8 @@ impl State {
             return Ok(());
         }
         let detail = format!(
-            "this command requires feature level {needed}, but the cluster has {level}; \
-             raise it when all nodes support it"
+            "this command requires feature level {needed}, but the cluster is at level {level}; raise it \
+             once all nodes support it"
         );
         Err(Rejection::InvalidFeatureLevel { detail })
     }

@@ -56,12 +56,13 @@ pub(super) async fn get(
     let earlier = past::state_at(&api, &turn, earlier).await?;
     let (from, to) = (earlier.version(), later.version());
     if from > to {
-        let detail = format!("query: the earlier state has version {from}, and the later one version {to}");
+        let detail = format!("query: the start version {from} is later than the end version {to}");
         return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", "from").into());
     }
     let differences = runtime::blocking::run(move || earlier.differences(&later)).await;
-    let Differences { found, omitted, .. } = differences
-        .map_err(|error| ProblemResponse::from_code(ErrorCode::Internal, format!("no JSON form: {error}")))?;
+    let Differences { found, omitted, .. } = differences.map_err(|error| {
+        ProblemResponse::from_code(ErrorCode::Internal, format!("cannot serialize to JSON: {error}"))
+    })?;
     let authors = if found.is_empty() { BTreeMap::new() } else { authors(&api, from, to).await? };
     let changes = found.into_iter().map(|difference| {
         let change = authors.get(&difference.subject);

@@ -54,8 +54,8 @@ pub(super) async fn set(
         let older = api.controller.find_older_processes(level).await;
         if !older.is_empty() {
             let detail = format!(
-                "feature level {level} needs all processes: {}. Upgrade and start them, or remove them from \
-                 the cluster",
+                "feature level {level} must be supported by all processes: {}. Upgrade and start them, or \
+                 remove them from the cluster",
                 older.join(", ")
             );
             return Err(Problem::new(ErrorCode::InvalidFeatureLevel, detail).with("field", "level").into());

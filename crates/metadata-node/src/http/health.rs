@@ -98,7 +98,7 @@ fn leader(api: &Api) -> Check {
 fn recovered(api: &Api) -> Check {
     let ok = api.consensus.is_recovered();
     let detail = if ok {
-        "everything from before the last start is applied"
+        "all entries from before the last restart have been applied"
     } else {
         "the node has just started and is catching up"
     };

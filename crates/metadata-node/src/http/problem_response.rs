@@ -208,7 +208,7 @@ impl From<StoreError> for ProblemResponse {
 
 fn commit_unknown(waited_ms: u64) -> ProblemResponse {
     let detail = format!(
-        "it is unknown after {waited_ms} ms whether the change takes effect; repeat the request with the \
+        "the outcome of the change is still unknown after {waited_ms} ms; repeat the request with the \
          same Idempotency-Key, or read the current state"
     );
     Problem::new(ErrorCode::CommitUnknown, detail).with("waitedMs", waited_ms).into()

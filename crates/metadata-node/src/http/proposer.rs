@@ -33,7 +33,7 @@ impl FromRequestParts<Arc<Api>> for RequireLeader {
         }
         if hint.leader.is_none() && api.store.is_full() {
             let detail =
-                format!("this node is not the controller, and it knows no controller: {STORAGE_FULL}");
+                format!("this node is not the controller, and no controller is known: {STORAGE_FULL}");
             return Err(ProblemResponse::from_code(ErrorCode::NotController, detail));
         }
         let response = ProblemResponse::not_controller(api.node_id, &hint);

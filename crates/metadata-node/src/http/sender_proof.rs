@@ -80,7 +80,7 @@ impl SenderProof {
     /// Returns the key of a new registration after checking its signature.
     fn key(&self, id: BrokerId) -> ApiResult<Option<BrokerPublicKey>> {
         if !self.name.may_be(ClusterMember::Broker(id)) {
-            let detail = "the certificate of the connection does not belong to this broker";
+            let detail = "the connection's certificate does not belong to this broker";
             return Err(not_authenticated(id, detail));
         }
         let Some(proof) = &self.proof else { return Ok(None) };
@@ -126,9 +126,9 @@ impl SenderProof {
             return Ok(None);
         }
         let detail = format!(
-            "its data directory is new, and no process with this key responds at a known address of the \
-             broker. Start the broker at {}:{}, or set its address in the services.json of the metadata \
-             nodes",
+            "its data directory is new, and no process with this key responds at any of the broker's \
+             known addresses. Start the broker at {}:{}, or set its address in the services.json of the \
+             metadata nodes",
             holder.host, holder.port
         );
         Err(not_authenticated(id, &detail))

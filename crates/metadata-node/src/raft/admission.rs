@@ -103,8 +103,8 @@ pub(crate) enum AdmissionError {
     },
     /// The founders have different lists of founders.
     #[error(
-        "node {reporter} would form a cluster of {theirs:?}, but this node of {ours:?}: use the same \
-         services.json"
+        "node {reporter} would form a cluster of {theirs:?}, but this node would form one of {ours:?}; \
+         use the same services.json on all nodes"
     )]
     OtherFounders {
         /// The node with the other list.

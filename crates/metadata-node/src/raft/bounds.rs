@@ -56,7 +56,7 @@ impl KnownTerm {
 /// Checks the vote of a node that appends entries, sends a snapshot or transfers leadership.
 pub(crate) fn check_leader(known: &KnownTerm, vote: WireVote) -> Result<(), OutOfBounds> {
     known.check(vote.term)?;
-    if vote.committed { Ok(()) } else { Err(OutOfBounds::Inconsistent("the sender does not lead")) }
+    if vote.committed { Ok(()) } else { Err(OutOfBounds::Inconsistent("the sender is not the leader")) }
 }
 
 /// Checks a log position of a node that leads or requests votes in `term`.
@@ -73,7 +73,7 @@ pub(crate) fn check_position(term: u64, position: Option<WireLogId>) -> Result<(
 pub(crate) fn check_vote_request(known: &KnownTerm, request: &VoteRequest) -> Result<(), OutOfBounds> {
     known.check(request.vote.term)?;
     if request.vote.committed {
-        return Err(OutOfBounds::Inconsistent("a candidate cannot have won its election yet"));
+        return Err(OutOfBounds::Inconsistent("the vote in a vote request must not be committed"));
     }
     check_position(request.vote.term, request.last_log_id)
 }

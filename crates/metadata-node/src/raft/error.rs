@@ -6,9 +6,8 @@ use common::NodeId;
 use super::LeaderHint;
 
 /// Describes a node with a full disk to users.
-pub(crate) const STORAGE_FULL: &str = "the disk of this node's database is full: the node changes nothing \
-                                       and does not take part in elections. It continues by itself when \
-                                       there is space";
+pub(crate) const STORAGE_FULL: &str = "this node's database disk is full: the node accepts no changes \
+    and does not take part in elections. It resumes automatically when space is available";
 
 /// Why a proposal failed, or why its outcome is unknown.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -21,7 +20,7 @@ pub(crate) enum ProposeError {
     #[error("the outcome is unknown after {waited_ms} ms: the entry may or may not commit")]
     OutcomeUnknown { waited_ms: u64 },
     /// The command is larger than a log entry may be; nothing was proposed.
-    #[error("the command has {bytes} bytes; the maximum for a log entry is {bound}")]
+    #[error("the command is {bytes} bytes long; the maximum for a log entry is {bound}")]
     TooLarge { bytes: usize, bound: usize },
     /// The disk of this node's database is full; nothing was proposed.
     #[error("{STORAGE_FULL}")]
@@ -38,7 +37,7 @@ pub(crate) enum ProposeError {
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum ReadError {
     /// No quorum confirmed the read index in time, or no leader is known.
-    #[error("no quorum confirmed a current state within {waited_ms} ms")]
+    #[error("a quorum did not confirm within {waited_ms} ms that this node's state is current")]
     NotCurrent { hint: LeaderHint, waited_ms: u64 },
     /// The node is shutting down, or its Raft core has stopped.
     #[error("the node is shutting down")]
@@ -58,7 +57,7 @@ pub(crate) enum MembershipError {
     AlreadyMember(NodeId),
     /// Ids are never reused: a node with an empty database could vote against entries that it has
     /// acknowledged.
-    #[error("node id {0} was a member before and cannot be used again; give the node a new id")]
+    #[error("node id {0} belonged to a former member and cannot be reused; give the node a new id")]
     IdUsed(NodeId),
     #[error("node {0} is the last voter and cannot be removed")]
     LastVoter(NodeId),

@@ -56,12 +56,12 @@ pub(crate) enum RpcRefusal {
     OutOfBounds(#[from] OutOfBounds),
     /// This node cannot store anything at present.
     #[error(
-        "the disk of this node's database is full: the node does not participate in the quorum until there \
-         is space"
+        "this node's database disk is full: the node does not participate in the quorum until space is \
+         available"
     )]
     StorageFull,
     /// This node is not admitted yet.
-    #[error("this node is not admitted to the quorum yet")]
+    #[error("this node has not been admitted to the quorum yet")]
     NotAdmitted,
     /// Its content is invalid.
     #[error(transparent)]

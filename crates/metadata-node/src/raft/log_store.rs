@@ -147,7 +147,7 @@ impl LogStore {
 }
 
 fn missing(from: u64, to: u64) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("raft_log lacks entries between {from} and {to}"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("raft_log is missing entries between {from} and {to}"))
 }
 
 /// Converts a range to `from..to`.

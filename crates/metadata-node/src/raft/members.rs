@@ -132,7 +132,7 @@ impl Consensus {
                     return Err(cannot("it is a learner"));
                 }
                 if id == me {
-                    return Err(cannot("it already leads"));
+                    return Err(cannot("it is already the leader"));
                 }
                 Ok(id)
             }
@@ -169,7 +169,7 @@ impl Consensus {
         let hello = hello.map_err(|error| unusable(error.to_string()))?;
         if hello.node_id != id || hello.cluster_id != *self.cluster_id() {
             return Err(unusable(format!(
-                "node {} of cluster `{}` responds there",
+                "that address belongs to node {} of cluster `{}`",
                 hello.node_id, hello.cluster_id
             )));
         }
@@ -200,7 +200,7 @@ impl Consensus {
                 id,
                 url: url.to_owned(),
                 reason: format!(
-                    "it did not catch up within {} s and stays a learner; repeat the request",
+                    "it did not catch up within {} s and remains a learner; repeat the request",
                     CATCH_UP_TIMEOUT.as_secs()
                 ),
             })

@@ -53,7 +53,7 @@ pub(crate) enum ResetError {
     Snapshot(#[from] std::io::Error),
     /// The requested term does not fit this database.
     #[error(
-        "term {requested} cannot be used: the log of this node needs a term of at least {least}. Run the \
+        "term {requested} cannot be used: this node's log requires a term of at least {least}. Run the \
          command with `--term {least}` on all nodes"
     )]
     Term {

@@ -98,7 +98,7 @@ impl DatabaseUrl {
             let options: PgConnectOptions =
                 url.parse().map_err(|error: sqlx::Error| bad(error.to_string()))?;
             if options.get_database().is_none_or(str::is_empty) {
-                return Err(bad("it names no database".to_owned()));
+                return Err(bad("it does not specify a database".to_owned()));
             }
             return Ok(Self::Postgres(Box::new(options)));
         }

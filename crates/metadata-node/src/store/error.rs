@@ -38,8 +38,8 @@ pub enum OpenError {
     },
     /// The database belongs to another cluster.
     #[error(
-        "database `{url}` belongs to cluster `{found}`, this node to cluster `{expected}`: \
-         set `database` of this node to its own database, or `clusterId` to `{found}`"
+        "database `{url}` belongs to cluster `{found}`, but this node belongs to cluster `{expected}`: \
+         set this node's `database` to its own database, or `clusterId` to `{found}`"
     )]
     OtherCluster {
         /// The URL, without its password.
@@ -90,7 +90,7 @@ pub enum OpenError {
         expected: &'static str,
     },
     /// Another process uses the database.
-    #[error("database `{url}` is already in use by {holder}: two processes on one Raft log break the quorum")]
+    #[error("database `{url}` is already in use by {holder}: two processes must not share a Raft log")]
     InUse {
         /// The URL, without its password.
         url: String,

@@ -132,7 +132,10 @@ fn check_space(free_bytes: u64, replica_bytes: u64) -> io::Result<()> {
     if replica_bytes <= free_bytes / 10 * 9 {
         return Ok(());
     }
-    let text = format!("it has {replica_bytes} bytes, but only {free_bytes} bytes are free there");
+    let text = format!(
+        "the replica takes {replica_bytes} bytes, which is more than 90% of the {free_bytes} bytes free \
+         in the target directory"
+    );
     Err(io::Error::other(text))
 }
 
@@ -144,6 +147,10 @@ mod tests {
     fn a_copy_does_not_fill_the_disk() {
         assert!(check_space(100, 90).is_ok() && check_space(0, 0).is_ok());
         let error = check_space(100, 91).unwrap_err().to_string();
-        assert_eq!(error, "it has 91 bytes, but only 100 bytes are free there");
+        assert_eq!(
+            error,
+            "the replica takes 91 bytes, which is more than 90% of the 100 bytes free in the target \
+             directory"
+        );
     }
 }

@@ -469,7 +469,10 @@ impl ReplicaDirs {
     ) -> (PathBuf, io::Result<()>) {
         if copy.source() != dir {
             // The replica was created again while its former log was copied.
-            return (dir.to_owned(), Err(io::Error::other("the copy is outdated")));
+            return (
+                dir.to_owned(),
+                Err(io::Error::other("the replica was recreated while its log was being copied")),
+            );
         }
         let name = replica_dir_name(&replica.0, replica.1);
         let complete = copy.dir().with_file_name(renamed_dir_name(&name, RenameReason::Copied));

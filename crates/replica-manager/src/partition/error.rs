@@ -18,7 +18,7 @@ pub enum PartitionError {
     #[error("this broker does not lead the partition")]
     NotLeader,
     /// The request has an older leader epoch.
-    #[error("leader epoch {requested} is older than {current}")]
+    #[error("leader epoch {requested} is older than the current epoch {current}")]
     FencedLeaderEpoch {
         /// The epoch in the request.
         requested: LeaderEpoch,
@@ -26,7 +26,7 @@ pub enum PartitionError {
         current: LeaderEpoch,
     },
     /// The request has a newer leader epoch. This broker is behind.
-    #[error("leader epoch {requested} is newer than {current}, the latest known here")]
+    #[error("leader epoch {requested} is newer than {current}, the latest epoch known to this broker")]
     UnknownLeaderEpoch {
         /// The epoch in the request.
         requested: LeaderEpoch,
@@ -57,7 +57,7 @@ pub enum PartitionError {
     #[error("only a read-only topic accepts restored records; set `read.only=true`")]
     NotReadOnly,
     /// Too few replicas are in sync for `acks=all`. Nothing was appended.
-    #[error("{in_sync} replicas are in sync, min.insync.replicas is {required}")]
+    #[error("the ISR size is {in_sync}, but `min.insync.replicas` requires {required}")]
     NotEnoughReplicas {
         /// The number of in-sync replicas.
         in_sync: usize,
@@ -65,10 +65,10 @@ pub enum PartitionError {
         required: usize,
     },
     /// The batch was appended, but too few replicas are in sync now.
-    #[error("appended, but fewer than min.insync.replicas are in sync now")]
+    #[error("the records were appended, but the ISR is now smaller than `min.insync.replicas`")]
     NotEnoughReplicasAfterAppend,
     /// The batch was appended, but was not committed in time.
-    #[error("appended, but not on every in-sync replica yet")]
+    #[error("the records were appended, but not all in-sync replicas have replicated them yet")]
     TimedOut,
     /// The batch is invalid.
     #[error(transparent)]

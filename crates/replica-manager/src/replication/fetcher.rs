@@ -59,7 +59,7 @@ enum FetchError {
     #[error("the fetch session has ended: {0:?}")]
     SessionOver(ErrorCode),
     /// An error for the whole request.
-    #[error("the leader refuses the fetch: {0:?}")]
+    #[error("the leader refused the fetch: {0:?}")]
     Refused(ErrorCode),
 }
 
@@ -279,7 +279,8 @@ fn apply_one(partitions: &FetchedPartitions, metrics: &ReplicationMetrics, resul
                 tracing::error!(
                     event = "replication.committed_lost", partition = %name, %leader,
                     leader_end = %to, log_end = %position.fetch_offset,
-                    "the leader lacks committed records of this replica, so the replica stops fetching",
+                    "the leader is missing committed records that this replica has, so the replica stops \
+                     fetching",
                 );
             }
         }

@@ -31,7 +31,7 @@ pub enum AckStatus {
 
 /// The ISR is smaller than `min.insync.replicas` (NOT_ENOUGH_REPLICAS). Nothing was appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{in_sync} replicas are in sync, but {required} are required")]
+#[error("the ISR size is {in_sync}, but `min.insync.replicas` requires {required}")]
 pub struct NotEnoughReplicas {
     /// The size of the ISR.
     pub in_sync: usize,
@@ -47,8 +47,8 @@ pub enum ProduceError {
     NotEnoughReplicas(#[from] NotEnoughReplicas),
     /// NOT_LEADER_OR_FOLLOWER. See [`Leader::is_cut_off`].
     #[error(
-        "this leader has lost contact with the controller and part of the ISR; another broker may lead; \
-         refresh the metadata and retry"
+        "this leader has lost contact with the controller and part of the ISR, so another broker may now \
+         be the leader; refresh the metadata and retry"
     )]
     CutOff,
 }

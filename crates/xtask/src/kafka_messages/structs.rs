@@ -206,10 +206,16 @@ fn member<'a>(
     // Null records are decoded as empty ones and never written.
     let nullable = kind != TypeKind::Records && !field.nullable_versions.and(versions).is_none();
     if field.tag.is_some() && !field.tagged_versions.covers(versions) {
-        return Err(format!("{}: tagged only in some of its versions", field.name));
+        return Err(format!(
+            "field {} is tagged in only some of its versions, which the generator does not support",
+            field.name
+        ));
     }
     if field.tag.is_some() && nullable && !field.nullable_versions.covers(versions) {
-        return Err(format!("{}: tagged, and nullable only in some of its versions", field.name));
+        return Err(format!(
+            "tagged field {} is nullable in only some of its versions, which the generator does not support",
+            field.name
+        ));
     }
     let rust_type = if nullable { format!("Option<{base}>") } else { base };
     let name = match snake_case(&field.name).as_str() {

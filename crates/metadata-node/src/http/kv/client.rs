@@ -39,8 +39,8 @@ impl FromRequestParts<Arc<Api>> for KvClient {
         let level = api.consensus.feature_level();
         if level < KEY_VALUE_LEVEL {
             let detail = format!(
-                "the key-value store requires feature level {KEY_VALUE_LEVEL}, but the cluster has {level}; \
-                 raise it when all nodes support it"
+                "the key-value store requires feature level {KEY_VALUE_LEVEL}, but the cluster is at \
+                 level {level}; raise it once all nodes support it"
             );
             return Err(Rejection::InvalidFeatureLevel { detail }.into());
         }
@@ -53,7 +53,7 @@ impl FromRequestParts<Arc<Api>> for KvClient {
             Author::User(session)
                 if session.node().is_some() && parts.headers.contains_key(headers::ON_BEHALF_OF) =>
             {
-                let detail = "this node does not know the registration of the broker that sent the request";
+                let detail = "the broker that sent the request is not registered in this node's metadata";
                 return Err(ProblemResponse::from_code(ErrorCode::NotReady, detail));
             }
             Author::User(_) | Author::Broker(_) => parts.extensions.get::<Permissions>().cloned(),
@@ -87,7 +87,7 @@ impl KvClient {
     /// Reserves one of the requests that can wait for changes at the same time.
     pub(super) fn reserve_watch(&self) -> ApiResult<OwnedSemaphorePermit> {
         let overloaded = || {
-            let detail = "too many requests of this node wait for changes; retry at another node";
+            let detail = "too many requests are waiting for changes on this node; retry on another node";
             ProblemResponse::from_code(ErrorCode::Overloaded, detail)
         };
         self.kv().reserve_watch().ok_or_else(overloaded)
@@ -153,5 +153,5 @@ impl KvClient {
 
 /// A command has the outcome of another command. This is a bug.
 pub(super) fn unexpected_outcome() -> ProblemResponse {
-    ProblemResponse::from_code(ErrorCode::Internal, "the command has the outcome of another command")
+    ProblemResponse::from_code(ErrorCode::Internal, "the command returned an unexpected outcome")
 }

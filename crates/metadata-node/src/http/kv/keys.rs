@@ -137,7 +137,8 @@ pub(crate) async fn put(
         return Ok(Json(WriteResult { value: None, revision }));
     };
     if if_revision != Some(Revision::default()) {
-        let detail = "`maxWaitMs` requires `ifRevision: 0`, because another revision never returns";
+        let detail =
+            "`maxWaitMs` requires `ifRevision: 0`, because a key never returns to an earlier revision";
         let problem = Problem::new(ErrorCode::InvalidRequest, detail).with("field", "maxWaitMs");
         return Err(problem.into());
     }

@@ -191,7 +191,7 @@ impl<R: BufRead> LineReader<R> {
         let trailer: TrailerLine =
             serde_json::from_slice(&self.ahead).map_err(|_| damaged("it has no trailer"))?;
         if trailer.records != self.records {
-            let text = format!("it has {} records, but its trailer names {}", self.records, trailer.records);
+            let text = format!("it has {} records, but its trailer says {}", self.records, trailer.records);
             return Err(damaged(&text));
         }
         if trailer.sha256 != hex::encode(&self.hash.finalize()) {

@@ -51,7 +51,7 @@ impl SnapshotData {
         while let Some(chunk) = body.next().await {
             let chunk = chunk.map_err(io::Error::other)?;
             if bytes.len() + chunk.len() > SNAPSHOT_BYTES_MAX {
-                let text = format!("the snapshot has more than {SNAPSHOT_BYTES_MAX} bytes");
+                let text = format!("the snapshot is larger than {SNAPSHOT_BYTES_MAX} bytes");
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));
             }
             bytes.extend_from_slice(&chunk);

@@ -65,7 +65,7 @@ pub(crate) enum PeerError {
          and acknowledged entries, and does not participate"
     )]
     ForeignStorage { id: NodeId, known: Uuid, found: Uuid },
-    #[error("node {found} of cluster `{cluster_id}` responds instead of node {expected}")]
+    #[error("node {found} of cluster `{cluster_id}` responded instead of node {expected}")]
     OtherNode { expected: NodeId, found: NodeId, cluster_id: ClusterId },
     #[error("the certificate belongs to {found}, not to node {expected}")]
     OtherCertificate { expected: NodeId, found: String },

@@ -175,7 +175,7 @@ impl Database for SqliteDatabase {
     }
 
     async fn reconnect(&mut self) -> Result<(), DatabaseError> {
-        Err(DatabaseError::Other("a file has no connection that could be restored".to_owned()))
+        Err(DatabaseError::Other("a SQLite database does not support reconnecting".to_owned()))
     }
 
     async fn maintain(&mut self, idle: bool) -> Result<(), DatabaseError> {

@@ -272,7 +272,7 @@ impl Partition {
         let lost = if log.log_end() < acknowledged {
             Some(format!("acknowledged records below offset {acknowledged} are lost: restart the broker"))
         } else if leads && log.log_end() < running.log.log_end() {
-            Some("records that were not synced are lost: another replica has to lead".to_owned())
+            Some("unsynced records were lost; another replica must become the leader".to_owned())
         } else {
             None
         };

@@ -130,5 +130,5 @@ impl Partition {
 }
 
 fn slow_storage() -> PartitionError {
-    PartitionError::Storage("the object store does not respond in time; retry".to_owned())
+    PartitionError::Storage("the object store did not respond in time; retry".to_owned())
 }

@@ -203,6 +203,11 @@ fn a_leader_that_lost_records_steps_down() {
     partition.flush();
     disk.reboot(0);
     partition.reopen_if_fenced();
-    assert!(partition.storage_error().expect("the disk failed").contains("another replica has to lead"));
+    assert!(
+        partition
+            .storage_error()
+            .expect("the disk failed")
+            .contains("another replica must become the leader")
+    );
     assert!(partition.isr_proposal().is_some());
 }
