@@ -1,11 +1,11 @@
-//! The data directory of a broker and its identity. Broker id, cluster and directory belong
-//! together: a broker that starts on the directory of another one would serve its records as its
-//! own.
+//! The data directory of a broker and its identity. A directory is bound to one broker id and one
+//! cluster. Otherwise, a broker started on another broker's directory would serve that broker's
+//! records as its own.
 //!
-//! `meta.properties` has three ids, as in Kafka: `cluster.id`, `node.id` and `directory.id`. The
-//! last one is random and created with the directory, so that a wiped disk with the same broker id
-//! is recognized (KIP-858). The process holds a lock on `.lock`. The operating system releases it
-//! when the process ends, even after a crash.
+//! `meta.properties` contains three ids, as in Kafka: `cluster.id`, `node.id` and `directory.id`.
+//! The last one is random and created with the directory, so that a wiped disk with the same broker
+//! id is recognized (KIP-858). The process holds a lock on `.lock`. The operating system releases
+//! it when the process ends, even after a crash.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -31,9 +31,9 @@ pub const LOCK_FILE: &str = ".lock";
 const CHECK_FILE: &str = "disk-check";
 /// The format version of [`META_PROPERTIES`].
 const FORMAT_VERSION: u32 = 1;
-/// The format version in the first of several data directories. The content is the same, but
-/// releases that support a single directory refuse it. They would create the replicas of the other
-/// directories again, without their records.
+/// The format version written to the first data directory if there are several. The content is the
+/// same, but releases that support only one directory reject this version. Otherwise, they would
+/// recreate the replicas in the other directories as empty logs.
 const FORMAT_VERSION_OF_SEVERAL: u32 = 2;
 
 /// The content of [`META_PROPERTIES`].
@@ -89,7 +89,7 @@ pub enum DataDirError {
         /// A replica in the directory.
         entry: String,
     },
-    /// Another directory was the first one until now, and has the files of the broker.
+    /// This directory used to be the first one and still contains the broker's own files.
     #[error(
         "data directory {path} contains the broker's own files, so it must remain first; list it before \
          {first}"
@@ -147,7 +147,8 @@ impl DataDirError {
 /// By default, a disk with this much free space is never almost full, regardless of its size.
 pub const MIN_FREE_BYTES_DEFAULT: u64 = 10_000_000_000;
 
-/// A disk is never almost full while this fraction of it is free: 1/20 is 5 %.
+/// The divisor for the fraction of free space at which a disk never counts as almost full: 1/20 is
+/// 5 %.
 const MIN_FREE_FRACTION: u64 = 20;
 
 /// The space on the file system of a data directory.
@@ -182,15 +183,15 @@ impl DiskSpace {
         configured.min(self.total_bytes / MIN_FREE_FRACTION)
     }
 
-    /// Returns the share of one directory, if `all` are the disks of all directories. Clients add
-    /// up the space of the directories, which may be on the same disk.
+    /// Returns one directory's share of this disk's space. `all` lists the disk of every directory.
+    /// Clients add up the space of all directories, so a shared disk must not be counted twice.
     pub fn share_among(self, all: impl IntoIterator<Item = Self>) -> Self {
         let sharing = all.into_iter().filter(|disk| disk.device == self.device).count().max(1) as u64;
         Self { total_bytes: self.total_bytes / sharing, free_bytes: self.free_bytes / sharing, ..self }
     }
 }
 
-/// A data directory that this process has locked until this is dropped.
+/// A data directory, locked by this process until the value is dropped.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,

@@ -1,15 +1,15 @@
 //! All data directories of a broker (`log.dirs` in Kafka), usually one for each disk.
 //!
-//! The first directory also has the files of the broker itself, so it must be available at the
-//! start. The broker starts without the others if their disks have failed. It must then not replace
-//! their replicas by empty ones, because the controllers may count on the records. The file
+//! The first directory also holds the broker's own files, so it must be available at startup. The
+//! broker starts without the others if their disks have failed. It must then not replace their
+//! replicas with empty ones, because the controllers may rely on the records. The file
 //! `data-directories` in the first directory therefore lists the ids of the others.
 //!
-//! If the first directory fails while the broker runs, or has no space when another one fails, the
-//! others get this file with a higher revision. The next start then knows which directories may
-//! have outdated replicas. The broker also registers a new directory stamp, which only the new
-//! files have. If they are missing at the next start, the controllers treat the first directory as
-//! an older copy.
+//! If the first directory fails while the broker runs, or is full when another one fails, the
+//! broker writes this file to the other directories with a higher revision. The next start then
+//! knows which directories may have outdated replicas. The broker also registers a new directory
+//! stamp, which is stored only in the new files. If they are missing at the next start, the
+//! controllers treat the first directory as an older copy.
 
 use std::{
     collections::BTreeMap,
@@ -29,15 +29,15 @@ const FILE_NAME: &str = "data-directories";
 
 const FORMAT_VERSION: u32 = 1;
 
-/// The name of the revision in the file. Earlier releases ignore it.
+/// The key of the revision in the file. Earlier releases ignore it.
 const REVISION: &str = "revision";
 
-/// The name of the directory stamp in the file. Earlier releases ignore it.
+/// The key of the directory stamp in the file. Earlier releases ignore it.
 const STAMP: &str = "stamp";
 
-/// How much the revision rises at a start that changes the file. A directory that is missing at
-/// this start can have a later revision of the previous process, which must not replace the new
-/// file.
+/// The revision increment for a startup that changes the file. It is large because a directory that
+/// is missing at startup can hold a later revision from the previous process, which must not
+/// supersede the new file.
 const REVISIONS_PER_START: u64 = 1 << 32;
 
 /// The state of a data directory at the last start or failure. Of two copies of a replica, the one
@@ -70,7 +70,7 @@ impl Presence {
     }
 }
 
-/// The data directories of this process, which are locked until this is dropped.
+/// The data directories, locked by this process until the value is dropped.
 #[derive(Debug)]
 pub struct DataDirs {
     first: DataDir,
@@ -114,16 +114,16 @@ impl DataDirs {
                 Err(error) => return Err(error),
             }
         }
-        // With another first directory, the controllers would consider all records of this broker
-        // as lost.
+        // If the first directory changed, the controllers would consider all of this broker's
+        // records lost.
         if !DirectoryStamps::exist_in(first.path())
             && let Some(former) = available.iter().find(|dir| DirectoryStamps::exist_in(dir.path()))
         {
             let (path, first) = (former.path().to_owned(), first.path().to_owned());
             return Err(DataDirError::FormerFirst { path, first });
         }
-        // If a replica is in two directories, the first one counts. A directory that returns after
-        // an absence may have outdated replicas.
+        // If a replica is in two directories, the first one takes precedence. A directory that
+        // returns after an absence may have outdated replicas.
         available.sort_by_key(|dir| known.state(dir.identity().directory_id));
         let is_more_current = |dir: &DataDir| known.state(dir.identity().directory_id) < known.first_state;
         let first_position = available.partition_point(is_more_current);
@@ -181,7 +181,7 @@ type FileWriter = fn(&mut KnownDirs) -> Result<(), DataDirError>;
 /// The ids of the data directories that a broker has used, and their states.
 #[derive(Debug, Clone)]
 pub struct KnownDirs {
-    /// The first data directory, which has the file unless it has failed.
+    /// The first data directory, which holds the file unless it has failed.
     first: PathBuf,
     first_id: DirectoryId,
     first_state: Presence,
@@ -191,7 +191,7 @@ pub struct KnownDirs {
     states: BTreeMap<DirectoryId, Presence>,
     /// The other directories that were available at the start.
     ids: BTreeMap<PathBuf, DirectoryId>,
-    /// Rises with each change of the file.
+    /// Incremented with each change to the file.
     revision: u64,
     /// The directory stamp since the last failure that was not recorded in the first directory.
     stamp: Option<DirectoryStamp>,
@@ -227,8 +227,9 @@ impl KnownDirs {
         Ok(known)
     }
 
-    /// Whether this file of another directory is newer than `known`. It does not count if it lacks
-    /// the id of the first directory: an empty disk has then replaced the one that failed.
+    /// Whether this file, read from another directory, supersedes `known`. A file that lacks the
+    /// first directory's id is ignored, because the failed disk has then been replaced with an
+    /// empty one.
     fn replaces(&self, known: &Self) -> bool {
         self.names_first && self.revision > known.revision
     }
@@ -237,8 +238,8 @@ impl KnownDirs {
         self.states.get(&id).copied().unwrap_or(Presence::Missing)
     }
 
-    /// Stores which directories are available now. Nothing is stored in a new directory before.
-    /// `is_changed` means that the file of the first directory has other content.
+    /// Records which directories are available now. No data is stored in a new directory before
+    /// this. `is_changed` means that the file in the first directory has different content.
     fn update(&mut self, available: &[DataDir], is_changed: bool) -> Result<(), DataDirError> {
         self.ids = available.iter().map(|dir| (dir.path().to_owned(), dir.identity().directory_id)).collect();
         let mut next: BTreeMap<_, _> = self.states.keys().map(|id| (*id, Presence::Missing)).collect();
@@ -263,7 +264,7 @@ impl KnownDirs {
         returned.into_iter().for_each(|state| *state = Presence::Present);
         self.store(confirmed, Self::write)?;
         if self.first_state == Presence::Present {
-            // The first directory has the file again, with a higher revision.
+            // The file is back in the first directory, with a higher revision.
             for path in self.ids.keys() {
                 let _ = fs::remove_file(path.join(FILE_NAME));
             }
@@ -283,7 +284,8 @@ impl KnownDirs {
         paths: &[PathBuf],
         write_to_first: FileWriter,
     ) -> Result<(), DataDirError> {
-        // If this is not stored, they must stay known: `forget_missing` would remove them.
+        // If the write fails, the directories must remain known, but `forget_missing` would remove
+        // them.
         let mut failed = self.clone();
         for path in paths {
             if *path == self.first {
@@ -311,22 +313,23 @@ impl KnownDirs {
         self.stamp
     }
 
-    /// Stores `next` and uses it afterwards.
+    /// Writes `next` to disk and makes it the current state.
     fn store(&mut self, mut next: Self, write: FileWriter) -> Result<(), DataDirError> {
         let written = write(&mut next);
-        // After an error, some directories can have the file. The next one must be newer.
+        // A failed write may still have reached some directories, so the next file must have a
+        // higher revision.
         self.revision = next.revision;
         written?;
         *self = next;
         Ok(())
     }
 
-    /// Whether a directory other than the first one is missing that may have replicas.
+    /// Whether any missing directory, other than the first one, may contain replicas.
     pub fn has_missing(&self) -> bool {
         self.states.values().any(|state| *state == Presence::Missing)
     }
 
-    /// Forgets the missing directories, because the cluster no longer counts on their replicas.
+    /// Forgets the missing directories, because the cluster no longer relies on their replicas.
     /// Blocks.
     pub fn forget_missing(&mut self) {
         self.states.retain(|_, state| *state != Presence::Missing);

@@ -2,7 +2,7 @@
 //!
 //! - [`data_dir`] locks the data directory and checks that it belongs to this broker.
 //! - [`data_dirs`] does so for all data directories, and starts without those that have failed.
-//! - [`directories`] creates and removes the directories of replicas as the cluster metadata asks.
+//! - [`directories`] creates and removes the directories of replicas to match the cluster metadata.
 //! - [`partition`] is one replica: produce, fetch, durability and maintenance.
 //! - [`replication`] fetches from partition leaders and sends ISR changes to the controllers.
 

@@ -1,4 +1,4 @@
-//! The end offsets of leader epochs (KIP-101, KIP-279). Followers truncate by them, and
+//! The end offsets of leader epochs (KIP-101, KIP-279). Followers use them to truncate, and
 //! OffsetForLeaderEpoch returns them.
 
 use common::{LeaderEpoch, Offset};

@@ -26,7 +26,7 @@ pub struct FetchPosition {
 /// The leader's response to a follower's fetch, without errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaderResponse {
-    /// Records from the fetch offset on, possibly none.
+    /// Records starting at the fetch offset, possibly none.
     Records {
         /// The leader's high watermark.
         high_watermark: Offset,
@@ -34,7 +34,7 @@ pub enum LeaderResponse {
         log_start: Offset,
     },
     /// The logs diverge. Contains the leader's largest epoch that is not above the follower's last
-    /// one, and its end.
+    /// one, and that epoch's end offset.
     Diverged(EpochEnd),
     /// OFFSET_OUT_OF_RANGE.
     OutOfRange {
@@ -63,7 +63,7 @@ pub enum LogAction {
     /// Do not change the log, and alert an operator: the leader lacks committed records that this
     /// replica has. A leader that lost its disk must not cause other replicas to delete them.
     CommittedLost {
-        /// The offset at which the leader's log requires a truncation.
+        /// The offset to which this replica would have to truncate to match the leader.
         to: Offset,
     },
     /// Ignore the response: it belongs to an outdated fetch, or is invalid. Fetch again after a
@@ -74,14 +74,14 @@ pub enum LogAction {
 /// The positions that changed after an append.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FollowerProgress {
-    /// The new high watermark, if it rose.
+    /// The new high watermark, if it advanced.
     pub high_watermark: Option<Offset>,
-    /// The new log start, if the leader has deleted older records. The caller deletes them here,
-    /// too.
+    /// The new log start, if the leader has deleted older records. The caller deletes them from the
+    /// local log, too.
     pub log_start: Option<Offset>,
 }
 
-/// The state of a follower. It continues across leader epochs.
+/// The state of a follower. It persists across leader epochs.
 #[derive(Debug, Clone)]
 pub struct Follower {
     settings: ReplicaSettings,

@@ -1,7 +1,7 @@
 //! The replication rules of one partition: how far its log is committed, which replicas are in
 //! sync, and what a follower truncates.
 //!
-//! The crate has no files, no network and no clock. It reads the log through [`ReplicaLog`] and
+//! The crate performs no I/O and reads no clock. It reads the log through [`ReplicaLog`] and
 //! receives the time as an argument, in milliseconds. It returns the work that the caller has to
 //! do: a leader returns [`Effects`], a follower returns [`LogAction`]s. The caller keeps the log
 //! and the [`Replica`] under one lock, so that each decision matches the log that it applies to.

@@ -21,9 +21,9 @@ impl PartitionMetadata {
     /// The proposal of `me` to leave the ISR because its disk failed or its replica will be
     /// rebuilt. Producers then no longer wait for it, and another replica leads.
     ///
-    /// `None` if `me` is the last member, because committed records are read from it. `None` also
+    /// `None` if `me` is the last member, because committed records are read from it. Also `None`
     /// if another member is not ONLINE, because the controller would reject the proposal. The
-    /// leader counts `me` until it receives the change, so the time of the change does not matter.
+    /// leader counts `me` until it receives the change, so the change is safe at any time.
     pub fn isr_without(&self, me: BrokerId) -> Option<IsrProposal> {
         let partition = &self.partition;
         if !partition.isr.contains(&me) || partition.isr.len() < 2 {
@@ -64,8 +64,8 @@ impl PartitionMetadata {
     /// or later. `last_fetch_epoch` is the leader epoch of its last fetch.
     ///
     /// A leader adds a replica to the ISR only for fetches in its own leader epoch, and `me` has
-    /// not fetched in the current one. A member that leaves the ISR by itself ensures this, because
-    /// its withdrawal starts a new leader epoch.
+    /// not fetched in the current one. A member that leaves the ISR voluntarily ensures this,
+    /// because its withdrawal starts a new leader epoch.
     pub fn may_reset(&self, me: BrokerId, last_fetch_epoch: Option<LeaderEpoch>) -> bool {
         let Partition { leader, leader_epoch, .. } = self.partition;
         leader.is_some_and(|leader| leader != me)
@@ -82,7 +82,7 @@ pub struct ReplicaSettings {
     /// `replica.lag.time.max.ms`: an ISR member that has not caught up for longer is removed.
     pub replica_lag_time_max_ms: i64,
     /// The controller fences a broker that sends no heartbeat for this long. A leader without a
-    /// session continues only while the whole ISR has fetched within this time.
+    /// session accepts records only while the whole ISR has fetched within this time.
     pub session_timeout_ms: i64,
     /// Whether a leader can lack committed records: `unclean.leader.election.enable` is set, or the
     /// flush policy does not wait for the disk. If `false`, a follower never truncates records that

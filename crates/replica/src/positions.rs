@@ -53,8 +53,8 @@ impl Positions {
         self.last_stable
     }
 
-    /// All records below it are committed: every replica of the ISR has them, and at least
-    /// `min.insync.replicas` replicas.
+    /// The high watermark. All records below it are committed: they are stored on every ISR member,
+    /// and on at least `min.insync.replicas` replicas.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }

@@ -20,7 +20,7 @@ pub enum Replica {
 pub enum RoleChange {
     /// The role and the leader epoch are the same.
     None,
-    /// The replica leads in a new epoch. It may have led before.
+    /// The replica became the leader for a new epoch. It may also have led in the previous one.
     Elected,
     /// The replica no longer leads. Pending acknowledgements have to be canceled.
     SteppedDown,

@@ -23,11 +23,11 @@ use crate::{
 /// The time between two checks.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// A disk that does not respond within this time hangs.
+/// A disk that does not respond within this time is considered hung.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A directory has failed after this number of failed checks in a row. To copy its replicas again
-/// costs more than a short interruption.
+/// A directory counts as failed after this many consecutive failed checks. Copying its replicas
+/// again costs more than a short outage.
 const FAILURES_MAX: u32 = 5;
 
 /// The task that checks the disks.
@@ -36,11 +36,11 @@ pub struct DiskCheck {
     partitions: Partitions,
     checks: RunningChecks<DataDirError>,
     failures: FailureCounts,
-    /// The directories whose last check has not ended in time.
+    /// The directories whose last check timed out.
     hanging: BTreeSet<PathBuf>,
 }
 
-/// The checks that have not ended, at most one for each directory.
+/// The checks in progress, at most one for each directory.
 #[derive(Debug)]
 struct RunningChecks<E>(BTreeMap<PathBuf, BlockingWork<Option<E>>>);
 
@@ -86,7 +86,7 @@ impl DiskCheck {
         })
         .await;
         let check = move |path: &Path| {
-            // A write costs a sync, so it is only tried if a log has a problem.
+            // A write requires a sync, so it is attempted only if a log has reported a problem.
             let error = check_disk(path, refused.contains(path)).err();
             error.filter(|error| error.is_disk_failure() && !error.is_shortage())
         };
@@ -152,7 +152,7 @@ impl FailureCounts {
     /// Adds the results of all directories. Returns those that have failed, with their errors.
     ///
     /// If no directory works, none counts as failed: the replicas cannot be created again, and the
-    /// disks can return after a common problem.
+    /// disks may recover from a shared fault.
     fn add<E>(&mut self, checked: Vec<(PathBuf, Option<E>)>) -> Vec<(PathBuf, E)> {
         let has_working = checked.iter().any(|(_, error)| error.is_none());
         let mut failed = Vec::new();

@@ -7,7 +7,7 @@ use http_api::{
 };
 use metadata_client::{CallError, MetadataClient, api};
 
-/// Whether the history of the topics with this name has a matching event of exactly this topic.
+/// Whether the history of this topic name contains a matching event for this topic id.
 pub(crate) async fn has_event(
     metadata: &MetadataClient,
     topic: &TopicName,

@@ -17,7 +17,7 @@ use runtime::clock;
 /// The number of bytes that are copied at a time.
 const PIECE_BYTES: usize = 4 << 20;
 
-/// A file that was modified so recently could change again without another modification time.
+/// A file modified more recently than this could change again without a new modification time.
 const SETTLED_AFTER_MS: i64 = 2_000;
 
 /// A copy of the directory of a log.
@@ -25,11 +25,11 @@ const SETTLED_AFTER_MS: i64 = 2_000;
 pub(super) struct LogCopy {
     from: PathBuf,
     to: PathBuf,
-    /// The copied files, as they were before.
+    /// The copied files, each with its stamp from before the copy.
     copied: BTreeMap<OsString, FileStamp>,
 }
 
-/// Shows whether a file has changed.
+/// File metadata used to detect changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct FileStamp {
     inode: u64,
@@ -45,7 +45,7 @@ pub(super) struct FileCopy {
     from: PathBuf,
     to: PathBuf,
     stamp: FileStamp,
-    /// Whether any later change gives the file another stamp.
+    /// Whether every later change to the file is certain to change its stamp.
     is_settled: bool,
     position: u64,
 }
@@ -107,7 +107,7 @@ impl LogCopy {
         }
     }
 
-    /// Makes the copy equal to the log, which must be closed, and durable.
+    /// Brings the copy up to date and syncs it. The log must be closed.
     pub(super) fn complete(&self) -> io::Result<()> {
         for entry in fs::read_dir(&self.to)? {
             let name = entry?.file_name();

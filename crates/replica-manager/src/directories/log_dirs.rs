@@ -60,7 +60,7 @@ struct State {
 struct MoveState {
     target: PathBuf,
     copied_bytes: u64,
-    /// The copy, as soon as only the last changes are missing.
+    /// The copy, once it lacks only the most recent changes.
     copy: Option<LogCopy>,
 }
 
@@ -75,8 +75,8 @@ impl LogDirs {
         self.lock().dirs.clone()
     }
 
-    /// Returns the directories that can be used. Those that may have outdated replicas since the
-    /// start are the last ones.
+    /// Returns the usable directories. Those that may have held outdated replicas at startup come
+    /// last.
     pub(crate) fn available(&self) -> Vec<PathBuf> {
         let state = self.lock();
         state.dirs.iter().filter(|dir| dir.error.is_none()).map(|dir| dir.path.clone()).collect()

@@ -127,7 +127,7 @@ impl ReplicaMover {
 }
 
 /// Refuses a copy that would fill the disk, because the other logs on it would accept no more
-/// records. A tenth of the free space remains for them.
+/// records. A tenth of the free space is reserved for them.
 fn check_space(free_bytes: u64, replica_bytes: u64) -> io::Result<()> {
     if replica_bytes <= free_bytes / 10 * 9 {
         return Ok(());

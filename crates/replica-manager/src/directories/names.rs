@@ -6,10 +6,10 @@ use uuid::Uuid;
 /// The longest file name that common file systems support, in bytes.
 const NAME_BYTES_MAX: usize = 255;
 
-/// The file in the directory of a replica that has the topic id.
+/// The file in a replica's directory that contains the topic id.
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 
-/// The first line of the file. Another number means another format.
+/// The first line of the file. A different version number indicates a different format.
 const FORMAT_LINE: &str = "version: 0";
 
 /// The kind of a directory, according to its name.

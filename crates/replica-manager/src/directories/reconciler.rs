@@ -28,14 +28,14 @@ use super::{
 };
 use crate::{data_dir::DiskSpace, data_dirs::KnownDirs, partition::Partitions};
 
-/// The pauses after disk errors.
+/// The back-off after disk errors.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// The interval between two checks of the free disk space while there are deleted topics.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The interval between two attempts to replace replicas on missing data directories. Their logs
-/// can be busy, and learn of new metadata later than this task.
+/// can be busy, and can receive new metadata later than this task.
 const MISSING_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The longest pause after a failed request for the history of a topic.
@@ -46,7 +46,7 @@ const HISTORY_RETRY_PAUSE: Duration = Duration::from_secs(30);
 pub struct DirectoryOptions {
     /// The id of this broker.
     pub broker_id: BrokerId,
-    /// The incarnation of this broker. Metadata that has it is newer than all directories.
+    /// The incarnation of this broker. Metadata that contains it is newer than all directories.
     pub incarnation_id: IncarnationId,
     /// The time until the data of a deleted topic is removed (`file.delete.delay.ms`).
     pub delete_delay: Duration,
@@ -101,13 +101,15 @@ pub struct DirectoryReconciler {
     /// Replicas on data directories that are missing or have failed. They are not replaced while
     /// the controllers or a leader may count on their records.
     missing: BTreeSet<ReplicaId>,
-    /// Topics that block the directory names of another topic, and whose deletion is not confirmed.
+    /// Topics whose directories occupy names that another topic needs, and whose deletion is not
+    /// confirmed.
     conflicting_topics: BTreeSet<(TopicName, TopicId)>,
-    /// Whether there are such topics whose history has to be requested first.
+    /// Whether the history of any conflicting topic still has to be requested.
     has_conflicts: bool,
     /// Topics whose new directories may not be durable yet.
     unsynced: BTreeSet<TopicName>,
-    /// Changes that failed because of the disk or a conflict. They are repeated with the next ones.
+    /// Changes that failed because of the disk or a conflict. They are retried with the next
+    /// changes.
     pending: Changes,
     /// Whether a full image has been applied.
     applied_full_image: bool,
@@ -118,12 +120,12 @@ pub struct DirectoryReconciler {
     check_strays_at: Option<Instant>,
     /// The time of the next check of the free disk space, while there are deleted topics.
     check_space_at: Option<Instant>,
-    /// Topics that have another name now, but whose directories could not be renamed.
+    /// Topics that were renamed, but whose directories could not be renamed.
     misnamed_topics: BTreeSet<TopicId>,
     /// The number of topics on disk that the metadata did not have at the last check, and whose
     /// deletion is not confirmed.
     unknown_topics: usize,
-    /// Whether the last check found work that is due at once.
+    /// Whether the last check found work that is due immediately.
     has_due_work: bool,
 }
 
@@ -270,7 +272,7 @@ impl DirectoryReconciler {
     }
 
     /// Returns the directory stamp that the controllers do not know yet. Until they do, they could
-    /// rely on outdated replicas if only the failed directory returns.
+    /// rely on outdated replicas if the broker restarts with only the failed directory.
     fn unregistered_stamp(&self) -> Option<DirectoryStamp> {
         self.known.stamp().filter(|stamp| self.registered_stamp != Some(*stamp))
     }
@@ -278,7 +280,7 @@ impl DirectoryReconciler {
     /// Stops using data directories that have failed since the start. Their replicas are then
     /// treated like those of a directory that was missing at the start.
     fn forget_failed_dirs(&mut self, last_error: &mut Option<String>) {
-        // An older image may not show that the cluster relies on a replica.
+        // An older image may not show that the cluster relies on the replica.
         if !self.image.read(|state| self.is_registered(state)) {
             return;
         }
@@ -461,7 +463,7 @@ impl DirectoryReconciler {
         })
     }
 
-    /// Whether the metadata has the registration of this process. It is then newer than all
+    /// Whether the metadata contains the registration of this process. It is then newer than all
     /// directories.
     fn is_registered(&self, state: &State) -> bool {
         let broker = state.broker(self.options.broker_id);

@@ -69,8 +69,8 @@ pub struct EnsureResult {
 }
 
 impl ReplicaDirs {
-    /// Reads the data directories. If a replica is in two of them, the first one with records
-    /// counts.
+    /// Reads the data directories. If a replica is in two of them, the first one with records takes
+    /// precedence.
     pub fn open(roots: &[PathBuf]) -> io::Result<Self> {
         let mut dirs = Self {
             roots: Roots::new(roots),
@@ -87,7 +87,7 @@ impl ReplicaDirs {
         for root in paths {
             dirs.scan(&root, &mut copies)?;
         }
-        // If the broker ended while it replaced a replica by a complete copy, the copy has all
+        // If the broker stopped while replacing a replica with a complete copy, the copy has all
         // records. It therefore takes precedence over deleted directories.
         for copy in copies {
             let topic_id = read_topic_id(&copy).unwrap_or_default();
@@ -250,7 +250,7 @@ impl ReplicaDirs {
         replicas.map(|((topic, _), dir)| (topic.clone(), dir.topic_id)).collect()
     }
 
-    /// Whether some directories only wait until their topic can no longer be restored.
+    /// Whether any directories are kept only because their topic can still be restored.
     pub(super) fn has_restorable(&self) -> bool {
         !self.restorable.is_empty()
     }
@@ -343,7 +343,7 @@ impl ReplicaDirs {
                 Ok(None) => {}
                 // It may have records, so the replica must not be created elsewhere.
                 Err(error) if self.unreadable.contains(&dir) => return Err(error),
-                // The disk has failed since the start, when the replica was not there.
+                // The disk failed after startup, and the replica was not on it at startup.
                 Err(error) => self.check_alternative(root, error)?,
             }
         }
@@ -468,7 +468,7 @@ impl ReplicaDirs {
         copy: &LogCopy,
     ) -> (PathBuf, io::Result<()>) {
         if copy.source() != dir {
-            // The replica was created again while its former log was copied.
+            // The replica was created again while its previous log was being copied.
             return (
                 dir.to_owned(),
                 Err(io::Error::other("the replica was recreated while its log was being copied")),

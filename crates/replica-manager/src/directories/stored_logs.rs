@@ -1,5 +1,5 @@
-//! Lists the logs on the disk of this broker, also those that the metadata does not know. A
-//! recovery of the metadata elects leaders by them.
+//! Lists the logs on the disk of this broker, including those that are not in the metadata.
+//! Metadata recovery uses the list to elect leaders.
 
 use std::{
     io,
@@ -18,7 +18,7 @@ use crate::partition::Partitions;
 pub struct StoredLogs {
     /// The logs that can be read.
     pub logs: Vec<StoredLog>,
-    /// The other ones, with the reasons.
+    /// The logs that cannot be read, each with the reason.
     pub unreadable: Vec<String>,
 }
 

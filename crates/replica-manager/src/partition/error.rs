@@ -64,7 +64,7 @@ pub enum PartitionError {
         /// `min.insync.replicas`.
         required: usize,
     },
-    /// The batch was appended, but too few replicas are in sync now.
+    /// The batch was appended, but the ISR is now smaller than `min.insync.replicas`.
     #[error("the records were appended, but the ISR is now smaller than `min.insync.replicas`")]
     NotEnoughReplicasAfterAppend,
     /// The batch was appended, but was not committed in time.

@@ -1,4 +1,4 @@
-//! The latest events of all partitions, for questions about a single record.
+//! Recent events of all partitions, used to explain what happened to an individual record.
 //!
 //! All partitions share the memory, because most of the partitions of a large cluster are idle.
 
@@ -28,8 +28,8 @@ impl<T> Default for PartitionHistory<T> {
 }
 
 impl<T> PartitionHistory<T> {
-    /// Adds an entry, and forgets the oldest one if there are too many. `entry` runs under the
-    /// lock. If it reads the clock, the list is in the order of time.
+    /// Adds an entry, and evicts the oldest one if there are too many. `entry` runs under the lock.
+    /// If it reads the clock, the list is in chronological order.
     pub fn add(&self, partition: &PartitionName, entry: impl FnOnce() -> T) {
         let mut list = self.list_of(partition);
         if list.len() == HISTORY_ENTRIES_MAX {

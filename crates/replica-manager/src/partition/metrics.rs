@@ -16,8 +16,8 @@ use super::{
     state::{LogView, Running, Stage},
 };
 
-/// With more partitions than this, only sums are exposed, because one series for each partition
-/// would be too many.
+/// With more partitions than this, only totals are exposed, because per-partition series would have
+/// too high a cardinality.
 const SERIES_MAX: usize = 2_000;
 
 /// Exposes the metrics of the partitions of a broker.

@@ -4,13 +4,14 @@ use commit_log::{FlushPolicy, LogOptions, RetentionOptions};
 use record_batch::{self, BatchRules, RecordCheck};
 use settings::topic_config::{self, TimestampType, TopicConfig};
 
-/// The maximum number of segments that are deleted under one lock. Appends wait meanwhile.
+/// The maximum number of segments that are deleted under one lock. Appends are blocked during the
+/// deletion.
 pub(super) const SEGMENTS_PER_PASS: usize = 2;
 
 /// The maximum decompressed size of a batch whose records are checked or converted, as a multiple
-/// of `max.message.bytes`. It is at least [`DECOMPRESSED_BYTES_MIN`]. This limits the time for a
-/// batch, not the memory. Producers do not reach it, because they limit a batch by its size before
-/// or shortly after compression.
+/// of `max.message.bytes`. It is at least [`DECOMPRESSED_BYTES_MIN`]. This limits the processing
+/// time per batch, not the memory. Producers do not reach it, because they limit a batch by its
+/// size before or shortly after compression.
 const DECOMPRESSED_RATIO: usize = 4;
 const DECOMPRESSED_BYTES_MIN: usize = 64 << 20;
 
@@ -47,8 +48,9 @@ pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions
     }
 }
 
-/// Returns the age at which a segment is closed. Compaction skips the active segment, so it must
-/// end in time for `max.compaction.lag.ms` (`LogConfig.maxSegmentMs` in Kafka).
+/// Returns the age at which a segment is closed. Compaction skips the active segment, so that
+/// segment must be closed in time to meet `max.compaction.lag.ms` (`LogConfig.maxSegmentMs` in
+/// Kafka).
 fn segment_ms(config: &TopicConfig) -> i64 {
     if config.cleanup_policy.compact {
         config.segment_ms.min(config.max_compaction_lag_ms)

@@ -26,7 +26,7 @@ use super::{
 };
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
-/// replaces it with a share of the configured memory.
+/// later sets it to a share of the configured memory.
 const TAIL_BYTES: usize = 64 * 1024;
 
 /// The identity of a partition.
@@ -34,7 +34,7 @@ const TAIL_BYTES: usize = 64 * 1024;
 pub struct PartitionName {
     /// The name of the topic.
     pub topic: TopicName,
-    /// The id of the topic. A topic that is deleted and created again has another id.
+    /// The id of the topic. A topic that is deleted and created again has a new id.
     pub topic_id: TopicId,
     /// The index of the partition in the topic.
     pub partition: PartitionId,
@@ -54,7 +54,7 @@ pub struct Partition {
     state: Mutex<PartitionState>,
     pub(super) work: RequiredWork,
     /// The decompression threads that batches of this partition may use, so that one partition
-    /// cannot take all.
+    /// cannot occupy all of them.
     pub(super) decompressing: Arc<Semaphore>,
     pub(super) clean_mark: CleanMark,
     /// Held while the log is opened, so that its files are not deleted meanwhile.
@@ -241,7 +241,7 @@ impl Partition {
         }
     }
 
-    /// Closes the replica for good, because its files will be deleted. Nothing uses the files
+    /// Closes the replica permanently, because its files will be deleted. Nothing uses the files
     /// afterwards.
     pub(super) fn close_removed(self: &Arc<Self>) {
         let opening = self.opening();
@@ -249,7 +249,7 @@ impl Partition {
         drop(opening);
     }
 
-    /// Closes the log for good. The caller holds [`opening`](Self::opening).
+    /// Closes the log permanently. The caller holds [`opening`](Self::opening).
     pub(super) fn remove_log(self: &Arc<Self>, mut state: MutexGuard<'_, PartitionState>) {
         state.stage = Stage::Removed;
         state.acks.fail(&PartitionError::Unknown);
@@ -353,7 +353,7 @@ impl Partition {
         self.apply_effects(state, effects);
     }
 
-    /// Carries out the effects of a change of the role.
+    /// Applies the effects that the replica's role returned.
     pub(super) fn apply_effects(self: &Arc<Self>, state: &mut PartitionState, effects: Effects) {
         if let Some(high_watermark) = effects.high_watermark {
             state.acks.complete(AckCondition::HighWatermark, high_watermark);

@@ -35,7 +35,7 @@ pub struct PartitionReconciler {
     services: Arc<Services>,
     image: SharedImage,
     feed: ChangeFeed,
-    /// Logs that wait for their turn.
+    /// Logs that are waiting to be opened.
     to_open: Vec<(Arc<Partition>, PathBuf)>,
     /// The high watermarks that the previous process stored.
     stored: HighWatermarks,

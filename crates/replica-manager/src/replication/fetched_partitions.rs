@@ -15,23 +15,23 @@ use tokio::{sync::Notify, time::Instant};
 use super::{ReplicationOptions, messages::RequestedPartition};
 use crate::partition::{NextFetch, Partition, PartitionEvent, Quota, Watch};
 
-/// The pauses before a partition is fetched again after a useless response
-/// (`replica.fetch.backoff.ms`). A new leader or leader epoch ends the pause.
+/// The back-off before a partition is fetched again after an unusable response
+/// (`replica.fetch.backoff.ms`). A new leader or leader epoch ends the back-off.
 pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(1));
 
-/// The pauses if the leader may be about to take its role. It only has to open the log.
+/// The back-off while a new leader may still be starting up. It only has to open the log.
 const NEW_LEADER_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_millis(100));
 
 /// The maximum number of partitions in one request.
 const PARTITIONS_MAX: usize = 2_000;
 
-/// The number of replicas outside of the ISR that receive records with one request if others are in
-/// the ISR, because producers wait for those. The rest only reports its positions, so that a
-/// replica that has caught up returns to the ISR after one round trip.
+/// The maximum number of out-of-sync replicas that receive records in a request that also contains
+/// ISR members, because producers wait for the ISR members. The others only report their positions,
+/// so that a replica that has caught up rejoins the ISR after one round trip.
 const CATCHING_UP_MAX: usize = 4;
 
-/// The longest time that a leader delays a response if the request did not have all partitions, or
-/// if more partitions are expected.
+/// The maximum fetch wait if the request does not include all partitions, or if more partitions are
+/// expected.
 const SHORT_WAIT: Duration = Duration::from_millis(10);
 
 /// The time for which more partitions are expected after one was added. The partitions of a new
@@ -74,8 +74,8 @@ pub(super) struct FetchRound {
     pub(super) due_at: Option<Instant>,
     /// The longest time that the leader delays the response.
     pub(super) wait: Duration,
-    /// Whether more partitions are expected soon. They wait for the response of this fetch, so it
-    /// is short. If each new partition canceled the fetch and its connection, no fetch would
+    /// Whether more partitions are expected soon. They wait for the response of this fetch, so its
+    /// wait is short. If each new partition canceled the fetch and its connection, no fetch would
     /// finish while they arrive.
     pub(super) expects_more: bool,
 }
@@ -178,15 +178,15 @@ impl FetchedPartitions {
         round
     }
 
-    /// The response for this partition was applied.
+    /// Records that the response for this partition was applied.
     pub(super) fn record_progress(&self, key: &Key) {
         if let Some(entry) = self.lock().get_mut(key) {
             (entry.failures, entry.retry_at) = (0, None);
         }
     }
 
-    /// The response for this partition was useless, or an error. Returns whether the previous one
-    /// was useful.
+    /// Records an error or an unusable response for this partition. Returns whether the previous
+    /// response was usable.
     pub(super) fn record_failure(&self, key: &Key, error: Option<ErrorCode>, now: Instant) -> bool {
         let mut entries = self.lock();
         let Some(entry) = entries.get_mut(key) else { return false };

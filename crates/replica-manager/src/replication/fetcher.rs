@@ -55,7 +55,7 @@ enum FetchError {
     /// The request failed.
     #[error(transparent)]
     Call(#[from] RequestError),
-    /// The leader has closed the fetch session, or has another state for it.
+    /// The leader has closed the fetch session, or its session state does not match.
     #[error("the fetch session has ended: {0:?}")]
     SessionOver(ErrorCode),
     /// An error for the whole request.
@@ -107,8 +107,8 @@ impl Fetcher {
             let Some(fetched) = stop.or(self.fetch(&mut leader, &round)).await else { return };
             match fetched {
                 Ok(()) => failures = 0,
-                // The first time, fetch again at once with all partitions. If the leader then
-                // responds the same, it refuses the fetch.
+                // On the first failure, retry immediately with a full fetch. A second identical
+                // response means that the leader refuses the fetch.
                 Err(FetchError::SessionOver(code)) if failures == 0 => {
                     leader.session.on_error(code);
                     failures = 1;
@@ -147,8 +147,8 @@ impl Fetcher {
         let response = tokio::select! {
             response = pending.response() => response?,
             () = self.partitions.new_partition(self.leader, &round.partitions), if !round.expects_more => {
-                // The leader may delay this response while the new partition waits, so start again
-                // with it.
+                // The leader may delay this response while the new partition waits, so restart the
+                // fetch and include the partition.
                 *connection = None;
                 session.restart();
                 return Ok(());
@@ -289,7 +289,7 @@ fn apply_one(partitions: &FetchedPartitions, metrics: &ReplicationMetrics, resul
                 tracing::warn!(event = "replication.not_appended", partition = %name, %leader, "{error}");
             }
         }
-        // The partition has another role by now. The router was notified.
+        // The partition's role has changed in the meantime. The router has been notified.
         Err(_) => {}
     }
 }

@@ -1,4 +1,4 @@
-//! Settings of replication. The documentation names the Kafka settings.
+//! Settings of replication. Each field names the corresponding Kafka setting.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub struct ReplicationOptions {
 
 impl ReplicationOptions {
     /// Returns the defaults. Only the timeout differs from Kafka: a leader that does not respond
-    /// within it was replaced long before.
+    /// within it has long since been replaced.
     pub fn new(broker_id: BrokerId, session_timeout: Duration) -> Self {
         Self {
             broker_id,

@@ -182,7 +182,7 @@ fn request(partition: &Partition, from: Offset) -> FetchRequest {
     }
 }
 
-/// Returns the whole batches in `range`, and the offset up to which they are complete.
+/// Returns the complete batches in `range`, and the offset up to which they are complete.
 fn first_batches(records: &Bytes, range: &Range<Offset>) -> Result<(Offset, Bytes), BatchError> {
     let (mut until, mut bytes) = (range.start, 0..0);
     for batch in Batch::all(records) {

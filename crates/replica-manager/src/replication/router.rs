@@ -34,7 +34,7 @@ pub struct Replication {
     pub image: SharedImage,
     /// The link to the controller, for the epoch of this broker and its session.
     pub link: ControllerLink,
-    /// The client for ISR changes and suspicions.
+    /// The client for ISR changes and reports of suspected broker failures.
     pub metadata: MetadataClient,
 }
 
@@ -68,7 +68,7 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
             metrics: metrics.clone(),
         };
         move |stop| async move {
-            // A request may be canceled here. The next leader follows the metadata.
+            // A request may be canceled here. The next leader takes its state from the metadata.
             let _ = stop.or(reporter.run()).await;
         }
     });

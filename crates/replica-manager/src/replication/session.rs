@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::partition::Services;
 
-/// The time between two checks without a session. It is short, because clients wait.
+/// The check interval while the broker has no session. It is short because clients are waiting.
 const PAUSE_WITHOUT: Duration = Duration::from_millis(25);
 
 /// Sets the end of the session in the services of the partitions.
@@ -45,8 +45,8 @@ pub(super) async fn watch(
 #[derive(Debug, Default)]
 struct Session {
     lasts: bool,
-    /// The metadata version with which an ended session starts again. `None` if it is not known
-    /// yet.
+    /// The metadata version that must be applied before an expired session resumes. `None` if it is
+    /// not known yet.
     resumes_at: Option<MetadataVersion>,
 }
 

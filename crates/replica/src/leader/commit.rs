@@ -1,11 +1,11 @@
-//! When records are committed.
+//! The commit rule: how the leader advances the high watermark.
 //!
 //! The high watermark is the lowest confirmed offset of all ISR members. While an ISR change is
 //! pending, the replicas that it adds count as members, too. So every replica that the controller
 //! can elect has all records below the high watermark.
 //!
-//! The high watermark does not move while the ISR is smaller than `min.insync.replicas` (KIP-966).
-//! So committed records are on at least that many disks.
+//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`
+//! (KIP-966). Committed records are therefore stored on at least that many disks.
 
 use common::{BrokerId, Mutant, Offset};
 

@@ -32,21 +32,21 @@ pub enum FetchDecision {
     Read {
         /// The high watermark for the response.
         high_watermark: Offset,
-        /// Whether the follower knows only a lower one. Then the response must not wait for
-        /// records.
+        /// Whether the follower's high watermark is behind the leader's. If so, the response must
+        /// not wait for records.
         has_new_high_watermark: bool,
         /// The effects of the fetch.
         effects: Effects,
     },
-    /// The logs diverge. Return no records, but this epoch end as `diverging_epoch`. The follower
-    /// truncates its log there or below it.
+    /// The logs diverge. Instead of records, return this epoch end as `diverging_epoch`. The
+    /// follower truncates its log to that offset or below.
     Diverged(EpochEnd),
 }
 
 /// A request has a different leader epoch than this replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WrongEpoch {
-    /// FENCED_LEADER_EPOCH: the client does not know the newest election.
+    /// FENCED_LEADER_EPOCH: the client has not learned of the latest election yet.
     #[error("leader epoch {requested} is outdated; the current one is {current}")]
     Fenced {
         /// The epoch in the request.
@@ -54,7 +54,7 @@ pub enum WrongEpoch {
         /// The epoch of this replica.
         current: LeaderEpoch,
     },
-    /// UNKNOWN_LEADER_EPOCH: this broker does not know the newest election.
+    /// UNKNOWN_LEADER_EPOCH: this broker has not learned of the latest election yet.
     #[error("leader epoch {requested} is unknown; the latest known one is {current}")]
     Unknown {
         /// The epoch in the request.
@@ -64,7 +64,7 @@ pub enum WrongEpoch {
     },
 }
 
-/// Why the leader rejects a fetch of a follower. The fetch then confirms no records.
+/// Why the leader rejects a follower's fetch. A rejected fetch confirms no records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FetchError {
     /// The follower has a different leader epoch.
@@ -98,7 +98,7 @@ pub enum FetchError {
 }
 
 impl Leader {
-    /// Handles a fetch of a follower. The fetch confirms records only if it has the current leader
+    /// Handles a follower's fetch. The fetch confirms records only if it has the current leader
     /// epoch and the follower's newest registration, and if the follower's log is a prefix of this
     /// log.
     pub fn on_fetch(
@@ -141,8 +141,9 @@ impl Leader {
     }
 
     /// Whether the follower that sent `fetch` has committed records that this leader lacks, because
-    /// the leader's log is an older copy. The leader should then step down. It does not if records
-    /// were committed in its own epoch: either choice loses records, so an operator has to decide.
+    /// the leader's log is an older copy. The leader should then step down. The exception is a
+    /// leader that has committed records in its own epoch: either choice loses records, so an
+    /// operator has to decide.
     ///
     /// All records that were committed before this leader epoch are below `epoch_start`, and all
     /// later ones are below the leader's high watermark.
@@ -158,8 +159,8 @@ impl Leader {
             && self.high_watermark <= self.epoch_start
     }
 
-    /// Returns the end of a leader epoch in this leader's log, for OffsetForLeaderEpoch and for the
-    /// check of each fetch. An epoch without records ends where the next one begins. `None` if the
+    /// Returns the end of a leader epoch in this leader's log, for OffsetForLeaderEpoch and to
+    /// validate each fetch. An epoch without records ends where the next one begins. `None` if the
     /// epoch is newer than the leader's.
     pub fn end_of_epoch(&self, requested: LeaderEpoch, log: &impl ReplicaLog) -> Option<EpochEnd> {
         let log_end = log.log_end();

@@ -1,7 +1,7 @@
 //! Changes of the ISR.
 //!
-//! The controller decides, by compare-and-set. The leader proposes one change at a time. Until it
-//! knows the result, it takes into account that the change may or may not have happened.
+//! The controller decides, by compare-and-set. The leader proposes one change at a time. Until the
+//! result arrives, it allows for both outcomes.
 
 use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Partition, PartitionEpoch};
 
@@ -42,7 +42,7 @@ pub enum IsrResult {
     /// again after a pause if it is still needed.
     Rejected,
     /// The leader's metadata is outdated (INVALID_UPDATE_VERSION, FENCED_LEADER_EPOCH). An earlier
-    /// attempt may have applied the change, so it stays possible until newer metadata arrives.
+    /// attempt may have applied the change, so the outcome is unknown until newer metadata arrives.
     Outdated,
 }
 
@@ -110,8 +110,8 @@ impl Leader {
         self.change = IsrChange::None { not_before_ms };
     }
 
-    /// Applies a newer state of the partition in this leader epoch. A pending change can no longer
-    /// be applied then, because it was proposed for the previous partition epoch.
+    /// Applies a newer state of the partition in this leader epoch. This invalidates any pending
+    /// change, because it was proposed for the previous partition epoch.
     pub(super) fn apply_partition(&mut self, partition: Partition, now_ms: i64) {
         if partition.partition_epoch <= self.partition_epoch {
             return;
@@ -119,8 +119,8 @@ impl Leader {
         self.partition_epoch = partition.partition_epoch;
         let previous_isr = std::mem::replace(&mut self.isr, partition.isr);
         self.replicas = partition.replicas;
-        // Removed replicas rejoin by later fetches only. With their earlier progress, they would
-        // join again at once.
+        // A removed replica can rejoin only after a later fetch. If its earlier progress were kept,
+        // it would rejoin immediately.
         for id in previous_isr.iter().filter(|id| !self.isr.contains(id)) {
             self.followers.entry(*id).and_modify(FollowerState::reset_progress);
         }
@@ -156,9 +156,9 @@ impl Leader {
         Some(proposal)
     }
 
-    /// Returns the broker epoch of an ISR member that stays in the ISR. It leaves if it lags for
-    /// too long, or if it has lost committed records. The latter shows when a new registration
-    /// fetches them.
+    /// Returns the broker epoch of an ISR member that stays in the ISR. A member is removed if it
+    /// lags for too long, or if it has lost committed records. The leader detects such a loss when
+    /// a new registration fetches those records again.
     fn epoch_if_retained(
         &self,
         id: BrokerId,

@@ -109,10 +109,11 @@ impl Leader {
     /// has no session, and at least one ISR member has not fetched recently.
     ///
     /// While all ISR members fetch in this leader epoch, none of them knows of an election, and no
-    /// other replica can be elected. So a cluster continues while its controller is down.
+    /// other replica can be elected. The partition therefore stays available while the controller
+    /// is down.
     ///
     /// A leader that is cut off loses no records, even if it does not know it yet, because a commit
-    /// needs the whole ISR. The check lets clients find the new leader earlier.
+    /// requires the whole ISR. The check lets clients find the new leader earlier.
     pub fn is_cut_off(&self, now_ms: i64) -> bool {
         let is_recent = |time_ms: i64| now_ms.saturating_sub(time_ms) <= self.settings.session_timeout_ms;
         let followers = self.isr.iter().filter_map(|id| self.followers.get(id));

@@ -11,7 +11,7 @@ use crate::{PartitionMetadata, Positions, ReplicaLog, ReplicaSettings};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[must_use = "requests may be waiting for these effects"]
 pub struct Effects {
-    /// The new high watermark, if it rose. Complete the requests that wait for it.
+    /// The new high watermark, if it advanced. Complete the requests that wait for it.
     pub high_watermark: Option<Offset>,
     /// All records that earlier leaders acknowledged are now known to be committed. See
     /// [`Leader::is_ready`].
@@ -83,7 +83,7 @@ pub struct Leader {
     pub(super) followers: BTreeMap<BrokerId, FollowerState>,
     /// Never decreases. Can be below `epoch_start` at first.
     pub(super) high_watermark: Offset,
-    /// Whether this broker has a session at the controller.
+    /// Whether this broker has a session with the controller.
     pub(super) in_session: bool,
 }
 
@@ -155,7 +155,7 @@ impl Leader {
         self.reevaluate(log, now_ms)
     }
 
-    /// Sets whether this broker has a session at the controller. See [`Leader::is_cut_off`].
+    /// Sets whether this broker has a session with the controller. See [`Leader::is_cut_off`].
     pub fn set_in_session(&mut self, in_session: bool) {
         self.in_session = in_session;
     }
@@ -190,7 +190,7 @@ impl Leader {
         self.followers.iter().map(|(id, state)| (*id, state))
     }
 
-    /// The number of records that `follower` lacks, by its last fetch. Also available for a
+    /// The number of records that `follower` lacks, as of its last fetch. Also available for a
     /// follower that is offline. `None` if it has not fetched in this leader epoch.
     pub fn lag(&self, follower: BrokerId, log: &impl ReplicaLog) -> Option<i64> {
         let reported_end = self.followers.get(&follower)?.reported_end?;
@@ -222,7 +222,7 @@ impl Leader {
     }
 
     /// Creates and removes follower states to match `replicas`. New ISR members count as caught up,
-    /// so they have the full lag time to fetch.
+    /// so they get the full `replica_lag_time_max_ms` to send a fetch.
     pub(super) fn update_followers(&mut self, now_ms: i64) {
         let (me, replicas) = (self.me, &self.replicas);
         self.followers.retain(|id, _| replicas.contains(id));

@@ -1,4 +1,4 @@
-//! Removes the mark of a clean shutdown before the first append.
+//! Removes the clean-shutdown mark before the first append.
 //!
 //! The removal must be durable before the log changes. A caller that must not wait for the disk
 //! lets another thread remove the mark first. This happens once for each partition after a restart.
@@ -12,8 +12,7 @@ use commit_log::Log;
 
 use crate::partition::Partition;
 
-/// Whether the log has the mark of a clean shutdown. It can be read without the lock of the
-/// partition.
+/// Whether the log has a clean-shutdown mark. Readable without the partition lock.
 #[derive(Debug, Default)]
 pub(in crate::partition) struct CleanMark(AtomicBool);
 
@@ -30,8 +29,8 @@ impl Partition {
         self.clean_mark.0.load(Ordering::Relaxed)
     }
 
-    /// Removes the mark of a clean shutdown. Blocks, without holding the lock. If it fails, the
-    /// next append tries again and returns the error.
+    /// Removes the clean-shutdown mark. Blocks, without holding the lock. If it fails, the next
+    /// append tries again and returns the error.
     pub fn remove_clean_mark(self: &Arc<Self>) {
         let job = self.lock().running().ok().and_then(|running| running.log.plan_clean_mark_removal());
         let Some(job) = job else { return };

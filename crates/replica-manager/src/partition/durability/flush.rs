@@ -1,13 +1,13 @@
 //! Syncs appended records, and moves the recovery point of the log afterwards. Both are planned
 //! under the lock of the partition and run without it.
 //!
-//! Records that are appended during a sync share the next one. A busy partition therefore needs no
-//! more syncs than fit one after the other, no matter how many producers it has.
+//! Records that are appended during a sync share the next one. A busy partition therefore runs its
+//! syncs back to back, one at a time, regardless of the number of producers.
 //!
 //! A checkpoint moves the recovery point. It is due after a few MiB of durable records or a full
-//! segment. A partition has one at a time, and a broker [`CHECKPOINT_THREADS`]. If checkpoints fall
-//! behind, only the next recovery takes longer. A shutdown needs none, because closing a log moves
-//! its recovery point to the end.
+//! segment. A partition runs one checkpoint at a time, and a broker runs at most
+//! [`CHECKPOINT_THREADS`]. If checkpoints fall behind, only the next recovery takes longer. A
+//! shutdown needs none, because closing a log moves its recovery point to the end.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(in crate::partition) const CHECKPOINT_THREADS: usize = 2;
 
 impl Partition {
     /// Syncs everything that was appended before the sync begins. Returns whether another sync is
-    /// due at once. Blocks.
+    /// due immediately. Blocks.
     pub(in crate::partition) fn flush(self: &Arc<Self>) -> bool {
         let mut state = self.lock();
         let job = match state.running().map(|running| running.log.start_flush()) {
@@ -57,7 +57,7 @@ impl Partition {
     }
 
     /// Moves the recovery point if a checkpoint is due. Appends and syncs continue meanwhile.
-    /// Returns whether another checkpoint is due at once. Blocks.
+    /// Returns whether another checkpoint is due immediately. Blocks.
     pub(in crate::partition) fn checkpoint(self: &Arc<Self>) -> bool {
         let mut state = self.lock();
         state.checkpoint_queued = false;

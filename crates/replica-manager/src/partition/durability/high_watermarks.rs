@@ -2,12 +2,12 @@
 //! reaches any other broker. A leader without followers can serve consumers, and a follower knows
 //! which records it must not truncate.
 //!
-//! One small file has all partitions. It is replaced periodically and at the shutdown, like
+//! One small file covers all partitions. It is replaced periodically and at shutdown, like
 //! `replication-offset-checkpoint` in Kafka. The file may be outdated or missing: a high watermark
-//! that is too low only waits for followers to raise it. It is never higher than what was
+//! that is too low advances again when the followers fetch. It is never higher than what was
 //! committed.
 //!
-//! The file is in the first data directory. While that one has failed, it is in another one.
+//! The file is in the first data directory. If that directory has failed, another one is used.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +36,7 @@ pub(in crate::partition) struct HighWatermarks {
     log_dirs: LogDirs,
     /// The first data directory.
     first: PathBuf,
-    /// The directory with the last file.
+    /// The directory that holds the most recent file.
     dir: Option<PathBuf>,
     written: HighWatermarkMap,
 }

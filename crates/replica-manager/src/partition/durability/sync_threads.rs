@@ -19,10 +19,10 @@ use crate::partition::Partition;
 /// The duration of a sync in a simulation.
 const SIMULATED_SYNC: Duration = Duration::from_millis(1);
 
-/// Work for one partition. Returns whether more work is due at once.
+/// Work for one partition. Returns whether more work is due immediately.
 type Work = fn(&Arc<Partition>) -> bool;
 
-/// Stops the threads when it is dropped: at the shutdown or with the runtime.
+/// Stops the threads when it is dropped: at shutdown or when the runtime is dropped.
 struct StopOnDrop(SyncThreads);
 
 impl Drop for StopOnDrop {
@@ -43,7 +43,7 @@ struct Shared {
     queue: Mutex<Queue>,
     /// Notified when a partition is queued or the threads have to stop.
     wake: Condvar,
-    /// The same for the task that replaces the threads in a simulation.
+    /// Like `wake`, for the task that replaces the threads in a simulation.
     wake_task: Notify,
 }
 

@@ -3,7 +3,7 @@
 //! `KAFKA_STORAGE_ERROR`, the replica leaves the ISR if others are in sync, and the status and
 //! `/readyz` report the reason. A restart reads the log from disk and verifies it.
 //!
-//! The process continues. Otherwise a request that causes the panic would end every broker that
+//! The process continues. Otherwise a request that causes the panic would crash every broker that
 //! leads the partition.
 
 use std::sync::MutexGuard;

@@ -9,8 +9,8 @@ use settings::{broker_config, topic_config::TopicConfig};
 
 use crate::partition::{Partition, Partitions, state::Running};
 
-/// The shortest time between two rounds, even if `log.cleaner.backoff.ms` is smaller. A round takes
-/// longer with more partitions.
+/// The minimum interval between rounds, even if `log.cleaner.backoff.ms` is smaller. The cost of a
+/// round grows with the number of partitions.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 
 pub(in crate::partition) fn start(tasks: &Tasks, partitions: &Partitions) {
@@ -32,13 +32,14 @@ pub(in crate::partition) fn start(tasks: &Tasks, partitions: &Partitions) {
 
 impl Partition {
     /// Compacts the log if the topic requires it and there is enough to remove. Holds the lock only
-    /// for short moments. Blocks.
+    /// briefly. Blocks.
     pub(in crate::partition) fn compact(self: &Arc<Self>, stop: &StopSignal) {
         let now = self.services.now();
         let mut state = self.lock();
         let buffer_bytes = self.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
         let Some(settings) = compaction_options(&state.desired.config, buffer_bytes) else { return };
-        // Under the lock, so that a job ends at a high watermark from before the pause.
+        // Checked under the lock, so that every job stops at a high watermark from before the
+        // pause.
         if self.services.compaction_pauses().is_paused() {
             return;
         }

@@ -17,7 +17,8 @@ pub struct CompactionPauses {
 }
 
 impl CompactionPauses {
-    /// Begins or extends a pause. A `limit` of zero ends it. Returns whether it had expired before.
+    /// Starts or extends a pause. A `limit` of zero ends it. Returns whether it had already
+    /// expired.
     pub fn set(&self, id: Uuid, limit: Duration) -> bool {
         let (now, mut ends) = (Instant::now(), abort_if_poisoned(self.ends.lock()));
         ends.retain(|_, end| now.saturating_duration_since(*end) < REMEMBERED);

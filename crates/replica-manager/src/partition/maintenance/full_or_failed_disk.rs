@@ -33,7 +33,7 @@ use crate::partition::{
     tier::range::TierRange,
 };
 
-/// The pauses between attempts to open a log.
+/// The back-off between attempts to open a log.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// The schedule for opening a log again. Times are on the monotonic clock.
@@ -151,7 +151,7 @@ impl Partition {
         self.lock().data_dir_failure = Some(reason.to_owned());
     }
 
-    /// Returns the data directory of the log if its disk refuses the log. Does not wait for a disk.
+    /// Returns the data directory of the log if the log has a disk error. Does not wait for a disk.
     pub(crate) fn refused_data_dir(&self) -> Option<PathBuf> {
         let state = self.try_lock()?;
         state.storage_error()?;
@@ -163,7 +163,7 @@ impl Partition {
         dir.parent().map(Path::to_owned)
     }
 
-    /// Closes the log for good if an empty one can take its place without a loss of records: a
+    /// Closes the log permanently if an empty one can take its place without losing records: a
     /// leader has all of them and ignores the earlier fetches of this replica, or this is the only
     /// replica and the object store has all of them. `current` is the latest metadata. Returns
     /// whether the log is closed.
@@ -237,7 +237,8 @@ impl Partition {
         }
     }
 
-    /// Records why opening the log did not help. Returns whether there was an error already.
+    /// Records the error that persists after reopening the log. Returns whether an error was
+    /// already recorded.
     fn record_disk_error(&self, state: &mut PartitionState, reason: String) -> bool {
         let Ok(running) = state.running() else { return true };
         running.disk_error.replace(reason).is_some()
@@ -259,9 +260,9 @@ impl Partition {
     /// Replaces the fenced log with the log as it is on disk.
     ///
     /// A leader that lost records must not use their offsets again, because followers may have the
-    /// records in the same leader epoch. It continues as a follower in a later epoch. The only
-    /// replica of a partition has no followers and continues at once. A replica that lost
-    /// acknowledged records continues only after a restart, whose registration revokes the
+    /// records in the same leader epoch. It resumes as a follower in a later epoch. The only
+    /// replica of a partition has no followers and resumes immediately. A replica that lost
+    /// acknowledged records resumes only after a restart, whose registration revokes the
     /// acknowledgements.
     fn replace_log(self: &Arc<Self>, log: Log) {
         let mut state = self.lock();
@@ -315,7 +316,7 @@ impl PartitionState {
     }
 
     /// Returns the ISR without `me` if this replica has to leave and others are in sync according
-    /// to the local metadata. The controllers refuse requests of later feature levels.
+    /// to the local metadata. The controllers refuse requests that require a higher feature level.
     pub(in crate::partition) fn isr_without(&self, me: BrokerId, feature_level: u16) -> Option<IsrProposal> {
         if matches!(&self.stage, Stage::Running(running) if running.is_older_copy) {
             return self.desired.metadata.withdrawal(me);

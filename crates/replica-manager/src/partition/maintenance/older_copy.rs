@@ -25,7 +25,7 @@ use crate::partition::{
 
 impl Partition {
     /// Whether a log that was just opened ends below its `stored` high watermark although the
-    /// controllers count on it.
+    /// controllers rely on it.
     pub(in crate::partition) fn is_older_copy(
         &self,
         desired: &DesiredState,

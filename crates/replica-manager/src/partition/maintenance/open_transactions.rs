@@ -12,11 +12,11 @@ use crate::partition::{
     state::{PartitionState, Running},
 };
 
-/// Transactions that are open for longer are reported, in ms: the default of
-/// `transaction.max.timeout.ms` and five more minutes, as in Kafka.
+/// Transactions that stay open longer than this (in ms) are reported. As in Kafka, the value is the
+/// default `transaction.max.timeout.ms` plus five minutes.
 const LATE_MS: i64 = 20 * 60_000;
 
-/// The open transaction that begins first.
+/// The open transaction with the lowest first offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::partition) struct OldestTransaction {
     first: Offset,

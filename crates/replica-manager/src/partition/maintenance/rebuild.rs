@@ -3,9 +3,10 @@
 //! Missing records of a compacted log cannot be restored one by one. Another replica may still have
 //! records that were deleted here, and the records around the gap were compacted without the
 //! missing ones. The replica therefore leaves the ISR, empties its log and fetches everything from
-//! the leader. It stays if too few other replicas are in sync, and serves what can be read.
+//! the leader. If too few other replicas are in sync, it stays in the ISR and serves the readable
+//! records.
 //!
-//! A log must not be emptied while the controllers or a leader may count on its records, see
+//! A log must not be emptied while the controllers or a leader may rely on its records, see
 //! [`PartitionMetadata::may_reset`](replica::PartitionMetadata::may_reset). Until the replica has
 //! left the ISR, it fetches as before, because producers wait for it. Then it fetches nothing until
 //! its log is empty.

@@ -15,7 +15,7 @@ impl Partition {
     }
 
     /// Closes the log, calls `move_files` with its directory, and opens the log in the directory
-    /// that `move_files` returns. Clients get errors meanwhile, after which they retry. Blocks.
+    /// that `move_files` returns. In the meantime, clients receive retriable errors. Blocks.
     ///
     /// # Errors
     /// Returns an error if the log is not open, or if it stays in its directory.

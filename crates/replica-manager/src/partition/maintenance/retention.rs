@@ -24,7 +24,7 @@ impl Partition {
         let expiration = i64::from(self.services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));
         let mut state = self.lock();
         let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
-        // Without copies, the local log has all records of the topic.
+        // Without copies in object storage, the local log holds all records of the partition.
         let config = &state.desired.config;
         let total = if tier.is_used() { None } else { total_retention(config) };
         let Ok(Running { log, replica, retention, .. }) = state.running() else { return false };
@@ -67,8 +67,8 @@ impl Partition {
         }
     }
 
-    /// Whether the log begins with records that were deleted in object storage. Clients cannot
-    /// read them, so a search by timestamp must not find them for long.
+    /// Whether the log begins with records that were deleted in object storage. Clients cannot read
+    /// them, so they must be removed soon, or a search by timestamp would keep finding them.
     pub(in crate::partition) fn has_deleted_records(&self) -> bool {
         let mut state = self.lock();
         let tier = TierRange::of(&state.desired);

@@ -1,10 +1,10 @@
 //! Searches for bit rot in stored records (`log.scrub.interval.ms`,
-//! `log.scrub.io.max.bytes.per.second`). A task reads all logs in pieces, within its limit for the
-//! bandwidth. Damage is handled like damage that a client's read finds: the records count as
-//! missing and are fetched from another replica.
+//! `log.scrub.io.max.bytes.per.second`). A task reads all logs in pieces, within its bandwidth
+//! limit. Damage is handled like damage that a client's read finds: the records count as missing
+//! and are fetched from another replica.
 //!
-//! The first log differs with each start of the broker, so that a broker that restarts often does
-//! not always check the same logs.
+//! The scrubber begins with a different log after each restart, so that a broker that restarts
+//! often does not always check the same logs.
 //!
 //! The scrubber uses ordinary reads, so data in the page cache is not read from the disk.
 
@@ -29,8 +29,8 @@ const START_DELAY: Duration = Duration::from_secs(60);
 /// The pause after a log that is not open yet.
 const OPENING_PAUSE: Duration = Duration::from_millis(100);
 
-/// The shortest time between two rounds, even if the setting is smaller. A round takes longer with
-/// more partitions.
+/// The minimum interval between rounds, even if the setting is smaller. The cost of a round grows
+/// with the number of partitions.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// The number of attempts to read a piece. A segment may be deleted or replaced during the first
@@ -66,7 +66,7 @@ struct Scrubber {
 
 impl Scrubber {
     async fn run(&self, stop: &StopSignal) -> Option<()> {
-        // At the start, a broker has no partitions and more urgent work.
+        // At startup, the broker has no partitions yet and has more urgent work to do.
         self.pause(stop, Instant::now(), START_DELAY).await?;
         loop {
             let begun = Instant::now();
@@ -127,8 +127,8 @@ impl Partition {
         matches!(self.lock().stage, Stage::Opening)
     }
 
-    /// Checks at most `max_bytes` from `from` on. `None` if the log ends there or cannot be read.
-    /// Blocks.
+    /// Checks at most `max_bytes` starting at `from`. `None` if the log ends there or cannot be
+    /// read. Blocks.
     pub(in crate::partition) fn scrub(
         self: &Arc<Self>,
         from: Offset,

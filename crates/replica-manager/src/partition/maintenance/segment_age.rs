@@ -50,7 +50,7 @@ impl Partition {
         }
     }
 
-    /// Corrects the times that were taken while the wall clock was wrong, see
+    /// Corrects the timestamps that were recorded while the wall clock was wrong. See
     /// [`commit_log::Log::clock_corrected`].
     pub(in crate::partition) fn correct_clock(&self, now_ms: i64) {
         if let Ok(running) = self.lock().running() {

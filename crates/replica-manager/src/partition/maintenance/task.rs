@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const ROUNDS_PER_WRITE: u32 = 5;
 const FEW_PARTITIONS: usize = 1_000;
 
-/// The maximum memory for the latest batches of one partition, in bytes. More would not help.
+/// The maximum memory for caching a partition's most recent batches, in bytes. More would not help.
 const TAIL_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum number of retention passes for one partition in one round.
@@ -111,8 +111,8 @@ impl MaintenanceTask {
 }
 
 impl Partition {
-    /// Runs the periodic work that does not delete records. `tail_bytes` is the share of the
-    /// partition in the memory for the latest batches.
+    /// Runs the periodic work that does not delete records. `tail_bytes` is the partition's share
+    /// of the cache for recent batches.
     pub(in crate::partition) fn run_periodic(self: &Arc<Self>, tail_bytes: usize) {
         let now = self.services.now();
         let mut state = self.lock();

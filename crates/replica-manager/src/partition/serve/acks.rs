@@ -17,7 +17,7 @@ pub type PendingAck = oneshot::Receiver<AckResult>;
 /// The waiting producers. Each one receives one result. It may have disconnected by then.
 #[derive(Debug, Default)]
 pub(in crate::partition) struct AckQueue {
-    /// By the offset that the log or the high watermark must reach. The number distinguishes
+    /// Keyed by the offset that the log or the high watermark must reach. The number distinguishes
     /// entries with the same offset: a batch that is sent twice waits twice.
     entries: [BTreeMap<(Offset, u64), oneshot::Sender<AckResult>>; 2],
     next: u64,

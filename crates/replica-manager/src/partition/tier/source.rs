@@ -88,7 +88,8 @@ impl Partition {
         let is_overdue =
             !has_disk || expired_end(local)? > copied_end || expired_end(Some(lag))? > copied_end;
         let expired = if tier.copied().is_none() { Some(expired_end(total)?) } else { None };
-        // Copied records that the log does not continue can be outside of it.
+        // If the local log is not contiguous with the copied records, their end can be outside its
+        // range.
         let waiting_from = copied_end.clamp(range.start, range.end);
         Some(TierPlan {
             leader_epoch,
