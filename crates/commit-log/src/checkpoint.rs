@@ -60,8 +60,8 @@ pub(crate) struct Checkpoint {
     pub(crate) derived: Vec<u8>,
 }
 
-/// The checkpoint on disk. The owner of the log and its jobs write it, one after the other. The
-/// current content can be read during a write.
+/// The checkpoint on disk. The owner of the log and its jobs write it, one at a time. The current
+/// content can be read during a write.
 #[derive(Debug)]
 pub(crate) struct CheckpointFile {
     files: Arc<OpenFiles>,
@@ -122,7 +122,7 @@ impl CheckpointFile {
         self.replace(change).map(|()| true)
     }
 
-    /// Prevents jobs that were planned before from writing. Waits for a job that is writing.
+    /// Prevents previously planned jobs from writing. Waits for a job that is writing.
     pub(crate) fn invalidate_jobs(&self) {
         let _writing = lock(&self.writing);
         lock(&self.known).generation += 1;
@@ -245,8 +245,8 @@ pub(crate) fn unseal(magic: [u8; 8], bytes: &[u8]) -> Option<&[u8]> {
 /// Returns the format version of a file that a later release has written. Otherwise, the file would
 /// seem damaged and be replaced.
 ///
-/// From version 2 on, the CRC also covers the magic. Bit rot in the version is therefore not taken
-/// for a later format.
+/// Starting with version 2, the CRC also covers the magic. Bit rot in the version is therefore not
+/// mistaken for a later format.
 fn later_format(magic: [u8; 8], bytes: &[u8]) -> Option<u16> {
     let mut reader = Reader::new(bytes);
     let (found, crc) = (reader.take::<8>()?, reader.u32()?);

@@ -16,7 +16,7 @@ pub enum LogError {
     /// The log does not accept changes. See [`Fence`].
     #[error(transparent)]
     Fenced(#[from] Fence),
-    /// The disk failed during an operation that changes nothing.
+    /// The disk failed during a read-only operation.
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The requested offset is outside the log.
@@ -24,7 +24,7 @@ pub enum LogError {
     OutOfRange {
         /// The requested offset.
         offset: Offset,
-        /// From the log start offset to the log end offset, which is excluded.
+        /// From the log start offset to the log end offset, exclusive.
         range: Range<Offset>,
     },
     /// A part of the requested records is damaged.
@@ -105,7 +105,8 @@ impl DiskError {
     }
 
     /// Whether the page cache may contain bytes that no later sync writes to disk. Only a failed
-    /// sync leaves such bytes. Errors other than a shortage are treated like one.
+    /// sync leaves such bytes. Any error other than a resource shortage is treated as a failed
+    /// sync.
     pub(crate) fn leaves_cache_in_doubt(&self) -> bool {
         self.action == SYNC || !self.is_shortage()
     }

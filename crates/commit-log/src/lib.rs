@@ -6,7 +6,7 @@
 //!
 //! - `log`: append, read, flush, truncate, recover, compact.
 //! - `segment`: `.log` files with batches, and `.frames` files that index and protect them.
-//! - `derived`: state that follows from the batches: leader epochs, producers, transactions.
+//! - `derived`: state derived from the batches: leader epochs, producers, transactions.
 //! - `compact`: decides which records remain in a compacted log.
 //! - [`inspect`]: examines a directory without changing it.
 //! - [`tier`]: log objects, which contain a part of a log in object storage.

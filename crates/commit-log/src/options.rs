@@ -26,7 +26,8 @@ pub enum FlushPolicy {
 pub struct LogOptions {
     /// Maximum size of a segment (`segment.bytes`). A larger batch gets its own segment.
     pub segment_bytes: u32,
-    /// Maximum size of a segment's index (`segment.index.bytes`). It has 32 bytes per batch.
+    /// Maximum size of a segment's index (`segment.index.bytes`). The index takes 32 bytes per
+    /// batch.
     pub index_bytes: u32,
     /// Maximum time between the first and the last timestamp of a segment, in ms (`segment.ms`).
     pub segment_ms: i64,
@@ -48,7 +49,7 @@ pub struct LogOptions {
     pub checkpoint_bytes: u64,
     /// Memory for the latest batches, in bytes. Consumers at the end of the log read from it.
     pub tail_bytes: usize,
-    /// The rules for batches of clients.
+    /// The rules for client batches.
     pub rules: BatchRules,
 }
 

@@ -48,8 +48,8 @@ impl Cleaner {
     /// Cleans the next batch.
     ///
     /// A batch whose records are too large or cannot be read is not changed, so that it does not
-    /// stop the compaction of the log. Its CRC was checked before, so its producer sent it like
-    /// that.
+    /// stop the compaction of the log. Its CRC has already been verified, so this is exactly what
+    /// the producer sent.
     pub(crate) fn clean(&mut self, batch: &Batch<'_>) -> Result<CleanedBatch, CleanError> {
         match self.clean_records(batch) {
             Err(CleanError::Read(_)) => Ok(CleanedBatch::Unchanged),
@@ -58,7 +58,7 @@ impl Cleaner {
     }
 
     /// Reads the records once to find those that remain. If some do not, reads them again and
-    /// copies the others. Memory holds only one record.
+    /// copies the others. Only one record is in memory at a time.
     fn clean_records(&mut self, batch: &Batch<'_>) -> Result<CleanedBatch, CleanError> {
         let applied = BatchSummary::of(batch)?;
         let header = &applied.header;

@@ -1,9 +1,9 @@
 //! A map from keys to their last offsets, in a fixed amount of memory.
 //!
-//! As in Kafka, keys are stored as hashes of 128 bits, so that the memory per key does not depend
-//! on its length. If two keys had the same hash, the older record would be lost. With the 5.6
-//! million keys that fit into the default buffer, the probability of a collision is below 10^-25
-//! per compaction. An undetected disk error is more likely.
+//! As in Kafka, keys are stored as 128-bit hashes, so that the memory per key does not depend on
+//! its length. If two keys had the same hash, the older record would be lost. With the 5.6 million
+//! keys that fit into the default buffer, the probability of a collision is below 10^-25 per
+//! compaction. An undetected disk error is more likely.
 //!
 //! Kafka uses MD5. This map uses SipHash with a new random key for each map, so clients cannot
 //! choose keys that collide.
@@ -14,7 +14,7 @@ use common::Offset;
 
 pub(crate) const ENTRY_BYTES: usize = size_of::<Slot>();
 
-/// Maximum load in tenths. It keeps probing short.
+/// Maximum load factor, in tenths. The limit keeps probe sequences short.
 const FULL_TENTHS: usize = 9;
 
 /// The hash, and the offset plus 1. Empty slots are 0.
@@ -31,8 +31,8 @@ pub(crate) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// Creates a map for `keys_max` keys, with at most `buffer_bytes`. Records are added from
-    /// offset `from` on.
+    /// Creates a map for `keys_max` keys, with at most `buffer_bytes`. Records are added starting
+    /// at offset `from`.
     pub(crate) fn new(buffer_bytes: usize, keys_max: usize, from: Offset) -> Self {
         let needed = keys_max.saturating_mul(10) / FULL_TENTHS + 2;
         let slots = vec![[0; 3]; needed.min(buffer_bytes / ENTRY_BYTES).max(2)];

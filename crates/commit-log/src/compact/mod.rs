@@ -12,10 +12,10 @@
 //! - Records are removed if there is a newer one with the same key, if their transaction was
 //!   aborted, or if they have no key.
 //! - A tombstone remains for `delete.retention.ms` after the first compaction, so that consumers
-//!   see the deletion. The end of this time is stored in the batch. The same applies to the marker
+//!   see the deletion. This delete horizon is stored in the batch. The same applies to the marker
 //!   of a transaction without remaining records.
 //! - Batches keep their offsets, sequence numbers, epochs and codec.
-//! - The last batch of each producer remains without records, because its sequence number is
+//! - The last batch of each producer is kept even if it is empty, because its sequence number is
 //!   needed. The last batch of a segment also remains, so that the end of the segment does not
 //!   change.
 //!

@@ -13,16 +13,17 @@ use crate::derived::{AbortedTransaction, BatchSummary};
 pub(crate) struct TransactionCleaner {
     /// Aborted transactions that start later in the log, by first offset.
     upcoming: VecDeque<AbortedTransaction>,
-    /// Aborted transactions whose marker follows, and whether one of their batches was found.
+    /// Aborted transactions whose marker has not been reached yet, each with a flag for whether any
+    /// of its batches was found.
     aborted: BTreeMap<ProducerId, (AbortedTransaction, bool)>,
-    /// Producers with a batch of a transaction that is committed later.
+    /// Producers with a batch in a transaction whose commit marker has not been reached yet.
     committed: BTreeSet<ProducerId>,
     /// Markers of aborted transactions without remaining batches.
     unneeded_markers: Vec<Offset>,
 }
 
 impl TransactionCleaner {
-    /// Creates a cleaner for batches in which these transactions were aborted.
+    /// Creates a cleaner for a range of batches, given the aborted transactions in that range.
     pub(crate) fn new(mut aborted: Vec<AbortedTransaction>) -> Self {
         aborted.sort_by_key(|aborted| aborted.first);
         Self { upcoming: aborted.into(), ..Self::default() }

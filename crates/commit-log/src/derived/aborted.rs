@@ -1,8 +1,8 @@
 //! The aborted transactions of a partition.
 //!
 //! There can be millions. They are kept in immutable chunks. A fetch gets the relevant chunks under
-//! the lock of the partition. It searches them after the read, without the lock, for the returned
-//! records only.
+//! the partition lock. It searches them after the read, without the lock, for the returned records
+//! only.
 
 use std::{ops::Range, sync::Arc};
 
@@ -72,7 +72,7 @@ impl AbortedTransactions {
         found
     }
 
-    /// Returns the part that is needed for reads in this range. It does not change later.
+    /// Returns an immutable snapshot of the transactions that reads in this range need.
     pub(crate) fn part(&self, range: &Range<Offset>) -> Self {
         let chunks = self.chunks_from(range.start).filter(|chunk| chunk.overlaps(range));
         let ended_before = self.latest.partition_point(|aborted| aborted.last < range.start);

@@ -5,7 +5,7 @@ use record_batch::binary::Reader;
 
 use super::{put_count, read_all};
 
-/// The end of a leader epoch, as in the response of OffsetForLeaderEpoch.
+/// The end of a leader epoch, as OffsetForLeaderEpoch returns it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
     /// The highest epoch in the log that is not above the requested one.

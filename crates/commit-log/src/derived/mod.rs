@@ -1,4 +1,4 @@
-//! State that follows from the batches of a log: leader epochs, producers and transactions.
+//! State derived from the batches of a log: leader epochs, producers and transactions.
 //!
 //! [`DerivedState::apply`] is the only way to change it, for leaders, followers and recovery. The
 //! state is stored as of one offset. When the log is truncated, an older stored state is loaded and
@@ -22,7 +22,8 @@ use producers::Producers;
 use record_batch::{Batch, BatchError, BatchHeader, ControlRecord, binary::Reader};
 use transactions::Transactions;
 
-/// Maximum size of a transaction marker after decompression, in bytes. Real ones have about 20.
+/// Maximum size of a transaction marker after decompression, in bytes. Real markers are about 20
+/// bytes.
 const CONTROL_BYTES_MAX: usize = 64 * 1024;
 
 /// See the [module](self).
@@ -62,7 +63,7 @@ impl DerivedState {
         let Some(producer) = header.producer() else {
             if header.attributes.is_control() {
                 // The producers of imported records belong to another log. The same ids can occur
-                // here with other sequence numbers.
+                // here with different sequence numbers.
                 self.producers = Producers::default();
             }
             return;
@@ -113,13 +114,13 @@ impl DerivedState {
     }
 }
 
-/// Appends a number of entries in four bytes.
+/// Appends an entry count as four bytes.
 fn put_count(out: &mut Vec<u8>, count: usize) {
     out.extend_from_slice(&u32::try_from(count).unwrap_or(u32::MAX).to_be_bytes());
 }
 
-/// Reads a number of entries, and then the entries. The number is untrusted, so it does not
-/// determine how much memory is allocated.
+/// Reads an entry count, followed by the entries. The count is untrusted, so it is not used to
+/// preallocate memory.
 fn read_all<T>(
     reader: &mut Reader<'_>,
     mut entry: impl FnMut(&mut Reader<'_>) -> Option<T>,

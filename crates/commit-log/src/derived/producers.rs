@@ -22,7 +22,7 @@ const REQUESTS_MAX: usize = 16_384;
 /// invent any number of ids.
 const PRODUCERS_MAX: usize = 65_536;
 
-/// Number of producers that are removed together when there are more than [`PRODUCERS_MAX`].
+/// Number of producers to evict at a time when there are more than [`PRODUCERS_MAX`].
 const REMOVED_TOGETHER: usize = PRODUCERS_MAX / 8;
 
 /// A producer is not allowed to write this batch. Each variant has a Kafka error code.
@@ -136,7 +136,7 @@ pub struct ProducerState {
     pub producer_id: ProducerId,
     /// The producer epoch.
     pub epoch: i16,
-    /// Epoch of the coordinator that ended its last transaction; -1 without one.
+    /// Epoch of the coordinator that ended its last transaction; -1 if there is none.
     pub coordinator_epoch: i32,
     /// Timestamp of its last batch or marker in ms.
     pub last_timestamp_ms: i64,
@@ -200,7 +200,7 @@ pub(crate) struct Producers {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Entry {
     epoch: i16,
-    /// -1 without a marker.
+    /// -1 if the producer has no marker yet.
     coordinator_epoch: i32,
     /// Timestamp of the last batch or marker.
     last_timestamp_ms: i64,
@@ -213,7 +213,7 @@ struct Entry {
     idle_ms: Option<i64>,
 }
 
-/// Sequence numbers continue at 0 after 2^31 - 1.
+/// Sequence numbers wrap around to 0 after 2^31 - 1.
 fn add_wrapping(sequence: i32, records: i32) -> i32 {
     sequence.wrapping_add(records) & i32::MAX
 }
@@ -253,7 +253,7 @@ impl Producers {
             Some(entry) if epoch < entry.epoch => {
                 Err(ProducerError::Fenced { id, epoch, current: entry.epoch })
             }
-            // Consumers would assign the records to the open transaction.
+            // Consumers would attribute the records to the open transaction.
             Some(entry) if epoch > entry.epoch && entry.open.is_some() => {
                 Err(ProducerError::TransactionEnding { id, epoch, open: entry.epoch })
             }
@@ -264,7 +264,7 @@ impl Producers {
     /// Checks the epochs of a transaction marker. Changes nothing.
     ///
     /// In version 2, the marker has the epoch of the next transaction. If this epoch is already
-    /// known and no transaction is open, the marker was written before.
+    /// known and no transaction is open, the marker has already been written.
     pub(crate) fn check_marker(
         &self,
         stamp: ProducerStamp,
@@ -386,7 +386,7 @@ impl Producers {
     }
 
     /// Removes idle producers. `elapsed_ms` is the time since the last call. It counts only for
-    /// producers that were already idle then, so none is removed too early.
+    /// producers that were already idle then, so no producer is removed too early.
     pub(super) fn expire(&mut self, elapsed_ms: i64, max_idle_ms: i64) {
         self.entries.retain(|_, entry| {
             let idle_ms = entry.idle_ms.map_or(0, |idle_ms| idle_ms.saturating_add(elapsed_ms));
@@ -500,8 +500,8 @@ impl Entry {
         Some(OpenTransaction { producer, epoch, first: self.open?, last_timestamp_ms })
     }
 
-    /// Returns the last offset of the producer, or -1 if it has no batch in its epoch, and its id.
-    /// Returns `None` if it has an open transaction and must not be removed.
+    /// Returns the producer's eviction key: its last offset (-1 if it has no batch in its epoch)
+    /// and its id. Returns `None` if it has an open transaction and must not be removed.
     fn removal_order(&self, id: ProducerId) -> Option<(Offset, ProducerId)> {
         let last = self.batches.back().map_or(Offset(-1), |batch| batch.last_offset);
         self.open.is_none().then_some((last, id))

@@ -63,8 +63,8 @@ pub trait DiskFile: Debug + Send + Sync {
     /// Returns the length in bytes.
     fn size(&self) -> io::Result<u64>;
 
-    /// Fills `buffer` with the bytes from `position` on. Returns fewer bytes only at the end of the
-    /// file.
+    /// Fills `buffer` with the bytes starting at `position`. Returns fewer bytes only at the end of
+    /// the file.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
 
     /// Appends all parts. After an error, any prefix of them may have been written.
@@ -76,7 +76,7 @@ pub trait DiskFile: Debug + Send + Sync {
     /// Makes the content and the length durable.
     fn sync(&self) -> io::Result<()>;
 
-    /// Returns the file of the operating system for zero-copy sends, if there is one.
+    /// Returns the underlying operating system file for zero-copy sends, if there is one.
     fn as_file(&self) -> Option<&File> {
         None
     }
@@ -91,7 +91,7 @@ pub struct FileEntry {
     pub size: u64,
 }
 
-/// Reads `len` bytes at `position`. Fails with `UnexpectedEof` if the file ends before.
+/// Reads `len` bytes at `position`. Fails with `UnexpectedEof` if the file is too short.
 pub(crate) fn read_exact_at(file: &dyn DiskFile, position: u64, len: usize) -> io::Result<Vec<u8>> {
     let mut buffer = vec![0; len];
     let read = file.read_at(&mut buffer, position)?;

@@ -1,4 +1,4 @@
-//! The file system of the operating system.
+//! The operating system's file system.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -11,7 +11,7 @@ use std::{
 
 use super::{Disk, DiskFile, FileEntry};
 
-/// The file system of the operating system.
+/// The operating system's file system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RealDisk;
 

@@ -4,10 +4,10 @@
 //! or reordered:
 //!
 //! - Each directory keeps either a prefix of its unsynced changes, like a file system with a
-//!   journal, or an arbitrary subset, which is all that POSIX guarantees. Changes of the same name
+//!   journal, or an arbitrary subset, which is all that POSIX guarantees. Changes to the same name
 //!   stay in order.
-//! - Each file gets a random length between its synced and its latest length. Each sector of 512
-//!   bytes contains the latest data, the synced data or noise.
+//! - Each file gets a random length between its synced and its latest length. Each 512-byte sector
+//!   contains the latest data, the synced data or noise.
 //!
 //! **Errors.** A failed append writes a prefix of its bytes. After a failed sync, the unsynced data
 //! is lost: later syncs succeed but do not save it, as in Linux ("fsyncgate"). It can be read until
@@ -25,7 +25,7 @@ use common::SplitMix64;
 
 use super::{Disk, DiskFile, FileEntry};
 
-/// Size of the unit that a crash does not tear.
+/// Size of a sector, the unit that is written atomically even in a crash.
 const SECTOR_BYTES: usize = 512;
 
 /// A simulated disk. Clones share the same disk.
@@ -138,7 +138,7 @@ impl SimDisk {
         self.lock().calls
     }
 
-    /// Lets a later call fail. `calls` is the number of successful calls before it.
+    /// Makes a later call fail. `calls` is the number of successful calls before it.
     pub fn fail_after(&self, calls: u64, fault: Fault) {
         let mut state = self.lock();
         state.fault = Some((state.calls + calls, fault));
@@ -161,7 +161,7 @@ impl SimDisk {
         self.lock().is_full = is_full;
     }
 
-    /// Lets later syncs of files succeed without an effect, as if nothing had called them.
+    /// Turns later file syncs into no-ops that report success.
     pub fn ignore_syncs(&self) {
         self.lock().ignores_syncs = true;
     }

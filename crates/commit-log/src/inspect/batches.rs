@@ -14,7 +14,7 @@ use crate::{
     segment::{Frame, Segment},
 };
 
-/// Iterates over the batches from an offset on. One batch is in memory at a time.
+/// Iterates over the batches starting at an offset. One batch is in memory at a time.
 #[derive(Debug)]
 pub struct Batches<'a> {
     inspector: &'a Inspector,
@@ -69,7 +69,7 @@ pub enum FrameState {
     Agrees,
     /// The index is missing or does not contain the batch.
     Missing,
-    /// The index contains another header: the offset, epoch or size of the batch was altered.
+    /// The index contains a different header: the offset, epoch or size of the batch was altered.
     Disagrees,
 }
 
@@ -85,7 +85,7 @@ struct SegmentReader {
 }
 
 impl Inspector {
-    /// Iterates over the batches from the one that contains `from`, or the next one, on.
+    /// Iterates over the batches, starting with the one that contains `from`, or else the next one.
     ///
     /// # Errors
     /// Returns an error if the directory cannot be read.

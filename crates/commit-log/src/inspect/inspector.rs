@@ -167,8 +167,7 @@ impl Inspector {
     }
 }
 
-/// Describes the purpose of a file that belongs neither to the batches nor to the index nor to the
-/// checkpoint.
+/// Describes the purpose of a file that is not a `.log` file, an index or the checkpoint.
 fn purpose(name: &str) -> &'static str {
     match parse_file_name(name).map_or("", |(_, suffix)| suffix) {
         "snapshot" => "the derived state at this offset",

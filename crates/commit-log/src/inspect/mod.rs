@@ -4,7 +4,7 @@
 //!   and the ends of indexes. It also runs the real recovery on a temporary layer over the disk, to
 //!   show what the next start would find.
 //! - [`Inspector::verify`] reads all bytes and reports damage.
-//! - [`Inspector::batches`] reads the batches from an offset on, including damaged ones.
+//! - [`Inspector::batches`] reads the batches starting at an offset, including damaged ones.
 //!
 //! Inspect a log only while no process uses it. Otherwise, it looks like a log after a crash.
 

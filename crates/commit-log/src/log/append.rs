@@ -18,8 +18,8 @@ use crate::{
     segment::Segment,
 };
 
-/// Maximum size of records that are copied behind their header. Larger ones are written from their
-/// original buffer.
+/// Maximum size of records that are copied into the same buffer as their header. Larger ones are
+/// written from their original buffer.
 const COPY_BYTES_MAX: usize = 32 * 1024;
 
 /// The sender of a batch.
@@ -30,8 +30,8 @@ pub enum Origin {
     /// A client whose batch already passed [`validate`] with at least this record check. Only its
     /// header is validated again, because the settings may have changed.
     Validated(RecordCheck),
-    /// The coordinator whose state is this log. It can write for the transaction of a producer. All
-    /// of these batches begin at sequence number 0, so only epochs and guards are checked.
+    /// The coordinator whose state is this log. It can write as part of a producer's transaction.
+    /// All of these batches begin at sequence number 0, so only epochs and guards are checked.
     Coordinator,
     /// The leader itself. Only batches that would damage the log or have an outdated epoch are
     /// refused.
@@ -100,7 +100,7 @@ pub enum ReplicaError {
         /// Highest epoch before it.
         latest: LeaderEpoch,
     },
-    /// The log failed.
+    /// A log operation failed.
     #[error(transparent)]
     Log(#[from] LogError),
 }
@@ -112,8 +112,8 @@ struct StagedBatches {
 }
 
 impl Log {
-    /// Appends batches as the leader of `epoch`. Each batch is accepted or rejected on its own. The
-    /// results are in the order of the batches. `now` is the wall clock.
+    /// Appends batches as the leader of `epoch`. Each batch is accepted or rejected individually.
+    /// The results are in the order of the batches. `now` is the wall clock.
     ///
     /// Accepted batches are written but not durable. See [`Log::acknowledged`].
     ///
@@ -169,8 +169,8 @@ impl Log {
     /// Appends batches that a follower fetched, exactly as the leader stored them. A truncated
     /// batch at the end is ignored. Returns the new end of the log.
     ///
-    /// The log of a leader can start within a batch, if records were deleted. If this log is empty
-    /// and its end lies within the first batch, the log begins with that batch. Its start offset is
+    /// The leader's log can start within a batch, if records were deleted. If this log is empty and
+    /// its end lies within the first batch, the log begins with that batch. Its start offset is
     /// then lower than before until the owner advances it.
     pub fn append_replicated(&mut self, records: &Bytes) -> Result<Offset, ReplicaError> {
         let mut batches = Vec::new();
@@ -218,7 +218,7 @@ impl Log {
         (self.log_start() == end && is_within).then_some(header.base_offset)
     }
 
-    /// Removes the mark of a clean shutdown before the first change, so that a crash is detected.
+    /// Removes the clean-shutdown mark before the first change, so that a crash is detected.
     pub(super) fn begin_changes(&mut self) -> Result<(), LogError> {
         self.context.check()?;
         if self.clean {
@@ -351,7 +351,7 @@ impl Log {
         if i32::try_from(header.last_offset() - end).is_ok() { end } else { header.base_offset }
     }
 
-    /// Whether the last segment is young enough for the batch.
+    /// Whether the last segment can take the batch without exceeding `segment.ms`.
     fn fits_time_limit(&self, header: &BatchHeader) -> bool {
         let (Some(since), Some(active)) = (self.active_since_ms, self.segments.last()) else { return true };
         let segment_ms = self.options.segment_ms_of(&self.dir, active.base);
@@ -367,7 +367,7 @@ impl Log {
             pieces.filter(|piece| !piece.is_empty()).map(|piece| IoSlice::new(piece)).collect();
         self.context.check()?;
         file.append(&mut parts)
-            // Create the path only after an error, because this costs as much as a small write.
+            // Build the path only on error, because building it costs as much as a small write.
             .map_err(|source| DiskError::during("append to", &self.active_path())(source))
             .map_err(|error| self.context.fence(error))?;
         self.positions.advance_end(end);

@@ -1,6 +1,6 @@
-//! Removes the mark of a clean shutdown before the first change.
+//! Removes the clean-shutdown mark before the first change.
 //!
-//! This needs two syncs. A [`CleanMarkRemoval`] performs them without blocking the log. If it is
+//! This takes two syncs. A [`CleanMarkRemoval`] performs them without blocking the log. If it is
 //! not used, the first change removes the mark itself.
 
 use std::sync::Arc;

@@ -4,9 +4,9 @@
 //! result of each step, which is one group of segments.
 //!
 //! **Crash safety.** The new segments of a group replace the old ones atomically (see `swap_file`).
-//! The groups are replaced from the start of the log on, so a tombstone is never removed before the
-//! records that it deletes. At the end, the file `cleaned` is updated. If it is lost, the next
-//! compaction processes more records.
+//! The groups are replaced in order from the start of the log, so a tombstone is never removed
+//! before the records that it deletes. At the end, the file `cleaned` is updated. If it is lost,
+//! the next compaction processes more records.
 
 use std::{
     collections::BTreeMap,
@@ -37,7 +37,7 @@ pub(super) const CLEANED_NAME: &str = "cleaned";
 
 pub(super) const CLEANED_MAGIC: &[u8; 8] = b"dmqcln\0\x01";
 
-/// Number of bytes that are read together.
+/// Number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
 /// The compaction settings of a topic. Settings with a Kafka name behave like Kafka's.
@@ -52,9 +52,10 @@ pub struct CompactionOptions {
     /// (`max.compaction.lag.ms`). The active segment is never compacted, so `segment_ms` should not
     /// be larger.
     pub max_lag_ms: i64,
-    /// Minimum part of the log that must be uncompacted, from 0 to 1 (`min.cleanable.dirty.ratio`).
+    /// Minimum fraction of the log that must be uncompacted, from 0 to 1
+    /// (`min.cleanable.dirty.ratio`).
     pub min_dirty_ratio: f64,
-    /// Memory for the offsets of keys, in bytes (`log.cleaner.dedupe.buffer.size`). A key needs
+    /// Memory for the offsets of keys, in bytes (`log.cleaner.dedupe.buffer.size`). Each key takes
     /// about 27 bytes.
     pub buffer_bytes: usize,
 }
@@ -95,7 +96,7 @@ pub struct CompactionJob {
     /// Maximum size of a new segment.
     segment_bytes: u32,
     truncations: u64,
-    /// All segments that may be compacted, from the start of the log on.
+    /// All segments that may be compacted, beginning at the start of the log.
     segments: Vec<Segment>,
     first_dirty: Offset,
     /// The last batches of producers at the recovery point. Later batches may not survive a crash.
@@ -258,7 +259,7 @@ impl CompactionJob {
         Ok((new, changed))
     }
 
-    /// Reads and validates the batches from `from` on. Also returns their end offset.
+    /// Reads and validates the batches starting at `from`. Also returns their end offset.
     fn read(&self, segment: &Segment, from: Offset) -> Result<Option<(Vec<u8>, Offset)>, LogError> {
         let files = &self.context.files;
         let located = segment.locate(files, from, segment.end, READ_BYTES);
@@ -457,8 +458,8 @@ pub(super) fn read_cleaned(files: &OpenFiles, dir: &Path) -> Result<Offset, Disk
 }
 
 /// Removes aborted transactions from the derived state if compaction has removed their markers. The
-/// state may have been stored before. A consumer that is notified of such a transaction would skip
-/// all later records of the producer.
+/// stored state may predate that compaction. A consumer that is notified of such a transaction
+/// would skip all later records of the producer.
 pub(super) fn forget_transactions_without_marker(
     files: &OpenFiles,
     segments: &[Segment],

@@ -1,5 +1,5 @@
-//! The files of deleted segments. They remain for `file.delete.delay.ms` under other names, which
-//! the log ignores. The next open removes them immediately.
+//! The files of deleted segments. They remain for `file.delete.delay.ms` under different names,
+//! which the log ignores. The next open removes them immediately.
 
 use std::{collections::VecDeque, path::PathBuf};
 

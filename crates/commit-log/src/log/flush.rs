@@ -24,8 +24,7 @@ use crate::{
 pub(super) struct FlushState {
     /// Identifies the running job.
     running: Weak<()>,
-    /// Number of times that a file was created, and how many of them are covered by a sync of the
-    /// directory.
+    /// Number of files created, and how many of them a directory sync has covered.
     dir_changes: u64,
     dir_changes_synced: u64,
     /// End offset of the last batch whose frame must become durable together with it.
@@ -57,8 +56,8 @@ impl FlushState {
     }
 }
 
-/// Makes all records durable that were appended before the job was created. Run it on any thread,
-/// then pass the result to [`Log::complete_flush`].
+/// Syncs all records that were appended before the job was created. Run it on any thread, then pass
+/// the result to [`Log::complete_flush`].
 #[derive(Debug)]
 pub struct FlushJob {
     ticket: Arc<()>,

@@ -15,7 +15,7 @@ use common::Offset;
 use super::{Log, state::JobContext};
 use crate::{error::LogError, segment::Segment};
 
-/// Stores the new log start offset on disk. If a crash happens before, deleted records may
+/// Stores the new log start offset on disk. If the broker crashes first, deleted records may
 /// reappear.
 #[derive(Debug)]
 #[must_use = "deleted records may reappear after a crash until this job has run"]
@@ -69,7 +69,7 @@ impl Log {
         self.context.check()?;
         let current = self.context.checkpoint.current();
         if current.log_start >= self.log_start() {
-            // Before this, a crash could restore missing offsets below the start.
+            // Until this point, a crash could bring back missing offsets below the log start.
             self.forget_unapplied()?;
         }
         let below = current.log_start.min(current.recovery_point).min(self.log_start());

@@ -1,11 +1,11 @@
 //! Opens a log and recovers it after a crash.
 //!
-//! After a clean shutdown, only the ends of the indexes are read. After a crash, all batches behind
+//! After a clean shutdown, only the ends of the indexes are read. After a crash, all batches after
 //! the recovery point are read and validated.
 //!
 //! **Torn tail or bit rot.** Damaged bytes are a torn tail if nothing shows that they were ever
-//! durable: they are behind the recovery point and behind each durable size that the frames
-//! contain. A torn tail is truncated. All other damage is bit rot: the valid batches are kept, the
+//! durable: they lie beyond the recovery point and beyond every durable size recorded in the
+//! frames. A torn tail is truncated. All other damage is bit rot: the valid batches are kept, the
 //! others are reported as missing, and the damaged file is renamed.
 //!
 //! **Missing files.** Each segment ends where the next one begins. Offsets between two segments, or
@@ -109,8 +109,8 @@ impl Log {
         })
     }
 
-    /// Like [`open`](Self::open), but returns an error if the directory does not exist. Its disk
-    /// was removed then, and an empty log would hide that.
+    /// Like [`open`](Self::open), but returns an error if the directory does not exist. A missing
+    /// directory means that its disk was removed, and creating an empty log would hide that.
     pub fn reopen(
         dir: &Path,
         files: Arc<OpenFiles>,
@@ -162,7 +162,7 @@ impl LogRecovery {
             entries = list()?;
         }
         for entry in &entries {
-            // Files of a log that was in this directory before can still be open.
+            // Files from a previous log in this directory may still be open.
             files.forget(&dir.join(&entry.name));
             match parse_file_name(&entry.name) {
                 Some((base, "log")) => segment_files.entry(base).or_default().log = Some(entry.size),
@@ -191,7 +191,7 @@ impl LogRecovery {
         self.files.remove(&path).map_err(DiskError::during("remove", &path))
     }
 
-    /// Finds the offset from which on batches must be read, and the derived state at this offset.
+    /// Finds the offset at which the scan must start, and the derived state at that offset.
     fn find_recovery_point(&mut self, first: Option<Offset>) -> Result<(), LogError> {
         self.report.clean = self.checkpoint.state == State::Clean;
         if let Some(derived) = self.checkpoint.derived() {
@@ -306,11 +306,11 @@ impl LogRecovery {
         })
     }
 
-    /// Validates the batches of a segment behind the recovery point, or all batches if its index is
+    /// Validates the batches of a segment after the recovery point, or all batches if its index is
     /// damaged. Returns `false` if the segment has a torn tail, so that later segments are
     /// obsolete.
     ///
-    /// `next` is the base offset of the next segment. `was_durable` excludes a torn tail.
+    /// `next` is the base offset of the next segment. `was_durable` rules out a torn tail.
     fn recover(
         &mut self,
         segment: Segment,
@@ -330,7 +330,8 @@ impl LogRecovery {
             Segment::empty(Arc::clone(&self.dir), indexed.base)
         };
         if segment.base >= recovery_point && segment.base > Offset(0) {
-            // A crash before the next checkpoint may have prevented this snapshot.
+            // A crash before the next checkpoint may have prevented this snapshot from being
+            // written.
             let path = self.dir.join(file_name(segment.base, "snapshot"));
             write_snapshot(&self.files, &path, &encode_derived(&self.derived))?;
             self.snapshots.push(segment.base);
@@ -375,8 +376,8 @@ impl LogRecovery {
         Ok(!torn)
     }
 
-    /// Returns the segment without the batches that do not end below `offset`. Returns an empty
-    /// segment if its index is damaged.
+    /// Returns the segment with only the batches that end below `offset`. Returns an empty segment
+    /// if its index is damaged.
     fn truncated_below(&self, segment: &Segment, offset: Offset) -> Result<Segment, DiskError> {
         match segment.truncated_below(&self.files, offset) {
             Ok(truncated) => Ok(truncated),
@@ -453,7 +454,7 @@ impl LogRecovery {
         Ok(())
     }
 
-    /// Removes segments behind a torn tail, which were never durable.
+    /// Removes segments after a torn tail, which were never durable.
     fn remove_segments(&mut self, gone: impl Iterator<Item = (Offset, Sizes)>) -> Result<(), LogError> {
         for (base, sizes) in gone {
             self.report.cut_bytes += sizes.log.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The offsets that describe a log. Their order is checked on each change, also in release builds.
+//! The offsets that describe a log. Their order is checked on every change, even in release builds.
 
 use std::fmt;
 

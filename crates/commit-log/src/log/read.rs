@@ -18,7 +18,7 @@ use crate::{
 /// of compressed batches.
 const DECOMPRESSED_BYTES_MAX: usize = 512 << 20;
 
-/// Number of bytes that are read together in a search through a whole segment.
+/// Number of bytes to read at a time in a search through a whole segment.
 const READ_BYTES: usize = 1 << 20;
 
 /// The result of a read.
@@ -65,10 +65,10 @@ pub struct ReadPlan {
 }
 
 impl Log {
-    /// Plans a read of the batches from the one that contains `from` on. If compaction removed it,
-    /// the read begins with the next one. The batches end below `limit`, which is the high
-    /// watermark or the last stable offset. They have at most `max_bytes`, but there is at least
-    /// one if any is available.
+    /// Plans a read that starts with the batch containing `from`, or with the next batch if
+    /// compaction removed that one. The batches end below `limit`, which is the high watermark or
+    /// the last stable offset. Their total size is at most `max_bytes`, except that the read
+    /// includes at least one batch if any is available.
     pub fn plan_read(&self, from: Offset, limit: Offset, max_bytes: usize) -> Result<ReadPlan, LogError> {
         let range = self.log_start()..self.log_end();
         if from < range.start || from > range.end {
@@ -141,8 +141,8 @@ pub(super) fn rebuild_index(files: &OpenFiles, segment: &Segment) -> Result<Segm
                 ScanEnd::Invalid(reason) => reason,
                 ScanEnd::Done => "the last batches are missing".to_owned(),
             };
-            // If the offsets exceed those of the index, they were altered themselves. Then no
-            // offset is reliable.
+            // If the batch offsets exceed those in the index, the offsets themselves are corrupt,
+            // and none of them is reliable.
             let from = if rebuilt.end < segment.end { rebuilt.end } else { segment.base };
             Err(Damage { segment: segment.base, range: from..segment.end, reason }.into())
         }
@@ -296,8 +296,8 @@ pub struct TimestampQuery {
 }
 
 impl TimestampQuery {
-    /// Searches the log. Usually, this needs one search in an index and reads one batch. It reads
-    /// more if it finds records outside the readable range.
+    /// Searches the log. Usually, this takes one index lookup and one batch read. It reads more if
+    /// it finds records outside the readable range.
     pub fn find(mut self) -> Result<Option<TimestampMatch>, LogError> {
         match self.spec {
             TimestampSpec::At(timestamp_ms) => {
@@ -405,8 +405,8 @@ impl TimestampQuery {
         if found.is_some() || segment.base >= self.range.start {
             return Ok(found);
         }
-        // The maximum belongs to a deleted record, and the index does not contain that of the
-        // remaining ones.
+        // The maximum timestamp belongs to a deleted record, and the index does not store the
+        // maximum of the remaining records.
         self.max_by_reading(segment)
     }
 

@@ -24,8 +24,8 @@ use crate::{
 };
 
 impl Log {
-    /// Opens the log in `dir` for reads. `reason` is the error of [`Log::open`]. It becomes the
-    /// reason of the fence.
+    /// Opens the log in `dir` for reads. `reason` is the error that [`Log::open`] returned. It is
+    /// recorded as the reason why the log is fenced.
     ///
     /// # Errors
     /// Returns an error if the log cannot be read, or recovery needs more than the available
@@ -57,7 +57,7 @@ impl Log {
         Ok((log, report))
     }
 
-    /// Syncs the segments behind `recovery_point` on the real disk.
+    /// Syncs the segments after `recovery_point` on the real disk.
     fn sync_below(&self, files: &OpenFiles, recovery_point: Offset) -> Result<(), DiskError> {
         for segment in self.segments.iter().filter(|it| it.end > recovery_point) {
             let path = segment.log_path();

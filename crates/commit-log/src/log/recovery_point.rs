@@ -1,4 +1,4 @@
-//! Advances the recovery point, where the next start begins to read after a crash.
+//! Advances the recovery point, the offset at which recovery starts reading after a crash.
 //!
 //! This is a separate job, because it syncs several files and no request waits for it. It can run
 //! at the same time as a flush.
@@ -10,8 +10,8 @@
 //!
 //! **Concurrent changes.** Appends, flushes and compactions do not affect records below the new
 //! recovery point. A truncation cancels the job. Snapshots and the checkpoint are written under a
-//! lock of [`CheckpointFile`](crate::checkpoint::CheckpointFile), after a check whether the job was
-//! canceled.
+//! lock of [`CheckpointFile`](crate::checkpoint::CheckpointFile), after checking that the job was
+//! not canceled.
 
 use std::{
     io,
@@ -105,12 +105,12 @@ struct PreparedCheckpoint {
     generation: u64,
     derived: Vec<u8>,
     snapshots: Vec<Snapshot>,
-    /// All segments from the previous recovery point on. Their frames are written but not synced.
+    /// All segments since the previous recovery point. Their frames are written but not synced.
     segments: Vec<Segment>,
     appended_bytes: u64,
 }
 
-/// Advances the recovery point. Run it on any thread, also during a flush. Then pass the result to
+/// Advances the recovery point. Run it on any thread, even during a flush. Then pass the result to
 /// [`Log::complete_checkpoint`].
 #[derive(Debug)]
 pub struct CheckpointJob {

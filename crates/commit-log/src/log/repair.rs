@@ -21,7 +21,7 @@ use crate::{
     segment::{Segment, SegmentWriter},
 };
 
-/// Number of bytes that are copied together.
+/// Number of bytes to copy at a time.
 const COPY_BYTES: usize = 1 << 20;
 
 /// The batches cannot fill a missing range. Nothing has changed.
@@ -43,7 +43,7 @@ pub enum FillError {
         /// The range to fill.
         range: Range<Offset>,
     },
-    /// The log failed.
+    /// A log operation failed.
     #[error(transparent)]
     Log(#[from] LogError),
 }
@@ -56,13 +56,13 @@ pub struct FillJob {
     range: Range<Offset>,
     records: Bytes,
     /// The segments that overlap the range. The first may have batches before it, and the last may
-    /// have batches behind it.
+    /// have batches after it.
     old: Vec<Segment>,
-    /// The ranges of valid batches before and behind the range.
+    /// The ranges of valid batches before and after the range.
     front: Vec<Range<Offset>>,
     back: Vec<Range<Offset>>,
-    /// Base offset of a separate segment for the batches behind, if the range does not extend to
-    /// them yet.
+    /// Base offset of a separate segment for the batches after the range, if a gap remains before
+    /// them.
     back_base: Option<Offset>,
 }
 
@@ -139,8 +139,8 @@ impl FillJob {
 }
 
 impl Log {
-    /// Checks offsets again that a read or a scrub reported as damaged. If they are damaged, they
-    /// are missing from now on: reads return an error, and [`Log::plan_fill`] can repair them.
+    /// Rechecks offsets that a read or a scrub reported as damaged. If the damage is confirmed,
+    /// they are marked as missing: reads return an error, and [`Log::plan_fill`] can repair them.
     /// Returns the ranges that were not missing before.
     ///
     /// Nothing changes if the offsets are not damaged, for example because the log was truncated
@@ -150,7 +150,7 @@ impl Log {
         let durable = self.durable().offset();
         let until = damage.range.end.min(durable);
         if until > self.context.checkpoint.current().recovery_point {
-            // Recovery validates the batches behind the recovery point again and might treat the
+            // Recovery validates the batches after the recovery point again and might treat the
             // damage as a torn tail.
             self.flush()?;
         }
@@ -191,8 +191,8 @@ impl Log {
     /// replica has in `range`, which must begin at the start of a missing range. Fill a large range
     /// in parts of a few MiB.
     ///
-    /// Do not fill a compacted log, but [reset](Log::reset) it and fetch all of it again. The other
-    /// replica may still have records whose tombstones were removed here.
+    /// Do not fill a compacted log; [reset](Log::reset) it and fetch all of it again instead. The
+    /// other replica may still have records whose tombstones were removed here.
     pub fn plan_fill(&mut self, range: Range<Offset>, records: Bytes) -> Result<FillJob, FillError> {
         self.finish_swap()?;
         let whole =

@@ -1,12 +1,12 @@
 //! Deletes old segments, by age and by size, with a limit per pass.
 //!
-//! **Age.** As in Kafka, the age depends on the timestamps of clients. These can be missing or
+//! **Age.** As in Kafka, the age depends on timestamps that clients set. These can be missing or
 //! wrong, and the index contains only the timestamps of batch headers. Therefore, a segment expires
 //! only if both its newest timestamp and its last write are too old.
 //!
 //! If only the timestamp is too old, the records may really be old, for example in a copied topic.
 //! An [`AgeCheck`] then reads the records. If any of them has no plausible timestamp, the time of
-//! the last write counts.
+//! the last write is used instead.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::{
 /// Maximum size of a batch after decompression, when its timestamps are read.
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
-/// Number of bytes that are read together.
+/// Number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
 /// Expected maximum time in ms between the newest timestamp and the last write. One percent of the
@@ -39,8 +39,8 @@ pub struct RetentionOptions {
     /// The oldest segments are deleted while the remaining ones have at least this size
     /// (`retention.bytes`). `None` means no limit.
     pub max_bytes: Option<u64>,
-    /// Maximum number of segments that are deleted in one pass. It limits the damage of a wrong
-    /// setting and the load on the disk.
+    /// Maximum number of segments that are deleted in one pass. It limits the damage that a wrong
+    /// setting can do and the load on the disk.
     pub segments_per_pass: usize,
 }
 
@@ -49,8 +49,8 @@ pub struct RetentionOptions {
 pub(super) struct SegmentAges {
     /// Log end offset when the log was opened. Earlier processes wrote the records below.
     opened_at: Offset,
-    /// Since when the wall clock is correct, in Unix ms. Earlier writes of this process have a
-    /// wrong time on disk.
+    /// The time since which the wall clock has been correct, in Unix ms. Files that this process
+    /// wrote earlier have a wrong modification time.
     clock_right_since_ms: i64,
     /// The result of the last [`AgeCheck`].
     checked: Option<AgeCheckResult>,
@@ -67,7 +67,7 @@ impl SegmentAges {
 pub struct AgeCheck {
     files: Arc<OpenFiles>,
     segment: Segment,
-    /// Older records have expired, in Unix ms.
+    /// The expiry cutoff in Unix ms. Older records have expired.
     since_ms: i64,
 }
 
@@ -114,7 +114,7 @@ impl AgeCheck {
     }
 }
 
-/// The first timestamp that counts. Clients that do not set one send -1 or 0.
+/// The lowest plausible timestamp. Clients that do not set one send -1 or 0.
 const FIRST_PLAUSIBLE_MS: i64 = 1;
 
 /// Whether all records of a batch have a plausible timestamp before `since_ms`.
@@ -133,8 +133,8 @@ impl Log {
     /// `high_watermark`. Returns `None` if it does not change. Segments can be deleted when the job
     /// has run.
     ///
-    /// `now_ms` is the wall clock, or `None` if it may be wrong. In that case, only the size
-    /// counts.
+    /// `now_ms` is the wall clock, or `None` if it may be wrong. In that case, only the size limit
+    /// applies.
     pub fn plan_retention(
         &mut self,
         retention: &RetentionOptions,

@@ -17,7 +17,7 @@ use crate::{
     segment::{Segment, SegmentWriter, file_name},
 };
 
-/// Number of bytes that are copied together.
+/// Number of bytes to copy at a time.
 const COPY_BYTES: u64 = 1 << 20;
 
 /// The valid part of a damaged segment.
@@ -26,7 +26,7 @@ pub(super) struct SalvagedSegment {
     pub(super) segment: Segment,
     /// Offsets of the damaged batches.
     pub(super) missing: Vec<Range<Offset>>,
-    /// The valid batches behind the first damage.
+    /// The valid batches after the first damage.
     pub(super) applied: Vec<BatchSummary>,
 }
 
@@ -72,7 +72,7 @@ pub(super) fn install(files: &OpenFiles, damaged: &Segment) -> Result<(), DiskEr
         .run(files, damaged.dir())
 }
 
-/// Replaces a segment with a copy of itself. After a failed sync, the kernel may consider unwritten
+/// Replaces a segment with a copy of itself. After a failed sync, the kernel may treat unwritten
 /// pages as clean. The next sync does not write them, but it writes the pages of a new file.
 pub(super) fn rewrite(files: &OpenFiles, segment: &Segment) -> Result<(), LogError> {
     let path = segment.dir().join(file_name(segment.base, "log.new"));

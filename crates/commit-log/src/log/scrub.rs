@@ -39,9 +39,9 @@ pub struct ScrubResult {
 }
 
 impl Log {
-    /// Plans a check of the batches from `from` on, with at most `max_bytes` but at least one
-    /// batch. All of them belong to one segment. Missing offsets are skipped. Returns `None` at the
-    /// end of the log.
+    /// Plans a check of at most `max_bytes`, but at least one batch, starting at `from`. All
+    /// batches belong to one segment. Missing offsets are skipped. Returns `None` at the end of the
+    /// log.
     pub fn plan_scrub(&self, from: Offset, max_bytes: usize) -> Option<ScrubJob> {
         let from = from.max(self.log_start());
         let from =

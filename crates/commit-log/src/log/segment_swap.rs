@@ -2,9 +2,9 @@
 //!
 //! The owner plans a replacement, [runs](SwapJob::run) it on any thread and
 //! [finishes](Log::finish_swap) it. In between, the log reads the old segments, whose files it
-//! keeps open, while the disk may already contain the new ones. Each other change of these files
-//! finishes the replacement first, and waits if it is running. So other operations never see this
-//! intermediate state.
+//! keeps open, while the disk may already contain the new ones. Any other change to these files
+//! first finishes the replacement, or waits for it if it is running. Other operations therefore
+//! never see this intermediate state.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -19,8 +19,8 @@ use crate::{
 /// The remaining steps of a replacement on disk, in this order.
 #[derive(Debug, Default)]
 pub(super) struct DiskSteps {
-    /// Write this offset to `cleaned` first: the log was compacted up to there before. From then
-    /// on, transaction markers may be missing.
+    /// Write this offset to `cleaned` first: the log was already compacted up to this offset. From
+    /// then on, transaction markers may be missing.
     pub(super) cleaned_before: Option<Offset>,
     pub(super) swap: Option<SwapFile>,
     /// Write this offset to `cleaned` at the end.
@@ -65,8 +65,8 @@ impl SwapJob {
 impl JobContext {
     fn replace_files(&self) -> Result<(), Fence> {
         let mut pending = self.pending.lock().map_err(|_| {
-            // A panic interrupted the replacement, and the steps are lost. The next open continues
-            // according to the files.
+            // A panic interrupted the replacement, and the steps are lost. The next open resumes it
+            // from the files on disk.
             let interrupted = std::io::Error::other("a thread panicked while it replaced files");
             self.fence(DiskError::during("replace the files of", &self.dir)(interrupted))
         })?;

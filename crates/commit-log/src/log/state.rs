@@ -73,7 +73,7 @@ pub struct Log {
     pub(super) producers_expired_ms: Option<i64>,
     /// Files of deleted segments that are kept for a while.
     pub(super) deleted: DeletedFiles,
-    /// The mark of a clean shutdown is still on disk. Nothing has changed since.
+    /// The clean-shutdown mark is still on disk. Nothing has changed since.
     pub(super) clean: bool,
     pub(super) context: Arc<JobContext>,
 }
@@ -93,9 +93,9 @@ pub(super) struct JobContext {
 }
 
 /// Creates a file that tells the next open not to trust the page cache, if `error` requires it. The
-/// file does not have to be durable, because a restart of the machine empties the cache. After a
-/// lack of space the cache is correct, and there would be no space for the copies that the next
-/// open makes.
+/// file does not have to be durable, because a restart of the machine empties the cache. If the
+/// disk was merely full, the cache is correct, and there would be no space for the copies that the
+/// next open makes.
 pub(super) fn mark_fenced(files: &OpenFiles, dir: &Path, error: &DiskError) {
     if !error.leaves_cache_in_doubt() {
         return;
@@ -206,8 +206,8 @@ impl Log {
     /// Returns the last stable offset, up to which `read_committed` consumers can read. It is at
     /// most `high_watermark`.
     ///
-    /// While the markers of some transactions are [lost](Log::awaits_restore), it does not pass the
-    /// first lost batch.
+    /// While the markers of some transactions are [lost](Log::awaits_restore), it does not advance
+    /// past the first lost batch.
     pub fn last_stable(&self, high_watermark: Offset) -> Offset {
         let last_stable = self.derived.transactions.last_stable(high_watermark);
         match self.unapplied.as_ref().filter(|_| self.awaits_restore()) {
@@ -229,8 +229,8 @@ impl Log {
         self.derived.transactions.aborted(range)
     }
 
-    /// Returns the aborted transactions that a read in this range may need. The result does not
-    /// change with the log.
+    /// Returns the aborted transactions that a read in this range may need. Later changes to the
+    /// log do not affect the result.
     pub fn aborted_in_plan(&self, range: &Range<Offset>) -> AbortedTransactions {
         self.derived.transactions.all_aborted().part(range)
     }

@@ -2,7 +2,7 @@
 //!
 //! The new files are first written and synced under temporary names. Then the file `swap` is
 //! written, which lists the old and the new segments. The replacement takes effect as soon as this
-//! file is durable. The remaining steps remove and rename files. They can be repeated, so the next
+//! file is durable. The remaining steps remove and rename files. They are idempotent, so the next
 //! open finishes them after a crash.
 
 use std::{io, path::Path};

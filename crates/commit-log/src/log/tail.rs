@@ -70,9 +70,9 @@ impl Tail {
         self.from = end;
     }
 
-    /// Returns the batches from the one that contains `from` on, and their end offset. They end
-    /// below `limit` and have at most `bytes_max`, but there is at least one. Returns `None` if the
-    /// first of them is not in memory.
+    /// Returns the batches starting with the one that contains `from`, and their end offset. They
+    /// end below `limit` and total at most `bytes_max`, but there is always at least one. Returns
+    /// `None` if the first of them is not in memory.
     pub(super) fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Option<(Vec<Bytes>, Offset)> {
         if from < self.from {
             return None;

@@ -41,7 +41,7 @@ struct Entry {
     is_old: bool,
 }
 
-/// Whether sequence number `a` comes before `b`. They continue at 0 after 2^31 - 1.
+/// Whether sequence number `a` comes before `b`. Sequence numbers wrap around to 0 after 2^31 - 1.
 fn is_before(a: i32, b: i32) -> bool {
     a != b && b.wrapping_sub(a) & i32::MAX < i32::MAX / 2
 }
@@ -120,7 +120,8 @@ impl TransactionGuards {
         }
     }
 
-    /// Invalidates all guards, because another replica may lead or may have led.
+    /// Invalidates all guards, because another replica may be the leader, or may have been in the
+    /// meantime.
     pub(super) fn clear(&mut self) {
         self.entries.clear();
     }

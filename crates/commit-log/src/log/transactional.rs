@@ -1,7 +1,7 @@
 //! Transactional batches and transaction markers on the leader.
 //!
-//! All checks of a producer happen in the same step as the append. A check before a network round
-//! trip is valid only with a [`TransactionGuard`].
+//! All producer checks happen in the same step as the append. A check before a network round trip
+//! is valid only with a [`TransactionGuard`].
 
 use bytes::Bytes;
 use common::{LeaderEpoch, Offset};

@@ -20,13 +20,13 @@ use crate::{
     segment::{Segment, file_name},
 };
 
-/// Number of bytes that are read together.
+/// Number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
 impl Log {
-    /// Removes all batches that do not end below `to`. Returns the new end of the log. It is lower
-    /// than `to` if a batch or a gap extends across it. All remaining records are durable, and the
-    /// results of running flushes are ignored.
+    /// Truncates the log, keeping only the batches that end below `to`. Returns the new log end
+    /// offset, which is lower than `to` if a batch or a gap spans `to`. All remaining records are
+    /// durable, and the results of running flushes are ignored.
     pub fn truncate(&mut self, to: Offset) -> Result<Offset, LogError> {
         self.finish_swap()?;
         let range = self.log_start()..self.log_end();
@@ -75,7 +75,7 @@ impl Log {
         Ok(end)
     }
 
-    /// Removes all records and lets the log begin at `start`. Followers use it if they are too far
+    /// Removes all records and restarts the log at `start`. Followers use it if they are too far
     /// behind the leader.
     pub fn reset(&mut self, start: Offset) -> Result<(), LogError> {
         self.finish_swap()?;
@@ -117,8 +117,9 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the derived state at `end`. It is computed from the nearest stored state before and
-    /// the batches since. If some of these batches are missing, also returns the stored state.
+    /// Returns the derived state at `end`. It is computed from the nearest earlier stored state and
+    /// the batches that follow it. If some of these batches are missing, also returns the stored
+    /// state.
     fn derived_at(&self, end: Offset) -> Result<(DerivedState, Option<UnappliedLoss>), LogError> {
         let known = self.unapplied.as_ref().filter(|unapplied| unapplied.from <= end);
         let (from, derived) = match known {

@@ -1,6 +1,6 @@
 //! Handles batches that were lost before they were applied to the derived state.
 //!
-//! This happens if recovery finds bit rot behind the recovery point. The derived state then lacks
+//! This happens if recovery finds bit rot after the recovery point. The derived state then lacks
 //! the producers, epochs and transactions of these batches, and a retried batch might be appended
 //! twice. When another replica has filled the missing offsets, the derived state is computed again.
 //!
@@ -54,7 +54,7 @@ impl UnappliedLoss {
         files.disk().sync_dir(dir).map_err(DiskError::during("sync", dir))
     }
 
-    /// Whether one of the missing ranges is behind this state.
+    /// Whether any of the missing ranges lies after this state's offset.
     pub(super) fn affects(&self, missing: &[Range<Offset>]) -> bool {
         missing.iter().any(|missing| missing.end > self.from)
     }
@@ -115,7 +115,7 @@ impl Log {
         let complete = self.unapplied.as_ref().filter(|unapplied| !unapplied.affects(missing));
         let Some(UnappliedLoss { from, derived }) = complete.cloned() else { return Ok(()) };
         self.derived = self.derived_since(from, derived, self.log_end())?;
-        // The snapshots since then are based on the incomplete state.
+        // Later snapshots are based on the incomplete state.
         let outdated_snapshots = self.snapshots.retain(|base| base <= from);
         self.flush()?;
         self.fence_on_error(|| self.remove_snapshots(&outdated_snapshots))?;

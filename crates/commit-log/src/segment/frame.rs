@@ -1,4 +1,4 @@
-//! An entry of a `.frames` file. It has 32 bytes, big-endian:
+//! An entry of a `.frames` file. It is 32 bytes long, big-endian:
 //!
 //! | position | bytes | content |
 //! |---|---|---|
@@ -22,7 +22,7 @@ pub(super) const FRAME_BYTES: usize = 32;
 
 const CHECKED_BYTES: usize = 28;
 
-/// Part of each checksum. It makes sure that neither other data nor another format version is
+/// A salt included in each checksum, so that neither foreign data nor another format version is
 /// accepted as a frame.
 const SALT: &[u8; 8] = b"frame v1";
 

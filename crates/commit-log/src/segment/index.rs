@@ -71,7 +71,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Converts an error of the index, if rebuilding the index would not help.
+    /// Converts an index error when rebuilding the index would not help.
     pub(crate) fn index_error(&self, error: IndexError) -> LogError {
         match error {
             IndexError::Disk(error) => error.into(),
@@ -81,8 +81,7 @@ impl Segment {
         }
     }
 
-    /// Converts an error of the index to damage of all batches, so that the owner checks the
-    /// segment again.
+    /// Reports an index error as damage to all batches, so that the owner checks the segment again.
     pub(crate) fn index_damage(&self, error: IndexError) -> LogError {
         match error {
             IndexError::Disk(error) => error.into(),
@@ -90,12 +89,12 @@ impl Segment {
         }
     }
 
-    /// Returns an error for a batch that cannot be read. It concerns the whole segment.
+    /// Returns an error for a batch that cannot be read. It applies to the whole segment.
     pub(crate) fn unreadable(&self, reason: &impl Display) -> Damage {
         Damage { segment: self.base, range: self.base..self.end, reason: reason.to_string() }
     }
 
-    /// Returns the segment without the batches that do not end below `offset`.
+    /// Returns the segment with only the batches that end below `offset`.
     pub(crate) fn truncated_below(&self, files: &OpenFiles, offset: Offset) -> Result<Self, IndexError> {
         let count = self.find_offset(files, offset)?;
         self.truncated_to_frames(files, count)
@@ -164,7 +163,7 @@ impl Segment {
         Ok(valid)
     }
 
-    /// Reads the frame with this number, from 0.
+    /// Reads the frame with this zero-based number.
     pub(crate) fn frame(&self, files: &OpenFiles, index: u32) -> Result<Frame, IndexError> {
         self.frames(files, index, index.saturating_add(1))?.first().copied().ok_or(IndexError::Damaged(index))
     }

@@ -9,7 +9,7 @@ use crate::{
     open_files::OpenFiles,
 };
 
-/// Number of bytes that are read and validated together. They fit into the processor's cache.
+/// Number of bytes to read and validate at a time. A chunk of this size fits in the CPU cache.
 const CHECK_BYTES: usize = 256 * 1024;
 
 /// Consecutive batches of a segment, with the frames that are needed to validate them.

@@ -6,7 +6,7 @@ use record_batch::{Batch, BatchError, BatchHeader, HEADER_BYTES};
 
 use crate::{disk::DiskFile, error::DiskError};
 
-/// Number of bytes that are read together.
+/// Number of bytes to read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The reason why a scan ended.
@@ -18,7 +18,7 @@ pub(crate) enum ScanEnd {
     Invalid(String),
 }
 
-/// Reads one batch after the other.
+/// Reads batches sequentially.
 #[derive(Debug)]
 pub(crate) struct Scanner {
     file: Arc<dyn DiskFile>,
@@ -36,7 +36,7 @@ impl Scanner {
         Self { file, path, position: from, until, buffer: Vec::new(), buffer_position: from }
     }
 
-    /// Reads the next batch, or returns why there is none. The outer error is one of the disk.
+    /// Reads the next batch, or returns why there is none. The outer error is a disk error.
     pub(crate) fn next_batch(&mut self) -> Result<Result<Batch<'_>, ScanEnd>, DiskError> {
         let left = usize::try_from(self.until.saturating_sub(self.position)).unwrap_or(usize::MAX);
         if left == 0 {

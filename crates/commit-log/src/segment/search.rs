@@ -1,8 +1,8 @@
-//! Searches the index. Usually, this needs one read of a page near a good estimate.
+//! Searches the index. Usually, this takes a single page read around the estimated position.
 //!
 //! The batches of a segment have similar sizes, so the position of a frame can be estimated. If the
 //! estimate is wrong, the search continues in growing steps, but never beyond the middle of the
-//! remaining range. In the worst case, it needs as many reads as a binary search.
+//! remaining range. In the worst case, it takes as many reads as a binary search.
 
 use common::Offset;
 
@@ -12,7 +12,7 @@ use crate::{error::IndexError, open_files::OpenFiles};
 /// Number of frames that are read together: one page.
 pub(super) const PAGE_FRAMES: u32 = 128;
 
-/// Number of frames of a page before the estimate.
+/// Number of frames in a page that precede the estimated position.
 const FRAMES_BEFORE_ESTIMATE: u32 = PAGE_FRAMES / 4;
 
 /// Distance between pages. They overlap by one frame.
@@ -73,9 +73,9 @@ impl Segment {
         Ok(self.search(files, self.frame_count() / 2, before)?.0)
     }
 
-    /// Finds the batches from `from` on that end below `limit` and have at most `max_bytes`
-    /// together, but at least one batch. Returns `None` if there are none. Only the frames at both
-    /// ends are read.
+    /// Finds the batches that start at `from`, end below `limit` and total at most `max_bytes`, but
+    /// always at least one batch. Returns `None` if there are none. Only the frames at both ends
+    /// are read.
     pub(crate) fn span(
         &self,
         files: &OpenFiles,
@@ -170,7 +170,7 @@ impl Segment {
     }
 }
 
-/// Returns the part of `count` that corresponds to the part `part` of `whole`.
+/// Returns `count` scaled by the ratio `part / whole`.
 fn proportion(count: u32, part: u64, whole: u64) -> u32 {
     let proportion = u128::from(count) * u128::from(part.min(whole)) / u128::from(whole.max(1));
     u32::try_from(proportion).unwrap_or(count)

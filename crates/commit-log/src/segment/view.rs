@@ -158,8 +158,9 @@ impl Segment {
         Arc::make_mut(&mut self.tail).drain(..count);
     }
 
-    /// Makes the `.frames` file match this segment. Entries that remain are never missing
-    /// meanwhile, even after a crash, because they may be the only proof that a batch was durable.
+    /// Makes the `.frames` file match this segment. The entries that are kept stay on disk
+    /// throughout, even if the broker crashes, because they may be the only proof that a batch was
+    /// durable.
     pub(crate) fn replace_frames(&mut self, files: &OpenFiles) -> Result<(), DiskError> {
         let path = self.frames_path();
         if self.frame_count() == 0 {
@@ -180,8 +181,8 @@ impl Segment {
         self.store_frames(files, 0)
     }
 
-    /// Marks frames as stored that are already on disk in `on_disk`, which describes the same
-    /// batches.
+    /// Marks frames as stored if `on_disk`, which describes the same batches, has already written
+    /// them.
     pub(crate) fn adopt_stored_frames(&mut self, on_disk: &Self) {
         let count = on_disk.stored.min(self.frame_count()).saturating_sub(self.stored);
         self.stored += count;
@@ -231,7 +232,7 @@ impl Segment {
     /// Keeps the files open for existing and future snapshots.
     pub(crate) fn keep_open(&self, files: &OpenFiles) -> Result<(), DiskError> {
         let retired = Retired { log: self.open_log(files)?, frames: self.open_frames(files).ok() };
-        // If another thread was faster, it opened the same files.
+        // If another thread won the race, it opened the same files.
         let _ = self.retired.set(retired);
         Ok(())
     }

@@ -12,7 +12,7 @@ pub const TRAILER_BYTES: usize = 16;
 
 const MAGIC: [u8; 8] = *b"DMQLOG1\n";
 
-/// The maximum size of a footer. An object of 256 MiB has about 30 KiB.
+/// The maximum size of a footer. The footer of a 256 MiB object is about 30 KiB.
 const FOOTER_BYTES_MAX: u32 = 64 << 20;
 
 /// Describes the batches of a log object.
@@ -67,7 +67,7 @@ impl ObjectTransaction {
     }
 }
 
-/// Whole batches with about 1 MiB.
+/// A run of complete batches of about 1 MiB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IndexEntry {

@@ -39,7 +39,7 @@ use super::{
 pub struct PartitionSettings {
     /// The id of this broker.
     pub broker_id: BrokerId,
-    /// Memory for the latest batches of all partitions together, in bytes.
+    /// The total size of the cache for recent batches, across all partitions, in bytes.
     pub cache_bytes: usize,
     /// A replica that has not caught up for longer than this leaves the ISR
     /// (`replica.lag.time.max.ms`).
@@ -97,7 +97,7 @@ pub struct Services {
     pub(super) confirmations: Confirmations,
     compaction_pauses: CompactionPauses,
     log_dirs: LogDirs,
-    /// Notified when a partition gets another role.
+    /// Notified when a partition changes its role.
     pub(super) role_changed: Notify,
     /// The end of the session with the controllers, on the monotonic clock.
     session_ends_ms: AtomicI64,
@@ -224,7 +224,7 @@ impl Services {
         &self.integrity
     }
 
-    /// Returns the metadata version that all partitions have applied, at least.
+    /// Returns a lower bound on the metadata version that every partition has applied.
     pub fn metadata_version(&self) -> MetadataVersion {
         MetadataVersion(self.metadata_version.load(Ordering::Acquire))
     }
@@ -233,22 +233,22 @@ impl Services {
         self.metadata_version.fetch_max(version.0, Ordering::Release);
     }
 
-    /// Sets the end of the session: the time until which the controllers certainly consider this
-    /// broker alive. `None` means that the session may have ended.
+    /// Sets the end of the session: the time until which the controllers are guaranteed to consider
+    /// this broker alive. `None` means that the session may have ended.
     ///
-    /// The argument is a point in time, not a duration. If the process is paused, the session is
-    /// over when it continues.
+    /// The argument is a point in time, not a duration. If the process is paused, the session still
+    /// expires on time.
     pub fn set_session(&self, ends: Option<Instant>) {
         let ms = |ends| i64::try_from(self.clock.ms_at(ends)).unwrap_or(i64::MAX);
         self.session_ends_ms.store(ends.map_or(0, ms), Ordering::Relaxed);
     }
 
-    /// Whether the session with the controllers lasts.
+    /// Whether the session with the controllers is still valid.
     pub fn has_session(&self) -> bool {
         self.monotonic_ms() < self.session_ends_ms.load(Ordering::Relaxed)
     }
 
-    /// Returns the wall clock. Everything that deletes, expires or rejects by time uses this one.
+    /// Returns the wall clock. All time-based deletion, expiry and rejection uses this clock.
     pub fn wall_clock(&self) -> &WallClock {
         &self.wall_clock
     }

@@ -18,7 +18,7 @@ use super::{
     services::Now,
 };
 
-/// The state of a replica that the cluster metadata asks for.
+/// The state that the cluster metadata specifies for a replica.
 #[derive(Debug, Clone)]
 pub(super) struct DesiredState {
     /// Leader, ISR and epochs of the partition, and the brokers that are online.
@@ -36,7 +36,7 @@ pub(super) struct PartitionState {
     pub(super) acks: AckQueue,
     /// Whether the partition is in the queue of the flush threads, or being flushed.
     pub(super) flush_queued: bool,
-    /// The same for the checkpoint threads.
+    /// Like `flush_queued`, for the checkpoint threads.
     pub(super) checkpoint_queued: bool,
     /// The schedule for opening the log again after the disk failed.
     pub(super) retry: ReopenSchedule,
@@ -73,18 +73,18 @@ pub(super) struct Running {
     pub(super) retention: Option<RetentionOptions>,
     /// The maximum number of records that wait for a sync (`flush.messages`).
     pub(super) unsynced_records_max: Option<i64>,
-    /// The reason why opening the log again did not help.
+    /// The error that persists after reopening the log.
     pub(super) disk_error: Option<String>,
     /// The time at which the replica got its role, on the monotonic clock.
     pub(super) in_role_since_ms: i64,
     /// Whether the replica leaves the ISR so that it can be rebuilt, see
     /// [`rebuild`](super::maintenance::rebuild).
     pub(super) rebuilding: bool,
-    /// Whether the log lacks committed records although the controllers count on it, see
+    /// Whether the log lacks committed records although the controllers rely on it, see
     /// [`older_copy`](super::maintenance::older_copy).
     pub(super) is_older_copy: bool,
     pub(super) oldest_transaction: Option<OldestTransaction>,
-    /// The offset below which a client deletes the records of a tiered log.
+    /// The offset below which a client has asked to delete the records of a tiered log.
     pub(super) delete_before: Option<Offset>,
     /// The size of the records that this leader has in object storage, after its first check.
     pub(super) copied_bytes: Option<u64>,
@@ -129,7 +129,7 @@ impl PartitionState {
     }
 }
 
-/// The view that the `replica` crate has of a log.
+/// The log as the `replica` crate sees it.
 #[derive(Debug)]
 pub(super) struct LogView<'a>(pub(super) &'a Log);
 

@@ -30,7 +30,7 @@ struct Shared {
     wake: Notify,
 }
 
-/// A topic that is deleted and created again has another id and takes over the name.
+/// A topic that is deleted and created again gets a new id and takes over the name.
 #[derive(Debug, Default)]
 struct Table {
     by_id: HashMap<TopicId, BTreeMap<PartitionId, Arc<Partition>>>,
@@ -77,8 +77,8 @@ impl Partitions {
         self.read().by_id.values().flat_map(BTreeMap::values).cloned().collect()
     }
 
-    /// Waits until `find` returns a result. Calls it now, and again whenever a partition gets
-    /// another role.
+    /// Waits until `find` returns a result. Calls it now, and again whenever a partition changes
+    /// its role.
     pub async fn wait_for<R>(&self, mut find: impl FnMut() -> Option<R>) -> R {
         loop {
             let mut changed = pin!(self.shared.services.role_changed.notified());
@@ -132,7 +132,7 @@ impl Partitions {
         Some(partition)
     }
 
-    /// Lets the reconciler open a log.
+    /// Asks the reconciler to open a log.
     pub(super) fn schedule_open(&self, partition: &Arc<Partition>, dir: PathBuf) {
         self.lock_to_open().push((Arc::clone(partition), Some(dir)));
         self.shared.wake.notify_one();

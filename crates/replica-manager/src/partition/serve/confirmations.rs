@@ -1,4 +1,5 @@
-//! Remembers when each replica confirmed the latest records, for questions about a single record.
+//! Records when each replica confirmed recent records, so that the replication of an individual
+//! record can be explained.
 //!
 //! Only the leader knows these times.
 
@@ -14,9 +15,10 @@ use crate::partition::{
 /// When a record was replicated. All times are relative to its arrival at the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicationTimes {
-    /// The replicas that have confirmed the record, in this order.
+    /// The replicas that have confirmed the record, in order of confirmation.
     pub confirmed: Vec<(BrokerId, Duration)>,
-    /// When the record was committed. `None` if it is not, or if the time is forgotten.
+    /// When the record was committed. `None` if it is not committed yet, or if the entry was
+    /// evicted.
     pub committed: Option<Duration>,
 }
 
@@ -38,7 +40,7 @@ struct Confirmation {
 }
 
 impl Confirmations {
-    /// Adds a confirmation, and forgets the oldest one if there are too many.
+    /// Adds a confirmation, and evicts the oldest one if there are too many.
     pub(in crate::partition) fn add(
         &self,
         partition: &PartitionName,
@@ -51,13 +53,15 @@ impl Confirmations {
         });
     }
 
-    /// Returns the times for a record that arrived at this time. Empty if they are forgotten.
+    /// Returns the replication times of the record that arrived at `arrived`. Empty if its entries
+    /// were evicted.
     fn find(&self, partition: &PartitionName, offset: Offset, arrived: Instant) -> ReplicationTimes {
         let mut times = ReplicationTimes::default();
         let list = self.history.list_of(partition);
-        // Partitions wait for the lock meanwhile, so earlier entries are skipped.
+        // Other partitions wait for this lock, so skip the entries from before the record arrived.
         let first = list.partition_point(|entry| entry.time < arrived);
-        // Later confirmations remain, but they have the wrong time for this record.
+        // The record's own entries may have been evicted, and later confirmations would give it the
+        // wrong times.
         if first == 0 && list.len() == HISTORY_ENTRIES_MAX {
             return times;
         }
@@ -86,7 +90,7 @@ impl Partition {
         broker_id: BrokerId,
         end: Offset,
     ) {
-        // Fetches without new records would replace all other entries.
+        // Recording fetches that confirm no new records would evict all other entries.
         let known = state.confirmed.iter_mut().find(|(id, _)| *id == broker_id);
         match known {
             Some((_, known_end)) if *known_end == end => return,

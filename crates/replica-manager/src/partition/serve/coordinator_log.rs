@@ -1,6 +1,6 @@
 //! Access for coordinators, whose state is the log of a partition that this broker leads. Each call
-//! names a leader epoch. A coordinator of an earlier epoch can therefore not write to a log that
-//! may have changed since.
+//! names a leader epoch. A coordinator of an earlier epoch therefore cannot write to a log that may
+//! have changed since.
 
 use std::{ops::Range, sync::Arc};
 
@@ -13,8 +13,8 @@ use replica::Acks;
 use crate::partition::{Partition, PartitionError, ProducedBatch};
 
 impl Partition {
-    /// Appends a batch of a coordinator with `acks=all`. A transactional batch needs a `guard` if
-    /// it begins the transaction in this partition.
+    /// Appends a coordinator's batch with `acks=all`. A transactional batch needs a `guard` if it
+    /// begins the transaction in this partition.
     ///
     /// # Errors
     /// Returns the same errors as [`Partition::produce`], and [`PartitionError::NotLeader`] in
@@ -41,7 +41,7 @@ impl Partition {
     ) -> Result<(), ProducerError> {
         match self.lock().running() {
             Ok(running) => running.log.check_transaction(producer, guard),
-            // The append fails, too.
+            // The append will report this error.
             Err(_) => Ok(()),
         }
     }
@@ -67,7 +67,7 @@ impl Partition {
     /// Returns the offsets in the log of this leader.
     ///
     /// # Errors
-    /// Returns [`PartitionError::NotLeader`], also in any other leader epoch.
+    /// Returns [`PartitionError::NotLeader`] unless this broker leads in leader epoch `epoch`.
     pub fn leader_log_range(&self, epoch: LeaderEpoch) -> Result<Range<Offset>, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();

@@ -1,9 +1,9 @@
 //! Limits for work that grows with the decompressed size of batches.
 //!
-//! A few kilobytes can decompress to many megabytes. This work therefore runs on a few threads of
-//! its own, so that it delays neither connections and heartbeats nor the lock of a partition. Each
-//! job reserves its memory before it starts. Batches of clients and reads of stored records have
-//! separate threads and memory, so they cannot delay each other.
+//! A few kilobytes can decompress to many megabytes. This work therefore runs on a few dedicated
+//! threads, so that it does not delay connections or heartbeats, or hold a partition lock. Each job
+//! reserves its memory before it starts. Client batches and reads of stored records have separate
+//! threads and memory, so they cannot delay each other.
 
 use std::{num::NonZero, sync::Arc, time::Duration};
 
@@ -13,29 +13,29 @@ use tokio::{
     time::timeout,
 };
 
-/// Memory that jobs of each kind may reserve, in bytes for each core.
+/// Memory that jobs of each kind may reserve, in bytes per core.
 const BYTES_PER_CORE: usize = 64 << 20;
 
-/// The number of cores counts as at least and at most this for that purpose.
+/// The lower and upper bounds on the number of cores used in that calculation.
 const CORES_MIN: usize = 3;
 const CORES_MAX: usize = 16;
 
 /// The number of cores in a simulation, so that a run does not depend on the machine.
 const SIMULATED_CORES: usize = 2;
 
-/// Memory of requests that wait for a job, in bytes. It is half of `queued.max.request.bytes`, so
-/// that a queue of such requests leaves room for the others.
+/// The memory limit for requests that are waiting for a job, in bytes. It is half of
+/// `queued.max.request.bytes`, so that a queue of such requests leaves room for the others.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// The longest that a request waits for a thread or for memory.
+/// The maximum time that a request waits for a thread or for memory.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A job that decompresses batches, with the resources that it needs.
 #[derive(Debug, Clone, Copy)]
 pub enum DecompressionJob<'a> {
-    /// Checks or converts a batch of a client.
+    /// Checks or converts a client's batch.
     Append {
-        /// The most memory that the job takes.
+        /// The job's peak memory use.
         memory_bytes: usize,
         /// Memory of the request that waits for the job.
         request_bytes: usize,
@@ -44,7 +44,7 @@ pub enum DecompressionJob<'a> {
     },
     /// Reads stored records.
     Read {
-        /// The most memory that the job takes.
+        /// The job's peak memory use.
         memory_bytes: usize,
     },
 }
@@ -72,7 +72,7 @@ struct Pool {
     memory_max: u32,
 }
 
-/// Reserved memory, until this is dropped.
+/// A memory reservation, released on drop.
 #[derive(Debug)]
 pub struct ReservedMemory(OwnedSemaphorePermit);
 
@@ -116,8 +116,8 @@ impl Decompression {
     }
 
     /// Runs `work` on a blocking thread when a thread and its memory are free. If the caller stops
-    /// waiting, work that has begun continues and keeps what it uses. The memory stays reserved
-    /// until the caller drops it.
+    /// waiting, work that has begun continues and keeps its thread and memory. The memory stays
+    /// reserved until the caller drops it.
     ///
     /// # Errors
     /// Returns [`DecompressionBusy`] if too many requests are waiting, or if they wait too long.

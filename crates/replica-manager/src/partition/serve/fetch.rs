@@ -25,8 +25,8 @@ pub enum Reader {
         isolation: Isolation,
         /// The leader epoch that the consumer knows.
         leader_epoch: Option<LeaderEpoch>,
-        /// The leader epoch of the last record that the consumer has. It shows whether the log was
-        /// truncated since (KIP-320).
+        /// The leader epoch of the last record that the consumer has. Used to detect log truncation
+        /// (KIP-320).
         last_fetched_epoch: Option<LeaderEpoch>,
         /// Whether a follower may serve the read (KIP-392).
         from_follower: bool,
@@ -65,10 +65,11 @@ pub struct PartitionOffsets {
     pub last_stable: Offset,
     /// The offset below which all records are committed.
     pub high_watermark: Offset,
-    /// Set if the reader's log diverges from this one. It has the point up to which both logs may
-    /// agree. The response has no records.
+    /// Set if the reader's log diverges from this one. Contains the epoch end up to which the logs
+    /// may match. The response then has no records.
     pub diverged: Option<EpochEnd>,
-    /// Whether a response without records would still have news for a follower.
+    /// Whether the follower's high watermark is behind, so that even a response without records is
+    /// worth sending.
     pub has_new_high_watermark: bool,
 }
 
@@ -117,7 +118,8 @@ impl ReadRecords {
 }
 
 impl Partition {
-    /// Plans a read of at most `max_bytes`, but of at least one batch if there is one.
+    /// Plans a read of at most `max_bytes`. The read always includes at least one batch, if there
+    /// is one.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -173,8 +175,8 @@ impl Partition {
         Ok(PlannedRead { plan: Some(plan), aborted, ..PlannedRead::without_records(self, from, offsets) })
     }
 
-    /// Plans a read at a follower, which serves what it knows to be committed. For any other
-    /// offset, the consumer has to ask the leader: the records may exist there.
+    /// Plans a read on a follower, which serves only the records that it knows to be committed. For
+    /// any other offset, the consumer has to ask the leader: the records may exist there.
     fn plan_at_follower(
         self: &Arc<Self>,
         isolation: Isolation,
@@ -266,7 +268,7 @@ impl Partition {
         state.desired.config.leader_throttled_replicas.contains(self.name().partition, me)
     }
 
-    /// Returns how many bytes a throttled follower can receive now. `None` means none.
+    /// Returns how many bytes a throttled follower can receive now. `None` if its quota is used up.
     fn leader_allowance(&self) -> Option<u64> {
         let allowance = self.services.throttles.leader.allowance(Instant::now()).ok()?;
         Some(allowance.unwrap_or(u64::MAX))

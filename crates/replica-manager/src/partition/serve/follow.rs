@@ -45,7 +45,7 @@ pub enum FetchOutcome {
     /// The leader lacks committed records, see [`LogAction::CommittedLost`]. The log was not
     /// truncated.
     CommittedLost {
-        /// The offset at which the log of the leader ends.
+        /// The offset at which the leader's log ends.
         to: Offset,
     },
 }

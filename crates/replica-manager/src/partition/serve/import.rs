@@ -11,9 +11,9 @@ use record_batch::{Batch, BatchBuilder, InvalidBatch, TransactionResult};
 use crate::partition::{Partition, PartitionError};
 
 impl Partition {
-    /// Appends batches at their own offsets. `end` is the end of the log that the caller expects.
+    /// Appends batches at their own offsets. `end` is the log end offset that the caller expects.
     /// If the log ends elsewhere, another caller has changed it, and nothing is appended. Returns
-    /// the end of the log. Blocks.
+    /// the new log end offset. Blocks.
     ///
     /// # Errors
     /// Returns [`PartitionError::NotReadOnly`], or another [`PartitionError`].
@@ -45,8 +45,8 @@ impl Partition {
     }
 
     /// Ends an import whose last record is before `end`: aborts the open transactions, and appends
-    /// a batch after which the producers of the imported records are unknown. The next record gets
-    /// an offset above `end`. Returns the end of the log. Blocks.
+    /// a batch that clears the state of the imported producers. The next record gets an offset
+    /// above `end`. Returns the new log end offset. Blocks.
     ///
     /// # Errors
     /// Returns the same errors as [`import`](Self::import).
@@ -111,7 +111,8 @@ fn new_batches(records: &Bytes, end: Offset, epoch: LeaderEpoch) -> Result<Bytes
         let batch = batch.map_err(|error| invalid(error.into()))?;
         let requested = batch.header().leader_epoch;
         if requested > epoch {
-            // The epochs were raised before the import, but this broker does not know it yet.
+            // The leader epoch was bumped before the import, but this broker has not received the
+            // change yet.
             return Err(PartitionError::UnknownLeaderEpoch { requested, current: epoch });
         }
         if batch.header().base_offset < end {

@@ -24,12 +24,12 @@ pub enum OffsetSpec {
     Latest,
     /// The offset of the first record.
     Earliest,
-    /// The offset of the first record on the disk of the leader.
+    /// The offset of the first record on the leader's disk.
     EarliestLocal,
     /// The offset of the last record in object storage. -1 if there is none.
     LatestTiered,
-    /// The offset of the first record that is not in object storage. -1 if the topic copies
-    /// none.
+    /// The offset of the first record that is not in object storage. -1 if the topic does not copy
+    /// records to object storage.
     EarliestPendingUpload,
     /// The offset of the record with the largest timestamp.
     MaxTimestamp,
@@ -42,7 +42,7 @@ pub enum OffsetSpec {
 pub enum OffsetLookup {
     /// The offset, with its leader epoch if that is known.
     Known(Offset, Option<LeaderEpoch>),
-    /// The offset has to be searched in the log. That blocks.
+    /// The offset must be found by searching the log, which blocks.
     Search(TimestampQuery),
 }
 
@@ -78,7 +78,7 @@ impl Partition {
                 return Ok(OffsetLookup::Known(start, log.epoch_at(start)));
             }
             OffsetSpec::EarliestLocal => {
-                // Deleted records remain on the disk for a moment.
+                // Deleted records remain on disk briefly.
                 let start = log.log_start().max(tier.log_start(log.log_start()));
                 return Ok(OffsetLookup::Known(start, log.epoch_at(start)));
             }
@@ -97,8 +97,8 @@ impl Partition {
         Ok(OffsetLookup::Search(log.plan_timestamp(spec, limit)))
     }
 
-    /// Finds the first record with this timestamp or a later one, also in object storage.
-    /// Returns `None` if all records are older.
+    /// Finds the first record with this timestamp or a later one, including records in object
+    /// storage. Returns `None` if all records are older.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -138,8 +138,8 @@ impl Partition {
         found.map_or(Err(PartitionError::OffsetNotAvailable), |(found, _memory)| found)
     }
 
-    /// Looks up an offset in the log of this replica, whether it leads or not. Records that are not
-    /// committed count.
+    /// Looks up an offset in the log of this replica, whether it leads or not. Uncommitted records
+    /// are included.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -211,7 +211,8 @@ impl Partition {
             });
         }
         if tier.is_used() && before > log_start {
-            // The controllers store the start of a tiered log. Until then, it stays here, too.
+            // The controllers store the start of a tiered log. The local log start does not move
+            // until they have done so.
             self.tier_reader()?;
             running.delete_before = running.delete_before.max(Some(before));
             self.services.tier_requests.add(self);
@@ -230,7 +231,7 @@ impl Partition {
         Ok((start, leader.low_watermark(&LogView(log)).min(start)))
     }
 
-    /// Returns the producer states of the log, by producer id. A follower may lack the newest.
+    /// Returns the producer states of the log, by producer id. A follower may lack the newest ones.
     ///
     /// # Errors
     /// Returns [`PartitionError`].

@@ -1,6 +1,6 @@
-//! Prepares the batches of clients before they are appended, without the partition's lock. For
-//! compacted topics, the records are checked. A batch whose codec differs from the topic's
-//! `compression.type` is converted, as in Kafka. Followers and compaction keep the codec.
+//! Prepares client batches before they are appended, without the partition's lock. For compacted
+//! topics, the records are checked. A batch whose codec differs from the topic's `compression.type`
+//! is converted, as in Kafka. Followers and compaction keep the codec.
 
 use std::sync::{
     Arc,
@@ -19,10 +19,10 @@ use crate::partition::{
     Partition, PartitionError, serve::decompression::DecompressionJob, state::PartitionState,
 };
 
-/// The code for batches that keep the codec of the client (`producer`).
+/// The value that means that batches keep the client's codec (`compression.type=producer`).
 const ANY: i16 = -1;
 
-/// Limits of a batch whose records are checked on the caller's thread: its size, its decompressed
+/// Limits for a batch whose records are checked on the caller's thread: its size, its decompressed
 /// size and its number of records.
 const SMALL_BYTES: usize = 64 << 10;
 const SMALL_DECOMPRESSED_BYTES: usize = 128 << 10;
@@ -31,19 +31,19 @@ const SMALL_RECORDS: i32 = 10_000;
 /// Memory that a conversion reserves for its result: the default of `max.message.bytes`.
 const CONVERTED_BYTES: usize = 1 << 20;
 
-/// The work that the topic settings require for each batch. It can be read without the lock of the
-/// partition.
+/// The work that the topic settings require for each batch. It can be read without the partition
+/// lock.
 #[derive(Debug)]
 pub(in crate::partition) struct RequiredWork {
     codec: AtomicI16,
     checks_records: AtomicBool,
 }
 
-/// A batch of a client that is ready to be appended.
+/// A client's batch that is ready to be appended.
 #[derive(Debug)]
 pub struct PreparedBatch {
     pub(in crate::partition) batch: Bytes,
-    /// How closely the records were checked. `None` if the batch was not validated at all.
+    /// How thoroughly the records were checked. `None` if the batch was not validated at all.
     pub(in crate::partition) validated: Option<RecordCheck>,
 }
 
@@ -60,8 +60,7 @@ impl RequiredWork {
         self.checks_records.store(config.cleanup_policy.compact, Ordering::Relaxed);
     }
 
-    /// Whether the codec of the batch differs from that of the topic. `false` if the header is
-    /// invalid.
+    /// Whether the batch's codec differs from the topic's. `false` if the header is invalid.
     fn converts(&self, batch: &[u8]) -> bool {
         let target = self.codec.load(Ordering::Relaxed);
         if target == ANY {
@@ -73,7 +72,7 @@ impl RequiredWork {
 }
 
 impl Partition {
-    /// Prepares a batch if that takes little time. `None`: call
+    /// Prepares a batch if that is cheap. If this returns `None`, call
     /// [`prepare_on_thread`](Self::prepare_on_thread).
     ///
     /// # Errors

@@ -28,12 +28,12 @@ pub struct ProducedBatch {
     /// The first offset of the log.
     pub log_start: Offset,
     /// Completes when the batch has the durability that the producer requested. `None` if it
-    /// already is, or if `acks=0`.
+    /// already does, or if `acks=0`.
     pub ack: Option<PendingAck>,
 }
 
 impl Partition {
-    /// Prepares and appends one batch of a client. Blocks if the batch is large, see
+    /// Prepares and appends one client batch. Blocks if the batch is large, see
     /// [`prepare_if_quick`](Self::prepare_if_quick).
     ///
     /// # Errors
@@ -43,9 +43,8 @@ impl Partition {
         self.produce_prepared(self.prepare(batch)?, acks, None)
     }
 
-    /// Appends one batch of a client to the page cache. [`ProducedBatch::ack`] completes when the
-    /// batch is durable. The first batch of a transaction needs a
-    /// [`guard`](Self::transaction_guard).
+    /// Appends one client batch to the page cache. [`ProducedBatch::ack`] completes when the batch
+    /// is durable. The first batch of a transaction needs a [`guard`](Self::transaction_guard).
     ///
     /// # Errors
     /// Returns the same errors as [`produce`](Self::produce).
@@ -77,7 +76,8 @@ impl Partition {
         }
         let is_compacted = state.desired.config.cleanup_policy.compact;
         let running = state.running().map_err(PartitionError::before_append)?;
-        // Missing records of a compacted log are not put back. The log may be rebuilt instead.
+        // Missing records of a compacted log are not restored individually. The log may be rebuilt
+        // instead.
         let will_be_restored = !is_compacted || running.rebuilding;
         let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
         let (log, leader) = running.serving_leader(&self.services, now)?;
@@ -117,7 +117,7 @@ impl Partition {
         Ok(ProducedBatch { appended, leader_epoch, log_start, ack })
     }
 
-    /// Returns the error for a producer whose timeout ends before its batch is committed.
+    /// Returns the error for a producer whose timeout expires before its batch is committed.
     pub fn ack_timeout_error(&self) -> PartitionError {
         match self.lock().running() {
             Ok(Running { replica: Replica::Leader(leader), .. }) if leader.is_under_min_isr() => {

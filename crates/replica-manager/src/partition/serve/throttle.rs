@@ -48,7 +48,7 @@ impl Throttles {
 pub struct Quota {
     config: LiveConfig,
     rate: SettingKey<RateLimit>,
-    /// Whether the limit of automatic balancing applies while `rate` is unlimited.
+    /// Whether the rate limit for automatic balancing applies while `rate` is unlimited.
     limits_balancing: bool,
     /// `None` while the rate is unlimited.
     bucket: Mutex<Option<TokenBucket>>,
@@ -68,8 +68,8 @@ impl Quota {
         self.config.get(broker_config::AUTO_BALANCE_MAX_BYTES_PER_SECOND).0
     }
 
-    /// Returns how many bytes can be transferred now. `None` means any number. An error has the
-    /// time of the next check.
+    /// Returns how many bytes can be transferred now. `None` means unlimited. `Err` contains the
+    /// time at which to check again.
     pub fn allowance(&self, now: Instant) -> Result<Option<u64>, Instant> {
         let mut bucket = self.lock();
         self.refresh(&mut bucket, now).map_or(Ok(None), |bucket| bucket.allowance(now).map(Some))
@@ -98,8 +98,8 @@ impl Quota {
     }
 }
 
-/// A token bucket that holds the bytes of one second. A transfer may exceed the available bytes.
-/// The debt is paid before the next one.
+/// A token bucket with a capacity of one second of traffic. A transfer may overdraw it; the next
+/// transfer then waits until the deficit is made up.
 #[derive(Debug)]
 struct TokenBucket {
     bytes_per_second: u64,
@@ -113,7 +113,7 @@ impl TokenBucket {
         Self { bytes_per_second, available: signed(bytes_per_second), as_of: now }
     }
 
-    /// Changes the rate. A debt remains.
+    /// Changes the rate. Any deficit carries over.
     fn set_rate(&mut self, bytes_per_second: u64, now: Instant) {
         if bytes_per_second != self.bytes_per_second {
             self.refill(now);
@@ -145,7 +145,8 @@ impl TokenBucket {
         let passed = now.saturating_duration_since(self.as_of);
         let bytes = passed.as_nanos() * u128::from(rate) / 1_000_000_000;
         if bytes == 0 {
-            // The time was too short for one byte. It counts with the next call.
+            // Too little time has passed to earn one byte. The elapsed time carries over to the
+            // next call.
             return;
         }
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);

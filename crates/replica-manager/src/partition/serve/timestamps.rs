@@ -1,4 +1,4 @@
-//! Corrects the largest timestamp in the header of a batch if it contradicts the records.
+//! Corrects the maximum timestamp in a batch header if it does not match the records.
 
 use bytes::Bytes;
 use commit_log::RejectedBatch;

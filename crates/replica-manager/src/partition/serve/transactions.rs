@@ -56,8 +56,8 @@ impl Partition {
     }
 
     /// Ends the transaction of a producer in this partition. If `epoch` is given, only in that
-    /// leader epoch. The marker is committed when the acknowledgement arrives, or already if there
-    /// is none. This also applies to a marker that was written before.
+    /// leader epoch. The marker is committed once the returned acknowledgement completes. If none
+    /// is returned, it is already committed. This also applies to a marker that was written before.
     ///
     /// # Errors
     /// Returns [`PartitionError`]. Send the marker again, except after

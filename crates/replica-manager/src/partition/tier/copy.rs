@@ -22,7 +22,7 @@ const COPIES_MAX: usize = 4;
 /// The maximum number of objects that are written for one partition before others get their turn.
 const ROUNDS_MAX: usize = 16;
 
-/// The pauses after a request to the controllers without a response.
+/// The back-off after a request to the controllers gets no response.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// How long to wait until this broker has received a published pointer, and the time between two
@@ -37,7 +37,7 @@ pub struct TieredStorage {
     pub broker_id: BrokerId,
     /// The replicas of this broker.
     pub partitions: Partitions,
-    /// The metadata image, which has the deleted topics.
+    /// The metadata image, which lists the deleted topics.
     pub image: SharedImage,
     /// The link to the controller, for the epoch of this broker.
     pub link: ControllerLink,
@@ -100,8 +100,8 @@ impl TieredStorage {
         }
     }
 
-    /// Deletes records at the request of clients. They repeat a request until the records are
-    /// deleted, so one step is enough, and none waits for copies.
+    /// Deletes records at the request of clients. Clients retry until the records are deleted, so
+    /// one step per request is enough, and no request waits for a copy.
     async fn serve_requests(self) {
         let services = Arc::clone(self.partitions.services());
         loop {
@@ -117,7 +117,7 @@ impl TieredStorage {
     }
 
     async fn check_partition(&self, partition: Arc<Partition>, rounds_max: usize) {
-        // Without the lock, the other task works on the partition.
+        // If the lock is taken, the other task is already working on this partition.
         let Ok(mut progress) = partition.tier_progress.get_or_init(Box::default).try_lock() else { return };
         for _ in 0..rounds_max {
             let Some(plan) = partition.plan_tiering(&progress) else { return };
@@ -131,7 +131,7 @@ impl TieredStorage {
                     );
                     progress.is_clean = false;
                     if matches!(error, TierError::Refused(_) | TierError::NotLeader) {
-                        // The metadata image knows the outcome.
+                        // The metadata image will show the outcome.
                         progress.pointer = None;
                     }
                     return;
@@ -228,8 +228,8 @@ struct ControllerPointers {
 }
 
 impl ControllerPointers {
-    /// Waits until clients of this broker read with the new pointer. Otherwise they could request
-    /// objects that are deleted next.
+    /// Waits until this broker serves reads with the new pointer. Otherwise, its clients could
+    /// request objects that are about to be deleted.
     async fn await_received(&self, pointer: &TierPointer) {
         let deadline = Instant::now() + RECEIVE_TIMEOUT;
         while !self.partition.reads_with(pointer) && Instant::now() < deadline {

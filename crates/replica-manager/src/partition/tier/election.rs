@@ -1,9 +1,9 @@
-//! Continues the log of a new leader after the copied records.
+//! Makes a new leader's log resume after the records that were copied to object storage.
 //!
 //! Copied records are committed, so a new leader usually has the last ones. After an unclean
 //! election, or with an empty disk, its log can end before them. New records would then get offsets
-//! that the object store already contains. The log can also have other records at these offsets,
-//! which were never committed.
+//! that the object store already contains. The log can also contain different records at these
+//! offsets, which were never committed.
 
 use commit_log::Log;
 use common::TierPointer;

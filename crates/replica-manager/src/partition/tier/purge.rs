@@ -1,8 +1,8 @@
 //! Deletes the objects of deleted topics. One broker does this for the whole cluster.
 //!
 //! As for [replica directories](crate::directories), the deletion must be in the history of the
-//! topic. That the metadata does not mention a topic proves nothing: it may belong to another
-//! cluster, or the metadata was recovered from an old copy.
+//! topic. A topic's absence from the metadata is not sufficient: the topic may belong to another
+//! cluster, or the metadata may have been recovered from an old copy.
 
 use std::sync::Arc;
 

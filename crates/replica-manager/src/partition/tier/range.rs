@@ -6,11 +6,11 @@ use common::{LeaderEpoch, Offset, TierPointer};
 
 use crate::partition::{OffsetLookup, state::DesiredState};
 
-/// The copied records of a partition, and what its topic does with them.
+/// The records of a partition that were copied to object storage, and the topic's tiering settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::partition) struct TierRange {
     pointer: Option<TierPointer>,
-    /// Whether more records are copied.
+    /// Whether new records are copied to object storage.
     pub(super) copies: bool,
     /// Whether the copied records have to be deleted, because tiered storage was disabled.
     pub(super) is_disabled: bool,
@@ -23,14 +23,14 @@ impl TierRange {
         let is_frozen = config.remote_log_copy_disable || config.read_only;
         Self {
             pointer: desired.metadata.partition.tier.as_deref().copied(),
-            // The default of the cluster can be compaction.
+            // The topic can inherit `cleanup.policy=compact` from the cluster default.
             copies: config.remote_storage_enable && !config.cleanup_policy.compact && !is_frozen,
-            // A default that changes for all topics must not delete anything.
+            // Changing the cluster-wide default must not delete any records.
             is_disabled: !config.remote_storage_enable && config.remote_log_delete_on_disable,
         }
     }
 
-    /// Copies nothing if this broker has no object storage.
+    /// Disables copying if this broker has no object storage.
     #[must_use]
     pub(in crate::partition) fn with_storage(self, has_storage: bool) -> Self {
         Self { copies: self.copies && has_storage, ..self }
@@ -41,7 +41,7 @@ impl TierRange {
         self.pointer
     }
 
-    /// Replaces the pointer by a newer one.
+    /// Replaces the pointer with a newer one.
     pub(super) fn set_pointer(&mut self, pointer: TierPointer) {
         self.pointer = Some(pointer);
     }
@@ -95,9 +95,9 @@ impl TierRange {
         }
     }
 
-    /// Whether the local log continues the copied records: it begins at their end, or has the last
-    /// one of them. It may not after an unclean election, or if the metadata was recovered from an
-    /// old copy. Then nothing is copied or deleted, so that an operator can decide.
+    /// Whether the local log continues the copied records: it begins at their end, or contains the
+    /// last of them. This can be false after an unclean election, or if the metadata was recovered
+    /// from an old copy. Then nothing is copied or deleted, so that an operator can decide.
     pub(super) fn is_continued_by(
         &self,
         log: &Range<Offset>,

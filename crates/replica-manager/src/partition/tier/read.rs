@@ -1,4 +1,4 @@
-//! Serves copied records that were deleted from the disk of the leader.
+//! Serves copied records that were deleted from the leader's disk.
 
 use std::{sync::Arc, time::Duration};
 

@@ -13,7 +13,7 @@ use crate::partition::{
 pub struct TierSize {
     /// The size of the records in object storage, in bytes.
     pub copied_bytes: u64,
-    /// The size of the segments without copied records, in bytes.
+    /// The size of the segments that have not been copied yet, in bytes.
     pub waiting_bytes: u64,
 }
 

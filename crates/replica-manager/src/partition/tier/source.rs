@@ -11,7 +11,7 @@ use tiered_storage::{LocalLog, OBJECT_BYTES, TierError, TierRetention};
 use super::{copy::TierProgress, range::TierRange};
 use crate::partition::{Partition, PartitionError, ReadRecords, options::total_retention, state::LogView};
 
-/// The number of bytes that are read together.
+/// The number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
 /// The state of a partition before records are copied or deleted.
@@ -25,15 +25,15 @@ pub(in crate::partition) struct TierPlan {
     pub(super) is_continued: bool,
     /// The last stable offset. All transactions below are complete, so their results are known.
     pub(super) limit: Offset,
-    /// Whether records are waiting for too long: local retention could delete them, or they exceed
+    /// Whether records have waited too long: local retention could delete them, or they exceed
     /// `remote.copy.lag.ms`.
     pub(super) is_overdue: bool,
     /// The number of waiting bytes at which records are copied (`remote.copy.lag.bytes`).
     copy_lag_bytes: Option<u64>,
     /// The records that are not copied yet.
     pub(super) waiting: ReadPlan,
-    /// The offset below which all records are deleted: a client requests it, or they have expired
-    /// before any was copied.
+    /// The offset below which all records are deleted: either a client requested it, or the records
+    /// expired before any were copied.
     pub(super) delete_before: Option<Offset>,
     pub(super) retention: TierRetention,
     /// The wall clock, in ms since 1970.
@@ -65,7 +65,7 @@ impl Partition {
             return None;
         }
         let config = Arc::clone(&state.desired.config);
-        // The object store may become the only place with the records.
+        // The object store may end up holding the only copy of the records.
         let has_disk = state.data_dir_failure.is_none();
         let running = state.running().ok()?;
         let (delete_before, local) = (running.delete_before, running.retention);
