@@ -1,6 +1,6 @@
-//! The settings of this broker, with Kafka's names. They come from the command line (`--set
-//! num.partitions=4`) and from the controllers. Values of the controllers take precedence and can
-//! change at any time.
+//! The settings of this broker, with Kafka's names. They come from the command line
+//! (`--set num.partitions=4`) and from the controllers. Values from the controllers take precedence
+//! and can change at any time.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ impl BrokerConfig {
     /// a unit: `7d`, `1GiB`.
     ///
     /// # Errors
-    /// Returns [`InvalidBrokerConfig`], also for settings of the whole cluster, which only the
-    /// controllers store.
+    /// Returns [`InvalidBrokerConfig`] if a setting is invalid or is a cluster-wide setting, which
+    /// only the controllers store.
     pub fn parse<'a>(settings: impl IntoIterator<Item = &'a str>) -> Result<Self, InvalidBrokerConfig> {
         let mut values = BTreeMap::new();
         for text in settings {
@@ -50,14 +50,14 @@ impl BrokerConfig {
     }
 }
 
-/// The source of the value of a setting, highest precedence first.
+/// The source of a setting's value, highest precedence first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigSource {
-    /// Set for this broker at the controllers.
+    /// Set for this broker in the cluster metadata.
     Broker,
-    /// Set for all brokers at the controllers.
+    /// Set for all brokers in the cluster metadata.
     Cluster,
-    /// Set on the command line of the broker.
+    /// Set on the broker's command line.
     Static,
     /// Not set.
     Default,
@@ -101,7 +101,7 @@ impl LiveConfig {
         self.image.read(State::feature_level)
     }
 
-    /// Returns the defaults of topic settings, by the names of the topic settings.
+    /// Returns the default values of topic settings, keyed by topic setting name.
     pub fn topic_defaults(&self) -> Configs {
         self.image.read(|state| {
             let stored = state.broker_configs();

@@ -17,13 +17,13 @@ use tokio::sync::Notify;
 pub struct Changes {
     /// A full image was applied, so anything may have changed. The other fields are empty.
     pub full: bool,
-    /// Topics that are new or different.
+    /// Topics that were created or changed.
     pub topics: BTreeSet<TopicName>,
     /// Whether topics or partitions were created or deleted.
     pub topology: bool,
-    /// Whether settings of brokers, of groups or of internal topics are different.
+    /// Whether the settings of brokers, groups or internal topics changed.
     pub configs: bool,
-    /// Whether ACLs, users or quotas are different.
+    /// Whether ACLs, users or quotas changed.
     pub access: bool,
     /// Brokers that are new or whose status changed.
     pub brokers: BTreeSet<BrokerId>,
@@ -98,8 +98,8 @@ struct Pending {
 }
 
 impl ChangeFeed {
-    /// Waits for changes. Returns all since the last call, and the version that they lead to. A
-    /// call that is canceled loses nothing.
+    /// Waits for changes. Returns all changes since the last call, and the resulting version.
+    /// Cancel safe.
     pub async fn next(&self) -> (Changes, MetadataVersion) {
         loop {
             if let Some(changes) = self.take() {

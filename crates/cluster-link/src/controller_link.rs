@@ -36,7 +36,7 @@ use crate::{
     },
 };
 
-/// The timeout of a pull. The full image of a large cluster takes time.
+/// The timeout of a pull. Transferring the full image of a large cluster can be slow.
 const PULL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause between attempts to register a new directory stamp.
@@ -57,7 +57,7 @@ struct Shared {
     wake: Notify,
     origin: Instant,
     metrics: LinkMetrics,
-    /// The directory stamp that has replaced those of the start.
+    /// The directory stamp that replaced the stamps from startup.
     new_stamp: Mutex<Option<DirectoryStamp>>,
     /// The last such stamp that the controllers have stored.
     registered_stamp: watch::Sender<Option<DirectoryStamp>>,
@@ -85,13 +85,13 @@ impl ControllerLink {
         self.shared.controller_proof
     }
 
-    /// Returns the proof for the broker `leader` that this broker fetches from it. Computes a
-    /// signature.
+    /// Returns the proof of identity that this broker sends when it fetches from `leader`. Computes
+    /// a signature.
     pub fn proof_for(&self, leader: BrokerId) -> BrokerProof {
         self.shared.key.prove_to(Audience::Broker(leader))
     }
 
-    /// Pulls newer metadata soon, if there is any. Many calls cause few pulls.
+    /// Pulls newer metadata soon, if there is any. Frequent calls are coalesced into a few pulls.
     pub fn refresh_metadata(&self) {
         self.machine().refresh_metadata();
         self.shared.wake.notify_one();
@@ -138,7 +138,7 @@ impl ControllerLink {
         self.shared.origin + time
     }
 
-    /// Starts to leave the cluster. The task of the link ends when the broker has left.
+    /// Starts leaving the cluster. The link's task ends when the broker has left.
     pub fn leave(&self) {
         self.machine().leave(self.now());
         self.shared.wake.notify_one();
@@ -344,8 +344,8 @@ async fn sleep_until(origin: Instant, time: Option<Time>) {
     }
 }
 
-/// Reports brokers that look dead to the controller. The controller then checks them at once
-/// instead of waiting for the end of their session. Call this when a connection to another broker
+/// Reports brokers that look dead to the controller. The controller then checks them immediately
+/// instead of waiting for their session to expire. Call this when a connection to another broker
 /// breaks.
 #[derive(Debug, Clone)]
 pub struct SuspicionReporter {

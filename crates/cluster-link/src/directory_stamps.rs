@@ -6,8 +6,8 @@
 //! the directory was copied before the stamp was written, and all records that were acknowledged
 //! since are missing.
 //!
-//! A process can end between the registration and its response. The file therefore has the last
-//! confirmed stamp and all later ones.
+//! A process can exit after it sends the registration but before it receives the response. The file
+//! therefore contains the last confirmed stamp and all later ones.
 
 use std::{
     fs::{self, File},

@@ -1,5 +1,5 @@
-//! The copy of the cluster metadata on a broker. It applies the same events with the same code as
-//! the controllers, so deltas and full images lead to the same state.
+//! A broker's copy of the cluster metadata. It applies the same events with the same code as the
+//! controllers, so deltas and full images lead to the same state.
 
 use std::{
     collections::BTreeSet,
@@ -33,15 +33,15 @@ pub enum ImageError {
         /// The cluster of this broker.
         own: ClusterId,
     },
-    /// The deltas do not continue the version of this image, or do not lead to the version that
-    /// they claim.
+    /// The deltas do not start from this image's version, or do not end at the version that they
+    /// claim.
     #[error("the deltas from version {from} to {to} cannot be applied to metadata version {own}")]
     Gap {
         /// The version before the deltas.
         from: MetadataVersion,
         /// The version after the deltas.
         to: MetadataVersion,
-        /// The version of this broker.
+        /// This broker's metadata version.
         own: MetadataVersion,
     },
     /// The full image is older than this one.
@@ -49,12 +49,12 @@ pub enum ImageError {
     Older {
         /// The version of the full image.
         received: MetadataVersion,
-        /// The version of this broker.
+        /// This broker's metadata version.
         own: MetadataVersion,
     },
 }
 
-/// The metadata at one version. The link writes it, all parts of the broker read it.
+/// The metadata at one version. The link writes it, and all parts of the broker read it.
 #[derive(Debug)]
 pub struct MetadataImage {
     cluster_id: ClusterId,
@@ -92,8 +92,8 @@ impl MetadataImage {
         abort_if_poisoned(self.inner.read()).version
     }
 
-    /// Returns a number that is higher after each change. A copy of the metadata that was read
-    /// after this call is current until the number changes. This takes no lock.
+    /// Returns a number that increases with each change. A copy of the metadata that was read after
+    /// this call is current until the number changes. This takes no lock.
     pub fn change_count(&self) -> u64 {
         self.change_count.load(Ordering::Acquire)
     }
@@ -104,8 +104,8 @@ impl MetadataImage {
         read(&abort_if_poisoned(self.inner.read()).state)
     }
 
-    /// Returns the base URL of the REST API of a broker, without a trailing slash. `None` if the
-    /// broker is not registered.
+    /// Returns the base URL of a broker's REST API, without a trailing slash. `None` if the broker
+    /// is not registered.
     pub fn url_of(&self, broker: BrokerId) -> Option<String> {
         self.read(|state| state.broker(broker).map(common::Broker::url))
     }
@@ -175,7 +175,7 @@ impl MetadataImage {
         let previous = std::mem::replace(&mut *inner, Inner { version, state });
         self.change_count.fetch_add(1, Ordering::Release);
         drop(inner);
-        // Dropped without the lock, because that takes time with many partitions.
+        // Dropped without the lock, because that is slow if there are many partitions.
         drop(previous);
         Ok(Changes { full: true, ..Changes::default() })
     }

@@ -6,7 +6,7 @@ use common::BrokerKey;
 use runtime::atomic_file;
 use uuid::Uuid;
 
-/// The name of the file in the data directory. Only the user of the broker can read it.
+/// The name of the file in the data directory. Only the user that runs the broker can read it.
 pub const KEY_FILE: &str = "broker.key";
 
 const FORMAT_VERSION: u32 = 1;

@@ -1,13 +1,13 @@
-//! Checks whether the wall clock of this machine is right.
+//! Checks whether the wall clock of this machine is correct.
 //!
-//! A broker deletes and rejects records by wall time. A wall clock that is wrong by days would
-//! delete fresh records, so the broker first compares it with the clocks of the controllers. The
+//! A broker deletes and rejects records based on wall-clock time. A wall clock that is off by days
+//! would delete fresh records, so the broker first compares it with the controllers' clocks. The
 //! difference is stored relative to the monotonic clock. If the wall clock jumps later, the next
 //! call of [`WallClock::now`] notices it.
 //!
 //! [`WallTime::confirmed_ms`] is `None` while the clocks disagree, and until a majority of the
 //! controllers has responded. Meanwhile, nothing is deleted, expired or rejected by time. The
-//! broker repeats the comparison every few seconds, so it recovers without help.
+//! broker repeats the comparison every few seconds, so it recovers automatically.
 
 use std::{
     sync::{
@@ -49,7 +49,7 @@ const DISPUTED: i64 = i64::MIN + 1;
 /// The wall time, and whether it is confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WallTime {
-    /// The time in ms since 1970, for new records and for people. If the clocks disagree, this is
+    /// The time in ms since 1970, for new records and for display. If the clocks disagree, this is
     /// the most likely time.
     pub ms: i64,
     /// Whether the wall clock agrees with the controllers' clocks.
@@ -70,12 +70,12 @@ impl From<WallTime> for LeaderTime {
     }
 }
 
-/// The result of the comparison of the wall clock with the clocks of the controllers.
+/// The result of comparing the wall clock with the controllers' clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockState {
     /// No majority of the controllers has responded since the process started.
     Unknown,
-    /// The clocks of the controllers disagree.
+    /// The controllers' clocks disagree with each other.
     Disputed,
     /// The clocks agree. The difference is in ms, positive if this machine is ahead.
     Agrees(i64),
@@ -84,7 +84,7 @@ pub enum ClockState {
 }
 
 impl ClockState {
-    /// Whether the broker deletes and rejects by time.
+    /// Whether time-based deletion and rejection are enabled.
     pub fn is_confirmed(self) -> bool {
         matches!(self, Self::Agrees(_))
     }
@@ -123,7 +123,7 @@ pub struct WallClock {
 
 #[derive(Debug)]
 struct Shared {
-    /// The time of the controllers minus the monotonic time, in ms. Or [`UNKNOWN`] or [`DISPUTED`].
+    /// The controllers' time minus the monotonic time in ms, or [`UNKNOWN`] or [`DISPUTED`].
     offset_ms: AtomicI64,
     /// The number of controllers that agree on it.
     agreeing: AtomicU32,
@@ -150,7 +150,7 @@ impl WallClock {
         }
     }
 
-    /// Returns the time on the clocks of the controllers, if it is known.
+    /// Returns the time on the controllers' clocks, if it is known.
     fn controllers_ms(&self) -> Option<i64> {
         let offset_ms = self.shared.offset_ms.load(Ordering::Relaxed);
         (offset_ms > DISPUTED).then(|| offset_ms.saturating_add(self.monotonic_ms()))
@@ -160,8 +160,8 @@ impl WallClock {
         i64::try_from(self.monotonic.now_ms()).unwrap_or(i64::MAX)
     }
 
-    /// Applies the responses of one round. `offsets_ms` are the times of the controllers minus the
-    /// monotonic time, `nodes` is the number of controllers. Responses of a minority change
+    /// Applies the responses of one round. `offsets_ms` are the controllers' times minus the
+    /// monotonic time, and `nodes` is the number of controllers. Responses from a minority change
     /// nothing, because the known difference stays valid on the monotonic clock. Returns whether
     /// there was a majority.
     fn update(&self, offsets_ms: &[i64], nodes: usize) -> bool {
@@ -212,7 +212,7 @@ impl WallClock {
         }
     }
 
-    /// Requests the time of all controllers in parallel.
+    /// Requests the time from all controllers in parallel.
     async fn ask(&self, http: &HttpClient, nodes: &[String]) -> Vec<i64> {
         let requests = nodes.iter().map(|node| async {
             let sent_ms = self.monotonic_ms();

@@ -19,7 +19,7 @@ use runtime::{
 };
 use tokio::time::Instant;
 
-/// Longer client ids are cut. Each of the latest batches can have another one.
+/// Longer client ids are truncated, because every traced batch can have a different one.
 const CLIENT_ID_BYTES_MAX: usize = 128;
 
 /// A client, as far as the broker knows it.
@@ -52,7 +52,7 @@ pub struct ClientConnections {
 #[derive(Debug)]
 pub(crate) struct ConnectionInfo {
     opened_at_ms: u64,
-    /// Counts from the start of the connection.
+    /// Measures the time since the connection was opened.
     clock: MonotonicClock,
     session: Mutex<Arc<ClientSession>>,
     /// The client id of the first request that has one.

@@ -1,4 +1,4 @@
-//! A connection: one task with a half that reads requests and a half that writes responses.
+//! A connection: one task with a read half for requests and a write half for responses.
 
 use std::{
     net::SocketAddr,
@@ -27,7 +27,7 @@ use super::{
     writer::{PendingOutcome, ResponseWriter},
 };
 
-/// The time that a client has for a required login.
+/// The time within which a client must log in, if a login is required.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long requests may still run after the client has disconnected.
@@ -136,8 +136,8 @@ fn identify(
     })
 }
 
-/// Waits until a credential of the client is deleted, revoked or expires. `sessions` has the
-/// session after the last login. Returns the reason for closing the connection.
+/// Waits until a credential of the client is deleted, revoked or expires. `sessions` provides the
+/// session from the latest login. Returns the reason for closing the connection.
 async fn credential_end(server: &Server, mut sessions: watch::Receiver<Arc<ClientSession>>) -> &'static str {
     // Most anonymous clients never log in.
     if sessions.wait_for(|session| session.has_credential()).await.is_err() {
@@ -157,7 +157,7 @@ struct LoginGuard {
     sasl: SaslExchange,
     /// Whether the client can send requests only after a login.
     must_log_in: bool,
-    /// The end of the time for a required login.
+    /// The deadline for a required login.
     deadline: Instant,
     /// The time after which the client must log in again (KIP-368).
     session_end: Option<Instant>,
@@ -223,7 +223,7 @@ async fn read_requests(
     queue: mpsc::Sender<PendingOutcome>,
     sessions: watch::Sender<Arc<ClientSession>>,
 ) -> ConnectionEnd {
-    // Requests share the client, because a copy of its stop signal takes a lock.
+    // Requests share the client, because cloning its stop signal takes a lock.
     let mut client = Arc::new(client);
     let mut logins = LoginGuard::new(server, &client);
     let pause = Arc::<ConnectionPause>::default();

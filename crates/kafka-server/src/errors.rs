@@ -1,7 +1,7 @@
 //! Maps errors to Kafka's error codes.
 //!
 //! Clients use the code to decide whether to retry, find another leader or fail. Each kind of error
-//! therefore has its own `match`. Only that of the REST API has a default branch.
+//! therefore has its own `match`. Only the one for REST API errors has a wildcard arm.
 
 use commit_log::{ProducerError, RejectedBatch};
 use coordinator::{GroupError, transactions::TransactionError};
@@ -59,7 +59,7 @@ pub(super) fn from_state_error(error: &StateError) -> ErrorCode {
 }
 
 /// Returns the code for a request that the transaction coordinator rejects. Old request versions
-/// have other codes.
+/// use different codes.
 pub(super) fn from_transaction_error(error: &TransactionError) -> ErrorCode {
     match error {
         TransactionError::InvalidRequest { .. } | TransactionError::InvalidTransactionalId => {
@@ -204,7 +204,7 @@ pub(super) fn from_problem_code(code: Code) -> ErrorCode {
         | Code::ShuttingDown
         | Code::CommitUnknown
         | Code::MembershipChangeInProgress => ErrorCode::REQUEST_TIMED_OUT,
-        // Requests of Kafka clients do not cause the other errors.
+        // Requests from Kafka clients cannot cause the other errors.
         _ => ErrorCode::UNKNOWN_SERVER_ERROR,
     }
 }

@@ -1,6 +1,6 @@
 //! Fetch sessions (KIP-227): the broker remembers the partitions that a client fetches.
 //!
-//! A request then contains only changes, and a response only partitions with news. Without
+//! A request then contains only changes, and a response only partitions that have changed. Without
 //! sessions, a follower of a thousand partitions would send all of them many times per second.
 //!
 //! | session id, epoch | meaning |

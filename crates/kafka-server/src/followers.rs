@@ -5,7 +5,7 @@
 //! key of the registration (`ReplicaState.Proof`). Brokers of earlier releases and scripts register
 //! without a key. Their fetches need no proof, but the epoch must match the registration.
 //!
-//! If TLS is required, the certificate of the connection must also name the broker.
+//! If TLS is required, the connection's certificate must also name the broker.
 //!
 //! A transaction coordinator proves with its certificate or with the same key that it is a broker
 //! (`Proof`).
@@ -21,8 +21,8 @@ use tokio::time::timeout;
 
 use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 
-/// How long a fetch waits until this broker knows the registration in the request. A broker may
-/// fetch immediately after its registration.
+/// How long a fetch waits for the sender's registration to appear in this broker's metadata. A
+/// broker may fetch immediately after its registration.
 const REGISTRATION_WAIT: Duration = Duration::from_millis(200);
 
 /// The sender of transaction markers.
@@ -49,7 +49,7 @@ impl FollowerCheck {
     }
 
     /// Returns the follower that sent this request and its epoch, or `None` for a consumer.
-    /// `sender` is the node that the certificate of the connection names.
+    /// `sender` is the node that the connection's certificate names.
     ///
     /// # Errors
     /// - NOT_LEADER_OR_FOLLOWER: this broker does not know the registration yet. The follower
@@ -91,7 +91,7 @@ impl FollowerCheck {
     }
 
     /// Returns the sender of transaction markers. `proof` is empty for clients. `certificate` is
-    /// the node that the certificate of the connection names.
+    /// the node that the connection's certificate names.
     ///
     /// # Errors
     /// CLUSTER_AUTHORIZATION_FAILED: no registered broker has sent the proof. A coordinator sends
@@ -105,7 +105,7 @@ impl FollowerCheck {
             return Ok(MarkerOrigin::Broker);
         }
         let may_be_sender = |id| transport::may_be(certificate, ClusterMember::Broker(id));
-        // The registration of the sender may be one without a key.
+        // The sender may have registered without a key.
         let has_no_key = |state: &State| {
             state.brokers().any(|broker| broker.public_key.is_none() && may_be_sender(broker.broker_id))
         };

@@ -10,13 +10,14 @@ use crate::{
     writer::{EncodedResponse, PendingOutcome, RequestOutcome},
 };
 
-/// The first bytes of HTTP requests. As the length of a Kafka request, they exceed the maximum.
+/// The first bytes of HTTP requests. Interpreted as the length of a Kafka request, they exceed the
+/// maximum size.
 const METHODS: [[u8; 4]; 7] = [*b"GET ", *b"HEAD", *b"POST", *b"PUT ", *b"PATC", *b"DELE", *b"OPTI"];
 
 const RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
     This port accepts only Kafka clients. The REST API has another port, by default 8081 to 8083.\n";
 
-/// Whether a connection that begins with these bytes is one of an HTTP client.
+/// Whether a connection that begins with these bytes comes from an HTTP client.
 pub(super) fn is_http(first: [u8; 4]) -> bool {
     METHODS.contains(&first)
 }

@@ -5,13 +5,13 @@
 //! ```
 //!
 //! - Each connection processes its requests in order and responds in order. Produce requests are
-//!   appended as soon as they are read, so clients can pipeline them. Other requests run when it is
-//!   their turn.
+//!   appended as soon as they are read, so clients can pipeline them. Other requests run after all
+//!   earlier requests.
 //! - [`KafkaLimits`] bounds the resources that clients can use.
 //! - An invalid request closes the connection, as in Kafka. An ApiVersions request with an
 //!   unsupported version gets a response.
 //! - `quotas` delays clients that use more than their quota.
-//! - Clients log in with SASL or with a certificate. `rights` has the permission for each API.
+//! - Clients log in with SASL or with a certificate. `rights` defines the permissions for each API.
 //! - Every broker accepts metadata changes and forwards them to the controller.
 
 mod api;

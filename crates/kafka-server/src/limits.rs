@@ -16,8 +16,8 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-/// Memory is short when a request has waited for it for this long. Requests that have used memory
-/// for longer must then release it.
+/// A request that waits this long for memory signals a memory shortage. Requests that have held
+/// memory for longer than this must then release it.
 const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Limits of the Kafka listener. Kafka's names are in parentheses.
@@ -154,7 +154,7 @@ impl Drop for ConnectionSlot {
     }
 }
 
-/// A number of bytes that all connections share.
+/// A memory budget in bytes, shared by all connections.
 #[derive(Debug, Clone)]
 pub(super) struct MemoryBudget {
     bytes: Arc<Semaphore>,
@@ -173,8 +173,7 @@ impl MemoryBudget {
         Self { bytes: Arc::new(Semaphore::new(max)), max, starved_requests: watch::Sender::new(0) }
     }
 
-    /// Waits until `bytes` are available. A larger request than the whole budget gets the whole
-    /// budget.
+    /// Waits until `bytes` are available. A request that exceeds the budget gets the whole budget.
     pub(super) async fn acquire(&self, bytes: usize) -> MemoryPermit {
         if let Some(permit) = self.try_acquire(bytes) {
             return permit;

@@ -73,7 +73,7 @@ fn bind_address(address: SocketAddr) -> io::Result<(ReservedPort, SocketAddr)> {
 }
 
 /// Starts a task for each listener. It accepts clients as soon as the metadata contains this broker
-/// with the listener, and stops at shutdown. The first listener is for other brokers.
+/// with the listener, and stops at shutdown. The first listener is the inter-broker listener.
 pub fn serve(tasks: &Tasks, listeners: Vec<BoundListener>, server: &Arc<Server>) {
     if listeners.is_empty() {
         server.set_open();
@@ -113,8 +113,8 @@ fn serve_listener(tasks: &Tasks, listener: BoundListener, is_first: bool, server
     });
 }
 
-/// Listens on all ports. Fails if the first one cannot, because another process may have bound
-/// the same port and listened first.
+/// Listens on all ports. Fails if it cannot listen on the first one, because another process may
+/// have bound the same port and listened first.
 fn listen(ports: Vec<ReservedPort>) -> Result<Vec<Listener>, BindError> {
     let mut listeners = Vec::with_capacity(ports.len());
     for reserved in ports {

@@ -10,7 +10,7 @@ use prometheus_client::{
 
 use super::topic_counter::TopicCounter;
 
-/// Upper bounds for request durations in seconds: from a read in memory to a long poll.
+/// Upper bounds for request durations in seconds: from an in-memory read to a long poll.
 const LATENCY_BUCKETS: [f64; 14] =
     [0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
@@ -53,7 +53,7 @@ impl KafkaMetrics {
         self.requests.get_or_create(&[("api", api)]).observe(took.as_secs_f64());
     }
 
-    /// Counts a connection that was closed because of an error of its client.
+    /// Counts a connection that was closed because of a client error.
     pub(super) fn connection_aborted(&self) {
         self.connections_aborted.inc();
     }

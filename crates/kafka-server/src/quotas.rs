@@ -1,10 +1,10 @@
 //! Quotas of Kafka clients (KIP-13, KIP-124, KIP-219, KIP-599, KIP-612).
 //!
-//! - A request that exhausts a quota is executed. Its response contains the time for which the
-//!   client must not send requests. The broker reads no further requests of the connection in this
-//!   time.
+//! - A request that exhausts a quota is still executed. Its response contains the time for which
+//!   the client must not send requests. During this time, the broker reads no further requests from
+//!   the connection.
 //! - A fetch with an exhausted quota gets a response without records.
-//! - Connections of an address that connects too often are closed after a delay.
+//! - Connections from an address that connects too often are closed after a delay.
 //! - Quotas do not apply to nodes.
 
 use std::{
@@ -35,7 +35,7 @@ pub(super) fn follow_changes(tasks: &Tasks, server: &Arc<Server>) {
     });
 }
 
-/// The time until which the broker reads no requests of a connection.
+/// The time until which the broker reads no requests from a connection.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectionPause(Mutex<Option<Instant>>);
 
@@ -64,7 +64,7 @@ impl ConnectionPause {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        // Any value is valid.
+        // The value is valid even if the lock is poisoned.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! Reads requests from a connection, one frame after the other.
+//! Reads requests from a connection, one frame at a time.
 //!
 //! The buffer of a frame takes its memory from a budget that all connections share. It grows with
 //! the bytes that arrive, not with the announced length. A connection is closed if it waits too

@@ -39,7 +39,7 @@ use crate::{
     writer::{EncodedResponse, PendingOutcome, RequestOutcome},
 };
 
-/// The maximum size of the requests of a login, and of all requests before a required login.
+/// The maximum size of login requests, and of any request that precedes a required login.
 pub(crate) const LOGIN_BYTES_MAX: usize = 64 * 1024;
 
 /// The first version of SaslHandshake after which clients send SaslAuthenticate requests.
@@ -51,8 +51,8 @@ const PLAIN: &str = "PLAIN";
 /// The name of the mechanism with an OIDC token.
 const OAUTHBEARER: &str = "OAUTHBEARER";
 
-/// The minimum time between two further logins of a connection, as in Kafka. The first login does
-/// not count.
+/// The minimum interval between re-authentications on a connection, as in Kafka. The first login
+/// does not count.
 const RELOGIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The error message of all failed logins.
@@ -114,7 +114,7 @@ pub(crate) enum SaslEffect {
     Failed,
 }
 
-/// The response to a token of the client.
+/// The response to a token from the client.
 enum Answer {
     Challenge(Vec<u8>),
     Success(Vec<u8>, Login),
@@ -236,7 +236,7 @@ impl SaslExchange {
         SaslHandshakeResponse { error_code, mechanisms }
     }
 
-    /// Processes a token of the client.
+    /// Processes a token from the client.
     async fn answer(&mut self, authorizer: &Authorizer, session: &ClientSession, token: &[u8]) -> Answer {
         if matches!(self.stage, Stage::Refused) {
             self.stage = Stage::Idle;
@@ -268,7 +268,7 @@ impl SaslExchange {
         }
     }
 
-    /// Returns the user whose password the token proves, as the client claims.
+    /// Returns the user name that the token claims, without verifying it.
     fn claimed_user(&self, token: &[u8]) -> Option<String> {
         match &self.stage {
             Stage::Chosen(Mechanism::Plain) => {
@@ -279,7 +279,8 @@ impl SaslExchange {
         }
     }
 
-    /// Checks a token of the client. Returns `None` if it is wrong, and the login must start again.
+    /// Checks a token from the client. Returns `None` if it is invalid; the login must then start
+    /// again.
     async fn check(&mut self, authorizer: &Authorizer, token: &[u8]) -> Option<Answer> {
         match std::mem::replace(&mut self.stage, Stage::Idle) {
             Stage::Idle | Stage::Refused => None,
@@ -305,7 +306,8 @@ impl SaslExchange {
         }
     }
 
-    /// Returns the time until the credential of a login expires, but at most that of a session.
+    /// Returns the time until the login's credential expires, capped at the maximum session
+    /// lifetime.
     fn lifetime(&self, authorizer: &Authorizer, login: &Login) -> Option<Duration> {
         let expires_at_ms = authorizer.expires_at_ms(login);
         let left = expires_at_ms.map(|at| Duration::from_millis(at.saturating_sub(authorizer.now_ms())));
@@ -354,7 +356,7 @@ fn success(token: Vec<u8>) -> SaslAuthenticateResponse {
     }
 }
 
-/// Converts the lifetime of a session for the client. 0 means that it does not end, so a lifetime
+/// Converts the lifetime of a session for the client. 0 means that it never expires, so a lifetime
 /// of less than a millisecond becomes 1.
 fn lifetime_ms(lifetime: Option<Duration>) -> i64 {
     lifetime.map_or(0, |lifetime| clock::as_signed_ms(lifetime).max(1))

@@ -42,12 +42,12 @@ pub struct KafkaSettings {
     pub cluster_id: ClusterId,
     /// Number of brokers in `services.json`.
     pub configured_brokers: usize,
-    /// Resource limits from the start of the broker.
+    /// The resource limits that the broker was started with.
     pub limits: KafkaLimits,
     /// Maximum number of connections for which the process has file descriptors. It applies even if
     /// `max.connections` is higher.
     pub open_connections_max: usize,
-    /// Permissions and the names of users with certificates.
+    /// Permissions, and the mapping from certificates to user names.
     pub security: SecurityConfig,
     /// The protocols of the listeners.
     pub protocols: Vec<(ListenerName, SecurityProtocol)>,
@@ -76,7 +76,7 @@ pub struct Server {
     pub(super) settings: KafkaSettings,
     /// Current broker settings.
     pub(super) config: LiveConfig,
-    /// Resource limits from the start of the broker.
+    /// The resource limits that the broker was started with.
     pub(super) limits: KafkaLimits,
     pub(super) image: SharedImage,
     pub(super) partitions: Partitions,
@@ -207,7 +207,7 @@ impl Server {
     }
 
     /// Returns the batch of a record in a partition that this broker leads, with the client that
-    /// wrote it. `None` if another broker received it, or if this broker has forgotten it.
+    /// wrote it. `None` if another broker received it, or if this broker has evicted its trace.
     ///
     /// # Errors
     /// Returns [`PartitionError`].

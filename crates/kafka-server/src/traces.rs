@@ -1,8 +1,8 @@
 //! Remembers which clients wrote the latest batches. The log itself has only the ids of idempotent
 //! producers.
 //!
-//! Questions about a record come after it was written, so this is always on. To keep it cheap, a
-//! batch costs one lock, which connections rarely share, and neither an allocation nor a clock.
+//! Tracing is always on, because operators ask about a record only after it was written. It is
+//! cheap: each batch takes one rarely contended lock, with no allocation and no clock read.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub struct BatchTrace {
     pub last: Offset,
     /// When its request arrived, in Unix milliseconds.
     pub received_at_ms: u64,
-    /// The same on the monotonic clock.
+    /// The arrival time on the monotonic clock.
     pub arrived: Instant,
     /// The client.
     pub writer: Arc<ClientIdentity>,
@@ -37,14 +37,14 @@ pub struct BatchTrace {
 /// The latest batches of some partitions of a topic.
 #[derive(Debug, Clone)]
 pub struct RecentBatches {
-    /// The time in which they were written, in ms. Not 0.
+    /// The period in which they were written, in ms. Never 0.
     pub period_ms: u64,
-    /// The newest one is the first.
+    /// The batches, newest first.
     pub batches: Vec<BatchTrace>,
 }
 
-/// The latest batches of all partitions. They use up to 17 MB, or 100 MB if each batch has another
-/// client.
+/// The latest batches of all partitions. They use up to 17 MB, or 100 MB if each batch comes from a
+/// different client.
 #[derive(Debug)]
 pub(crate) struct Traces {
     clock: MonotonicClock,
@@ -85,7 +85,7 @@ impl Traces {
         Self { clock: MonotonicClock::start(), history: PartitionHistory::default() }
     }
 
-    /// Remembers the client of a new batch, and forgets the oldest batch if there are too many.
+    /// Remembers the client of a new batch, and evicts the oldest batch if there are too many.
     /// `arrived` is the time of its request.
     pub(crate) fn add(
         &self,
@@ -123,7 +123,7 @@ impl Traces {
         let start = now.saturating_sub(period_ms);
         let arrived_ms = |batch: &StoredBatch| self.clock.ms_at(batch.arrived);
         let recent = self.history.lists().map(|list| {
-            // A full list may have forgotten batches of this time.
+            // A full list may have evicted batches from this period.
             let oldest = list.front().filter(|_| list.len() == HISTORY_ENTRIES_MAX).map(arrived_ms);
             let start = oldest.map_or(start, |oldest| oldest.max(start));
             let batches = list.iter().rev().take_while(|&batch| arrived_ms(batch) >= start);

@@ -1,7 +1,7 @@
 //! Writes responses in the order of their requests.
 //!
-//! The writer runs a request when it is its turn, so the requests of one connection run one after
-//! the other. Produce requests are the exception: their records are appended, in order, when the
+//! The writer runs each request after the previous one, so the requests on a connection run
+//! sequentially. Produce requests are the exception: their records are appended, in order, when the
 //! request is read. The writer only waits for their acknowledgement. Responses that are ready at
 //! the same time are written together.
 

@@ -6,7 +6,7 @@ use common::Offset;
 
 use crate::{Batch, BatchError, ControlRecord, ProducerId};
 
-/// Maximum size of a transaction marker in bytes. Real ones have about 20.
+/// Maximum size of a transaction marker in bytes. Real markers are about 20 bytes.
 const MARKER_BYTES_MAX: usize = 64 * 1024;
 
 /// Decides which of the batches in a log are hidden from a consumer.
@@ -30,7 +30,7 @@ impl AbortedFilter {
         Self { upcoming: upcoming.into(), aborted: BTreeSet::new() }
     }
 
-    /// Whether consumers do not receive this batch. At most `decompressed_bytes_max` bytes of a
+    /// Whether this batch is hidden from consumers. At most `decompressed_bytes_max` bytes of a
     /// control batch are decompressed.
     ///
     /// # Errors

@@ -88,7 +88,8 @@ impl<'a> Batch<'a> {
         RecordStream::new(&self.header, compressed, limit)
     }
 
-    /// Returns the maximum memory that [`stream`](Self::stream) needs, without the largest record.
+    /// Returns the maximum memory that [`stream`](Self::stream) needs, excluding the largest
+    /// record.
     pub fn decompression_memory_bytes(&self) -> usize {
         let codec = self.header.attributes.compression().unwrap_or_default();
         decompression_memory_bytes(codec, self.bytes.get(HEADER_BYTES..).unwrap_or_default())
@@ -97,7 +98,7 @@ impl<'a> Batch<'a> {
     /// Decompresses all records into memory. Use it only for batches that are known to be small.
     ///
     /// # Errors
-    /// Returns an error if the records cannot be decompressed, or have more than `limit` bytes.
+    /// Returns an error if the records cannot be decompressed, or exceed `limit` bytes.
     pub fn payload(&self, limit: usize) -> Result<Payload<'a>, BatchError> {
         Payload::open(&self.header, self.bytes.get(HEADER_BYTES..).unwrap_or_default(), limit)
     }

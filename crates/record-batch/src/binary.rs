@@ -1,4 +1,4 @@
-//! Reads numbers from untrusted bytes and writes numbers of variable length.
+//! Reads numbers from untrusted bytes and writes variable-length integers.
 
 /// Reads from the start of a byte slice. Methods return `None` if too few bytes are left.
 #[derive(Debug, Clone, Copy)]
@@ -61,12 +61,12 @@ impl<'a> Reader<'a> {
         self.take().map(i64::from_be_bytes)
     }
 
-    /// Reads a zigzag number of at most 5 bytes, like `sint32` in Protocol Buffers.
+    /// Reads a zigzag varint of at most 5 bytes, like `sint32` in Protocol Buffers.
     pub fn varint(&mut self) -> Option<i32> {
         i32::try_from(self.varlong()?).ok()
     }
 
-    /// Reads a zigzag number of at most 10 bytes, like `sint64` in Protocol Buffers.
+    /// Reads a zigzag varint of at most 10 bytes, like `sint64` in Protocol Buffers.
     pub fn varlong(&mut self) -> Option<i64> {
         let mut raw = 0_u64;
         for shift in (0..64).step_by(7) {
@@ -85,7 +85,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Appends a zigzag number that [`Reader::varlong`] and, if it fits, [`Reader::varint`] can read.
+/// Appends a zigzag varint that [`Reader::varlong`] and, if it fits, [`Reader::varint`] can read.
 pub fn put_varlong(out: &mut Vec<u8>, value: i64) {
     #[allow(clippy::cast_sign_loss, reason = "zigzag reinterprets the bits")]
     let mut raw = ((value << 1) ^ (value >> 63)) as u64;

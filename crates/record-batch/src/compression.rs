@@ -16,7 +16,7 @@ pub enum Compression {
     None,
     /// gzip (RFC 1952).
     Gzip,
-    /// snappy. Written with the framing of the Java library (Xerial), read with and without it.
+    /// snappy. Written with Xerial (snappy-java) framing; read with or without it.
     Snappy,
     /// The LZ4 frame format.
     Lz4,

@@ -21,7 +21,7 @@ pub(super) struct BoundedBuffer {
 }
 
 impl Compressor {
-    /// Creates a compressor whose output has at most `limit` bytes. The range of `level` depends on
+    /// Creates a compressor whose output is at most `limit` bytes. The range of `level` depends on
     /// the codec: 1 to 9 for gzip, -131072 to 22 for zstd. Other codecs ignore it. `None` and
     /// levels that gzip does not support select the default.
     pub(super) fn new(codec: Compression, level: Option<i32>, limit: usize) -> io::Result<Self> {

@@ -254,7 +254,7 @@ impl fmt::Debug for Decompressor<'_> {
     }
 }
 
-/// Returns the maximum memory for decompressing these bytes, without the largest record.
+/// Returns the maximum memory for decompressing these bytes, excluding the largest record.
 pub(super) fn decompression_memory_bytes(codec: Compression, compressed: &[u8]) -> usize {
     let codec_bytes = match codec {
         Compression::None => return 0,

@@ -37,7 +37,7 @@ pub enum BatchError {
         /// Last offset delta.
         delta: i32,
     },
-    /// The code does not belong to a compression codec.
+    /// The code does not identify a known compression codec.
     #[error("compression codec {0} is unknown; the highest known codec is 4")]
     UnknownCodec(i16),
     /// The records cannot be decompressed.
@@ -48,7 +48,7 @@ pub enum BatchError {
         /// The error of the decoder.
         reason: String,
     },
-    /// The decompressed records exceed the limit of the caller.
+    /// The decompressed records exceed the caller's limit.
     #[error("the {codec} records exceed {limit} bytes after decompression")]
     DecompressedTooLarge {
         /// The codec.
@@ -56,7 +56,7 @@ pub enum BatchError {
         /// The maximum number of bytes.
         limit: usize,
     },
-    /// A record exceeds the limit of the caller.
+    /// A record exceeds the caller's limit.
     #[error("the record at offset {offset} is {size} bytes long; the maximum is {limit}")]
     RecordTooLarge {
         /// Offset of the record.
@@ -69,7 +69,7 @@ pub enum BatchError {
     /// A record is invalid, or the number of records differs from that in the header.
     #[error("record {index} is invalid: {reason}")]
     InvalidRecord {
-        /// Index of the record in the batch, from 0.
+        /// Zero-based index of the record in the batch.
         index: usize,
         /// The reason.
         reason: &'static str,

@@ -139,9 +139,9 @@ pub struct BatchHeader {
     pub max_timestamp_ms: i64,
     /// Id of the producer; -1 if the producer is not idempotent. See [`BatchHeader::producer`].
     pub producer_id: i64,
-    /// Epoch of the producer; -1 without one.
+    /// Epoch of the producer; -1 if there is none.
     pub producer_epoch: i16,
-    /// Sequence number of the first record; -1 without one.
+    /// Sequence number of the first record; -1 if there is none.
     pub base_sequence: i32,
     /// Number of records.
     pub record_count: i32,

@@ -7,7 +7,7 @@
 //!
 //! - `batch`, `header`, `record`: read a batch. [`RecordStream`] decompresses one record at a time.
 //! - `builder`: create batches.
-//! - `validate`, `recompress`, `timestamps`: check and convert the batches of clients.
+//! - `validate`, `recompress`, `timestamps`: check and convert client batches.
 //! - `producer`, `control`, `aborted`: idempotent producers and transactions.
 //! - `compacted`: copy a batch without some of its records, for compaction.
 //!

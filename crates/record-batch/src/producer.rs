@@ -11,7 +11,7 @@ use serde::Serialize;
 pub struct ProducerId(pub i64);
 
 impl ProducerId {
-    /// Ids from here on are not assigned by InitProducerId. Each belongs to one REST request with
+    /// InitProducerId never assigns this id or higher ones. Each belongs to one REST request with
     /// an idempotency key.
     const OF_REQUESTS: i64 = 1 << 62;
 

@@ -21,8 +21,8 @@ pub struct TargetCodec {
 
 /// Compresses the records of a batch with another codec.
 ///
-/// An incorrect maximum timestamp is corrected. Memory holds the new batch, which has at most
-/// [`BatchRules::max_bytes`], and a small part of the decompressed records.
+/// An incorrect maximum timestamp is corrected. Memory use is limited to the new batch, which is at
+/// most [`BatchRules::max_bytes`], and a small part of the decompressed records.
 ///
 /// # Errors
 /// Returns an error if the batch violates a rule, or exceeds [`BatchRules::max_bytes`] with the new

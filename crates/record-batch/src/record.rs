@@ -36,7 +36,7 @@ pub struct RecordHeader<'a> {
 /// The headers of a record. They are parsed during iteration, so copies are cheap.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Headers<'a> {
-    /// Has been parsed once without an error.
+    /// Already validated by a first parse.
     bytes: &'a [u8],
     count: usize,
 }

@@ -1,4 +1,4 @@
-//! snappy as Kafka clients use it: blocks in the framing of the Java library, or a single block
+//! snappy as Kafka clients use it: blocks with Xerial (snappy-java) framing, or a single block
 //! without framing.
 
 use std::io::{self, Read, Write};
@@ -80,7 +80,7 @@ impl Read for SnappyReader<'_> {
     }
 }
 
-/// Compresses blocks in the framing of the Java library.
+/// Compresses blocks with Xerial (snappy-java) framing.
 #[derive(Debug)]
 pub(super) struct SnappyWriter<W> {
     out: W,

@@ -9,7 +9,7 @@ use crate::{
     Batch, BatchError, BatchHeader, Compression, HEADER_BYTES, InvalidBatch, LeaderTime, TimestampType,
 };
 
-/// An uncompressed batch with an older maximum timestamp is checked when it arrives, in ms.
+/// An uncompressed batch is checked on arrival if its maximum timestamp is older than this, in ms.
 const PLAUSIBLE_AGE_MS: i64 = 3_600_000;
 
 impl BatchHeader {

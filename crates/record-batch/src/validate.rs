@@ -1,4 +1,4 @@
-//! Validates the batches of clients before a leader appends them, like Kafka's `LogValidator`.
+//! Validates client batches before a leader appends them, like Kafka's `LogValidator`.
 
 use crate::{Batch, BatchError, RecordStream, TimestampType};
 
@@ -17,7 +17,7 @@ pub struct BatchRules {
     pub timestamp_type: TimestampType,
     /// Maximum age of a timestamp in ms (`message.timestamp.before.max.ms`).
     pub timestamp_before_max_ms: i64,
-    /// Maximum distance of a timestamp into the future in ms (`message.timestamp.after.max.ms`).
+    /// How far a timestamp may be in the future, in ms (`message.timestamp.after.max.ms`).
     pub timestamp_after_max_ms: i64,
     /// The parts of the batch to validate.
     pub records: RecordCheck,
@@ -28,9 +28,9 @@ pub struct BatchRules {
 pub enum RecordCheck {
     /// The header and the CRC.
     Header,
-    /// Also every record.
+    /// The header, the CRC and every record.
     Records,
-    /// Also every record, and each one must have a key: for compacted topics.
+    /// Like `Records`, and every record must have a key. Used for compacted topics.
     Keys,
 }
 
@@ -48,7 +48,7 @@ impl Default for BatchRules {
     }
 }
 
-/// The reason why a client's batch is rejected. Each variant belongs to one Kafka error code.
+/// The reason why a client's batch is rejected. Each variant maps to one Kafka error code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBatch {
     /// CORRUPT_MESSAGE (2).

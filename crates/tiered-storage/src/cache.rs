@@ -1,8 +1,8 @@
-//! The memory for objects that were read: manifests, footers and batches.
+//! The cache for data that was read from object storage: manifests, footers and batches.
 //!
 //! Batches stay in memory until a client has read all of them, but not for longer than
-//! [`PROTECTED`]. Without room, further downloads wait. So reads of many partitions at once
-//! make progress, and none removes the batches that another one is about to send.
+//! [`PROTECTED`]. If the cache is full, further downloads wait. Concurrent reads of many partitions
+//! therefore make progress, and no read evicts batches that another is about to send.
 
 use std::{
     collections::BTreeMap,
@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::{TierPartition, manifest::TierManifest, records::CachedBatches};
 
-/// The time that clients have to read batches.
+/// How long batches are protected from eviction so that clients can read them.
 const PROTECTED: Duration = Duration::from_secs(10);
 
 /// The time between two attempts to find room.
@@ -34,7 +34,7 @@ pub(crate) enum CacheKey {
     Manifest(Uuid),
     /// The footer of a log object, by its id.
     Footer(Uuid),
-    /// Batches, by the leader epoch of the reader and their first offset. Another leader may have
+    /// Batches, keyed by the reader's leader epoch and their first offset. Another leader may have
     /// deleted them and copied others.
     Batches(TierPartition, LeaderEpoch, Offset),
 }
@@ -73,7 +73,7 @@ struct Entry {
     protected_until: Option<Instant>,
 }
 
-/// Memory for a value that is being read. It is free again when this is dropped.
+/// Memory for a value that is being read. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     cache: Arc<Cache>,
@@ -136,8 +136,8 @@ impl Cache {
         }
     }
 
-    /// Reserves memory, and removes the values for it that were not used for the longest time. A
-    /// value that is larger than the cache gets the whole cache.
+    /// Reserves memory, evicting the least recently used values to make room. A value that is
+    /// larger than the cache gets the whole cache.
     pub(crate) fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         let bytes = bytes.min(self.bytes_max);
         let now = Instant::now();

@@ -49,8 +49,8 @@ pub struct TierObject {
 }
 
 impl TierObject {
-    /// The time from which the age counts. As for local segments, a timestamp in the future, or
-    /// none, says nothing about the age.
+    /// The time from which the object's age is measured. As for local segments, a missing or future
+    /// timestamp is ignored.
     fn newest_ms(&self) -> i64 {
         let is_plausible = (1..=self.written_ms).contains(&self.max_timestamp_ms);
         if is_plausible { self.max_timestamp_ms } else { self.written_ms }

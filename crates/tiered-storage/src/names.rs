@@ -6,8 +6,8 @@
 //! | `tier/TOPIC_ID/PARTITION/manifest-LEADER_EPOCH-ID` | the list of log objects |
 //! | `tier-topics/TOPIC_ID` | the name of a topic that has objects |
 //!
-//! Topic ids are random, so several clusters can share a storage, and requests are spread over its
-//! partitions.
+//! Topic ids are random, so several clusters can share an object store, and requests are spread
+//! over its partitions.
 
 use common::{LeaderEpoch, PartitionId, TierPointer, TopicId};
 use uuid::Uuid;

@@ -15,8 +15,8 @@ pub struct ObjectPart {
 }
 
 impl ObjectPart {
-    /// Returns the part that begins with index entry `index`. It has at most `bytes_max`, but at
-    /// least one entry.
+    /// Returns the part that begins with index entry `index`. It is at most `bytes_max` long, but
+    /// contains at least one entry.
     pub fn at(footer: &LogObjectFooter, index: usize, bytes_max: u64) -> Option<Self> {
         let rest = footer.index.get(index..)?;
         let start = rest.first()?.position;

@@ -32,8 +32,8 @@ pub async fn stored_topics(
 /// Deletes all objects of a topic, and returns their number. Only call this if the deletion of the
 /// topic is committed and it can no longer be restored.
 ///
-/// An upload can end after its topic was deleted. The topic is therefore listed until a later call
-/// finds no more objects.
+/// An upload can finish after its topic was deleted. The topic is therefore listed until a later
+/// call finds no more objects.
 ///
 /// # Errors
 /// Returns [`TierError`].

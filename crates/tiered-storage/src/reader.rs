@@ -30,11 +30,11 @@ const PART_BYTES: u64 = 4 << 20;
 /// After an error, the same offset is not requested again for this long.
 const FAILURE_PAUSE: Duration = Duration::from_secs(2);
 
-/// The maximum number of objects whose deletion is repeated. The next leader of the partition
-/// deletes further ones.
+/// The maximum number of objects whose deletion is retried. The partition's next leader deletes any
+/// others.
 const LEFTOVERS_MAX: usize = 10_000;
 
-/// The maximum number of searches by timestamp at the same time.
+/// The maximum number of concurrent searches by timestamp.
 const SEARCHES_MAX: usize = 4;
 
 /// The maximum size of a batch after decompression, when it is searched for a timestamp.
@@ -85,7 +85,7 @@ struct Failure {
     error: TierError,
 }
 
-/// Allows another task to load records of the partition when it is dropped.
+/// A guard for a running load. Dropping it allows another task to load records of the partition.
 struct RunningLoad {
     shared: Arc<Shared>,
     partition: TierPartition,
@@ -145,7 +145,7 @@ impl TierReader {
             return Err(failure.error.clone());
         }
         if !loads.running.insert(partition) {
-            // The task calls the other reader, and this one tries again.
+            // The running task calls back the other reader; this reader retries.
             return Ok(None);
         }
         drop(loads);
@@ -177,7 +177,7 @@ impl TierReader {
     /// Tries again to delete objects whose deletion has failed.
     ///
     /// # Errors
-    /// Returns [`TierError`] of an object that still cannot be deleted.
+    /// Returns a [`TierError`] if an object still cannot be deleted.
     pub async fn delete_leftovers(&self) -> Result<(), TierError> {
         let names: Vec<String> = abort_if_poisoned(self.shared.leftovers.lock()).iter().cloned().collect();
         let mut result = Ok(());
@@ -215,7 +215,7 @@ impl TierReader {
                     return Ok(());
                 }
             }
-            // The records at the end of the object are missing, because they were compacted before.
+            // The records at the end of the object were removed by compaction before the copy.
             offset = object.end;
         }
     }
@@ -230,7 +230,7 @@ impl TierReader {
     ) -> Result<bool, TierError> {
         let TierPosition { partition, leader_epoch, offset, .. } = *position;
         let cache = &self.shared.cache;
-        // Without memory, the reader tries again later.
+        // If no memory is available, the reader tries again later.
         let Some(reservation) = cache.reserve(part.size_bytes()).await else { return Ok(true) };
         let name = partition.log_object(object);
         let batches = self.shared.storage.get_range(&name, part.range()).await?;
@@ -250,7 +250,8 @@ impl TierReader {
         });
         let aborted = aborted.filter(|it| it.first < end && it.last >= start).collect();
         let batches = CachedBatches { end, batches, aborted };
-        // The batches contain all records from `start` on, although the first one can be later.
+        // The batches contain all records starting at `start`, although the first record can have a
+        // higher offset.
         let key = CacheKey::Batches(partition, leader_epoch, start);
         cache.insert(key, CachedValue::Batches(Arc::new(batches)), reservation);
         Ok(true)
@@ -343,7 +344,7 @@ impl TierReader {
 }
 
 /// Finds the first record in `range` with this timestamp or a later one. If the records of a batch
-/// cannot be read, its header counts.
+/// cannot be read, its header is used instead.
 fn find_in(
     batches: &[u8],
     range: &Range<Offset>,

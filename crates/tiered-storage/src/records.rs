@@ -37,8 +37,8 @@ pub struct CopiedRecords {
 }
 
 impl TierRecords {
-    /// Copies the batches from the one that contains `from` on: at most `bytes_max`, but at least
-    /// one. The copy does not keep the cached memory in use.
+    /// Copies batches, starting with the one that contains `from`: at most `bytes_max`, but at
+    /// least one batch. The copy does not pin the cached memory.
     pub fn copy(&self, from: Offset, bytes_max: usize) -> CopiedRecords {
         let all = &self.cached.batches;
         let (mut start, mut end, mut next) = (0, 0, from);

@@ -1,7 +1,7 @@
 //! Finds the copied records again after the cluster metadata was recovered from an older copy.
 //!
-//! The copy can lack the last pointers of a partition. The local log does not have all records
-//! since then, because leaders have deleted what was copied.
+//! The recovered metadata can lack a partition's latest pointers. The local log cannot fill the
+//! gap, because leaders delete local records after copying them.
 
 use std::{collections::BTreeSet, ops::Range};
 
@@ -45,7 +45,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             };
             // Of two manifests with the same end, the later one has fewer objects.
             let is_newest = newest.is_none_or(|newest| (newest.end, newest.start) < (end, start));
-            // The local log has to continue the records.
+            // The local log must be contiguous with the copied records.
             if is_needed && is_newest && (log.start..=log.end).contains(&end) {
                 newest = Some(TierPointer { manifest, manifest_epoch, start, end, end_epoch });
             }

@@ -1,10 +1,10 @@
 //! Copies records to object storage and deletes them there, on behalf of the leader of a
 //! partition.
 //!
-//! Each change has the same order: write the new objects, read them again, write a new manifest,
-//! publish it in the cluster metadata, and only then delete what it no longer lists. After a crash
-//! at any point, the published manifest and its objects are complete. The next leader deletes the
-//! other objects, see [`TierWriter::remove_orphans`].
+//! Every change follows the same steps: write the new objects, read them back, write a new
+//! manifest, publish it in the cluster metadata, and only then delete what it no longer lists.
+//! After a crash at any point, the published manifest and its objects are complete. The next leader
+//! deletes the other objects, see [`TierWriter::remove_orphans`].
 
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
@@ -28,13 +28,13 @@ use crate::{
 /// The size at which an object is complete.
 pub const OBJECT_BYTES: u64 = 256 << 20;
 
-/// The number of bytes that are read together to check an object.
+/// The number of bytes to read at a time when an object is verified.
 const CHECKED_BYTES: u64 = 8 << 20;
 
 /// The local log of the partition.
 pub trait LocalLog: Send + Sync {
-    /// Reads some batches from the one that contains `from` on. All of them end at `limit` or
-    /// before. Without such records, returns nothing.
+    /// Reads some batches, starting with the one that contains `from`. All of them end at or before
+    /// `limit`. Returns nothing if there are no such records.
     fn read(&self, from: Offset, limit: Offset)
     -> impl Future<Output = Result<Vec<Bytes>, TierError>> + Send;
 
@@ -44,8 +44,8 @@ pub trait LocalLog: Send + Sync {
 
 /// The pointer of the partition in the cluster metadata.
 pub trait PointerStore: Send + Sync {
-    /// Replaces the pointer if it is `previous`. Returns when the outcome is known, or when this
-    /// broker no longer leads the partition.
+    /// Replaces the pointer if it equals `previous`. Returns when the outcome is known, or when
+    /// this broker no longer leads the partition.
     fn publish(
         &self,
         previous: Option<TierPointer>,
@@ -108,7 +108,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             return Ok(false);
         }
         if manifest.objects.is_empty() {
-            // The topic can be found after its deletion.
+            // Record the topic, so that its objects can be found after it is deleted.
             let name = self.topic.as_str().to_owned();
             self.storage().put(&topic_marker(self.partition.topic_id), name.into()).await?;
         }
@@ -139,7 +139,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         Ok(())
     }
 
-    /// Deletes all copied records, also if the manifest is lost. `log` is the range of the local
+    /// Deletes all copied records, even if the manifest is lost. `log` is the range of the local
     /// log. It may end before the copied records begin, after an unclean election.
     ///
     /// # Errors
@@ -212,8 +212,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         self.reader.manifest(self.partition, &pointer).await
     }
 
-    /// Publishes a new list of objects, and deletes the previous manifest. Without success, the new
-    /// manifest stays until the next leader removes it.
+    /// Publishes a new list of objects, and deletes the previous manifest. On failure, the new
+    /// manifest remains until the next leader removes it.
     async fn replace(&mut self, objects: Vec<TierObject>, start: Offset) -> Result<(), TierError> {
         let previous = self.pointer;
         let mut next = TierPointer::empty(start);
@@ -247,7 +247,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         Ok(())
     }
 
-    /// Writes an object and reads it again. Without records, returns `None`.
+    /// Writes an object and reads it back to verify it. Returns `None` if there are no records.
     async fn write_object(
         &self,
         start: Offset,
@@ -312,7 +312,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             return Ok(None);
         }
         let mut footer = builder.finish();
-        // The markers of some transactions can be after the object, so the log has to provide them.
+        // The markers of some transactions can lie beyond the end of the object, so the log has to
+        // provide them.
         let aborted = self.log.aborted(&(start..footer.end_offset))?;
         let transaction = |aborted: AbortedTransaction| ObjectTransaction {
             producer_id: aborted.producer.0,
@@ -351,7 +352,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     }
 
     /// Deletes objects that no manifest lists. If this fails, it is
-    /// [repeated](TierReader::delete_leftovers) later.
+    /// [retried](TierReader::delete_leftovers) later.
     async fn discard(&self, names: impl IntoIterator<Item = String, IntoIter: Send> + Send) {
         for name in names {
             if let Err(error) = self.storage().delete(&name).await {

@@ -10,13 +10,13 @@ use super::{
     types::{JobId, PullFailure, PulledMetadata, Time},
 };
 
-/// The pauses after failed pulls.
+/// The back-off after failed pulls.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::from_secs(8));
 
-/// The progress of the metadata of the broker.
+/// The broker's progress in catching up with the metadata.
 #[derive(Debug, Clone)]
 pub(super) struct Catchup {
-    /// The version of the broker. `None` before the first pull. Never decreases.
+    /// The broker's metadata version. `None` before the first pull. Never decreases.
     have: Option<MetadataVersion>,
     /// The number of partitions that this broker leads at version `have`.
     led_partitions: usize,
@@ -32,7 +32,7 @@ pub(super) struct Catchup {
     last_error: Option<String>,
     /// The time of the next pull if no change is known.
     next_refresh: Time,
-    /// Whether the next pull requests a full image, because deltas did not fit.
+    /// Whether the next pull requests a full image, because deltas could not be applied.
     full: bool,
     /// Whether a push has named a newer version since the last pull started.
     is_hinted: bool,
@@ -74,7 +74,7 @@ impl Catchup {
         self.last_error.as_deref()
     }
 
-    /// Whether the broker has the metadata at `version` and leads no partitions there.
+    /// Whether the broker has the metadata at `version` and leads no partitions in that version.
     pub(super) fn leads_nothing_at(&self, version: MetadataVersion) -> bool {
         self.have >= Some(version) && self.led_partitions == 0
     }
@@ -145,8 +145,8 @@ impl Catchup {
                 progress || self.have >= Some(self.known)
             }
             Err(PullFailure::Gap { .. }) => {
-                // The first full image is requested at once. If it does not fit either, the next
-                // pulls back off.
+                // The first full image is requested immediately. If it cannot be applied either,
+                // the next pulls back off.
                 let progress = !self.full;
                 self.full = true;
                 progress

@@ -16,11 +16,11 @@ use super::{
 /// The number of consecutive failures after which the broker searches for the controller again.
 pub(super) const FAILURES_MAX: u32 = 3;
 
-/// The pauses between searches for the controller: 1, 2, 4, 8, 8, ... seconds, with jitter.
+/// The back-off between searches for the controller: 1, 2, 4, 8, 8, ... seconds, with jitter.
 pub(super) const DISCOVERY_BACK_OFF: BackOff = BackOff::new(Duration::from_secs(1), Duration::from_secs(8));
 
-/// The time between two heartbeats while the broker leaves, so that it need not wait for a normal
-/// interval.
+/// The heartbeat interval while the broker is leaving, so that it does not have to wait a full
+/// regular interval.
 pub(super) const LEAVING_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The state machine of the link to the controller. The [module](super) has a diagram.
@@ -72,8 +72,8 @@ pub(super) struct Leaving {
 }
 
 impl LinkStateMachine {
-    /// Creates a link that searches for the controller at once. `seed` determines the jitter of its
-    /// pauses.
+    /// Creates a link that searches for the controller immediately. `seed` determines the jitter of
+    /// its pauses.
     pub fn new(config: LinkConfig, seed: u64) -> Self {
         Self {
             config,
@@ -106,8 +106,8 @@ impl LinkStateMachine {
         self.poll_control(now).or_else(|| self.poll_search(now)).or_else(|| self.poll_pull(now))
     }
 
-    /// Returns the latest time for the next call of [`poll`](Self::poll). `None` means that only a
-    /// result, a push or a shutdown causes more work.
+    /// Returns the latest time by which to call [`poll`](Self::poll) again. `None` means that only
+    /// a result, a push or a shutdown causes more work.
     pub fn deadline(&self) -> Option<Time> {
         let control = match (&self.phase, self.control_job) {
             (Phase::Ended(_), _) => return None,
@@ -148,8 +148,8 @@ impl LinkStateMachine {
         self.control_job == Some(job) || self.catchup.is_in_progress(job) || self.search.is_in_progress(job)
     }
 
-    /// Starts to leave the cluster: other brokers take over the leaderships first. Without a
-    /// controller, leaves at once.
+    /// Starts leaving the cluster: other brokers take over its partition leadership first. Without
+    /// a controller, leaves immediately.
     pub fn leave(&mut self, now: Time) {
         if self.leaving.is_some() {
             return;

@@ -16,10 +16,10 @@
 //!
 //! Invariants:
 //! - The broker stores the highest term in any response from a controller, and ignores responses
-//!   with lower terms. The newest known version and the version of the broker never decrease
-//!   either.
+//!   with lower terms. The newest known version and the broker's own metadata version never
+//!   decrease either.
 //! - A push never changes a term, a version or an address. It only makes the broker ask the
-//!   controllers at once.
+//!   controllers immediately.
 //! - At most one discovery, registration or heartbeat is in progress. In parallel, there is at most
 //!   one pull and one search that a push caused, so neither delays a heartbeat.
 //! - The response to an abandoned request is ignored. A request is abandoned when the controller

@@ -1,7 +1,7 @@
 //! Handles pushes from the controller. Any client that reaches the REST API can send one, so a push
-//! is only a hint: the broker asks the known controllers at once instead of with the next
-//! heartbeat. Terms, versions and addresses come only from their responses. Without pushes, the
-//! broker receives the same information a little later.
+//! is only a hint: the broker asks the known controllers immediately instead of waiting for the
+//! next heartbeat. Terms, versions and addresses come only from their responses. Without pushes,
+//! the broker receives the same information a little later.
 
 use std::time::Duration;
 
@@ -16,10 +16,12 @@ use super::{
 /// The average time between two requests while there are many pushes.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Requests follow each other without a pause for this time, if there were none before.
+/// The burst allowance: after an idle period, requests skip their pauses until the skipped pauses
+/// add up to this duration.
 const BURST: Duration = Duration::from_millis(500);
 
-/// Limits the requests that pushes cause. The first ten are sent at once, and then 20 per second.
+/// Limits the requests that pushes cause. The first ten are sent immediately, and then 20 per
+/// second.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct RateLimit {
     /// Each request adds a pause. The next one is due when less than a burst remains.

@@ -11,7 +11,7 @@ use super::{
     types::{JobId, JobResult, LinkEnd, Phase, PullFailure, PulledMetadata, Time},
 };
 
-/// The pauses after failed registrations.
+/// The back-off after failed registrations.
 const REGISTRATION_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// The longest pause before the next registration if another process uses this broker id.
@@ -116,7 +116,7 @@ impl LinkStateMachine {
 
     /// Handles a broker id that another process uses. After a start, that may be the previous
     /// process of this broker, which the controller still considers alive, so the broker waits for
-    /// a limited time. A process whose registration was replaced ends, and never takes the id back.
+    /// a limited time. A process whose registration was replaced exits and never reclaims the id.
     fn handle_duplicate_id(&mut self, now: Time, detail: String) {
         if self.was_replaced {
             return self.end(LinkEnd::Fenced { detail });
@@ -216,7 +216,7 @@ impl LinkStateMachine {
         match &mut self.phase {
             Phase::Registering { controller, not_before: at, .. }
             | Phase::Following { controller, next_heartbeat: at, .. } => {
-                // The term is unknown before the node responds. Until then, a push of any
+                // The term is unknown before the node responds. Until then, a push from any
                 // controller can correct the hint.
                 let id = leader.id.unwrap_or(controller.id);
                 *controller = Controller { id, url: leader.url, term: Term(0) };
@@ -280,7 +280,7 @@ impl LinkStateMachine {
     }
 }
 
-/// Whether a registration with this error will always be refused.
+/// Whether this registration error is permanent.
 fn is_final(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::InvalidRegistration | ErrorCode::InvalidRequest | ErrorCode::LimitExceeded)
 }

@@ -23,7 +23,8 @@ pub struct LinkConfig {
     pub request_timeout: Duration,
     /// The time after which metadata is pulled even if no change is known.
     pub metadata_refresh: Duration,
-    /// The maximum time that a shutdown waits until other brokers lead the partitions of this one.
+    /// The maximum time that a shutdown waits for other brokers to take over this broker's
+    /// partitions.
     pub shutdown_timeout: Duration,
 }
 
@@ -61,7 +62,7 @@ pub enum Action {
     Pull {
         /// The base URL of the node.
         url: String,
-        /// The version of this broker. `None` requests a full image.
+        /// This broker's metadata version. `None` requests a full image.
         since: Option<MetadataVersion>,
     },
 }
@@ -79,7 +80,7 @@ pub enum JobResult {
     Pulled(Result<PulledMetadata, PullFailure>),
 }
 
-/// The metadata of the broker after a pull.
+/// The state of the broker's metadata after a pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PulledMetadata {
     /// The metadata version.
@@ -99,9 +100,9 @@ pub enum PullFailure {
         /// The reason.
         detail: String,
     },
-    /// The deltas do not continue the version of the broker. Only a full image helps.
+    /// The deltas do not start from the broker's version, so a full image is required.
     Gap {
-        /// The versions that do not fit.
+        /// The mismatching versions.
         detail: String,
     },
     /// The metadata belongs to another cluster.
@@ -121,17 +122,17 @@ pub enum LinkEnd {
     },
     /// Another process has registered with this broker id.
     Fenced {
-        /// The error of the controller.
+        /// The error that the controller returned.
         detail: String,
     },
     /// Another process uses this broker id, and stayed alive while this one waited.
     DuplicateId {
-        /// The error of the controller.
+        /// The error that the controller returned.
         detail: String,
     },
     /// The controller refuses the registration permanently.
     Refused {
-        /// The error of the controller.
+        /// The error that the controller returned.
         detail: String,
     },
     /// The controller belongs to another cluster.
@@ -201,7 +202,7 @@ pub struct LinkStatus {
     pub following: bool,
     /// The newest metadata version that a controller reported.
     pub known_version: MetadataVersion,
-    /// The metadata version of the broker.
+    /// The broker's metadata version.
     pub metadata_version: Option<MetadataVersion>,
     /// The error of the last pull, if none has succeeded since.
     pub pull_error: Option<String>,

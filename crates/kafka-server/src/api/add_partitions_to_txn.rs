@@ -2,8 +2,8 @@
 //! are part of them.
 //!
 //! Clients send versions 0 to 3 with a single transaction. Partition leaders send later versions,
-//! with the transactions of many producers. These are processed at the same time, because a request
-//! can wait until the last transaction of its producer is complete.
+//! with the transactions of many producers. These are processed concurrently, because a request can
+//! wait until the last transaction of its producer is complete.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -87,7 +87,7 @@ async fn process(
 /// The error codes of a transaction's partitions.
 struct Codes<'a> {
     all: ErrorCode,
-    /// Replaces `all` for single partitions.
+    /// Overrides `all` for individual partitions.
     single: BTreeMap<(&'a str, i32), ErrorCode>,
 }
 

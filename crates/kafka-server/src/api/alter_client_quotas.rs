@@ -1,8 +1,8 @@
 //! AlterClientQuotas (49), versions 0 to 1: changes the quotas of users, client ids and addresses
 //! (KIP-546, KIP-612). The response is sent when this broker enforces them.
 //!
-//! A value has at most three decimals. Names of hosts are not resolved. `<default>` cannot be the
-//! name of a user or a client id, because it is reserved for the default.
+//! A value can have at most three decimal places. Host names are not resolved. `<default>` cannot
+//! be the name of a user or a client id, because it is reserved for the default.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,7 +34,7 @@ use super::{
 };
 use crate::errors;
 
-/// The maximum difference between a whole number and its binary form, as in Kafka.
+/// The rounding tolerance for a floating-point value that must be a whole number, as in Kafka.
 const ROUNDING_ERROR: f64 = 1e-6;
 
 pub(super) async fn handle(

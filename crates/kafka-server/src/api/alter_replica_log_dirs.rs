@@ -1,8 +1,8 @@
 //! AlterReplicaLogDirs (34), versions 1 and 2: moves replicas between the directories of a broker
 //! (KIP-113).
 //!
-//! The response confirms that the move begins. DescribeLogDirs shows its progress. A move to the
-//! current directory cancels another one.
+//! The response confirms that the move has started. DescribeLogDirs shows its progress. A move to
+//! the current directory cancels a move in progress.
 
 use std::{path::Path, sync::Arc};
 

@@ -59,7 +59,7 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: ApiVersionsReq
     response
 }
 
-/// Returns the response to an unsupported version. With other APIs in it, franz-go would not ask
+/// Returns the response to an unsupported version. If it listed other APIs, franz-go would not ask
 /// again, and would miss the features and the APIs of higher feature levels.
 pub(super) fn unsupported() -> ApiVersionsResponse {
     let mut api_keys = supported_versions(FEATURE_LEVEL_INITIAL).api_keys;

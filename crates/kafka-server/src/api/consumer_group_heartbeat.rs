@@ -80,8 +80,8 @@ fn heartbeat(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -
     }
 }
 
-/// The assignment shows which topics match a regular expression, so it may only match those that
-/// the client may see (KAFKA-18813).
+/// The assignment shows which topics match a regular expression, so the expression must match only
+/// topics that the client is allowed to see (KAFKA-18813).
 fn visible_topics(context: &RequestContext) -> Option<TopicFilter> {
     let permissions = &context.client.permissions;
     (!permissions.is_unlimited()).then(|| {

@@ -1,4 +1,4 @@
-//! CreateAcls (30), versions 1 to 3: adds ACLs. An ACL that exists already is a success.
+//! CreateAcls (30), versions 1 to 3: adds ACLs. Adding an ACL that already exists succeeds.
 
 use std::sync::Arc;
 

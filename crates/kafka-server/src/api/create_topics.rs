@@ -1,13 +1,13 @@
-//! CreateTopics (19), versions 2 to 7: creates topics. The response is sent when this broker knows
-//! them.
+//! CreateTopics (19), versions 2 to 7: creates topics. The response is sent once the topics appear
+//! in this broker's metadata.
 //!
-//! With `validate_only`, this broker predicts the decision of the controllers from its metadata
-//! image. Counts of -1 stand for the broker's defaults.
+//! With `validate_only`, this broker predicts the controllers' decision from its metadata image.
+//! Counts of -1 select the broker's defaults.
 //!
 //! A client can create `__consumer_offsets` and `__transaction_state` to choose their numbers of
 //! partitions and replicas, but not their settings. As in Kafka, counts of -1 then have the same
 //! defaults as for other topics. `offsets.topic.*` and `transaction.state.log.*` apply only if the
-//! first search for a coordinator creates the topic.
+//! first FindCoordinator request creates the topic.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -188,8 +188,8 @@ fn check_internal_topic(new_topic: &NewTopic) -> Result<(), Refusal> {
     }
 }
 
-/// Predicts the decision of the controllers from this broker's metadata image. Returns the number
-/// of partitions and replicas.
+/// Predicts the controllers' decision from this broker's metadata image. Returns the number of
+/// partitions and replicas.
 fn validate(server: &Server, new_topic: &NewTopic) -> Result<(i32, i16), Refusal> {
     let topic_name = TopicName::new(&new_topic.name)
         .map_err(|error| Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, error.to_string()))?;
@@ -217,7 +217,7 @@ fn validate(server: &Server, new_topic: &NewTopic) -> Result<(i32, i16), Refusal
     }
 }
 
-/// Decides on a command without proposing it, for requests that only validate.
+/// Evaluates a command without proposing it, for validate-only requests.
 pub(super) fn decide(server: &Server, command: &Command) -> Result<CommandOutcome, Refusal> {
     let decided = server.image.read(|state| state.decide(state.version(), command));
     let refuse = |rejection: Rejection| {
@@ -252,7 +252,7 @@ fn partition_and_replica_count(server: &Server, new_topic: &NewTopic) -> (i32, i
     )
 }
 
-/// Creates a topic and waits until this broker knows it.
+/// Creates a topic and waits until it appears in this broker's metadata.
 pub(super) async fn create(context: &RequestContext, new_topic: &NewTopic) -> Result<TopicInfo, Refusal> {
     let server = &context.server;
     check_internal_topic(new_topic)?;

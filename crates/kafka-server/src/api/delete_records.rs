@@ -1,6 +1,6 @@
-//! DeleteRecords (21), versions 0 to 2: permanently moves the start of logs forward. The leader
-//! responds with the lowest log start of all online replicas. Followers learn the new start with
-//! their next fetch. Records of internal topics cannot be deleted, as in Kafka.
+//! DeleteRecords (21), versions 0 to 2: permanently advances log start offsets. The leader responds
+//! with the lowest log start of all online replicas. Followers learn the new start with their next
+//! fetch. Records of internal topics cannot be deleted, as in Kafka.
 
 use std::{sync::Arc, time::Duration};
 

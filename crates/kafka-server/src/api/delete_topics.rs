@@ -1,5 +1,5 @@
-//! DeleteTopics (20), versions 1 to 6: deletes topics. The response is sent when this broker knows
-//! that they are deleted.
+//! DeleteTopics (20), versions 1 to 6: deletes topics. The response is sent once the deletion
+//! appears in this broker's metadata.
 
 use std::{sync::Arc, time::Duration};
 

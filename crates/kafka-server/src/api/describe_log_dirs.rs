@@ -49,7 +49,7 @@ pub(super) async fn handle(
     DescribeLogDirsResponse { results: results.collect(), ..DescribeLogDirsResponse::default() }
 }
 
-/// Returns the replicas in a directory, and those that move to it.
+/// Returns the replicas in a directory, and those that are being moved to it.
 fn topics_in(
     context: &RequestContext,
     dir: &LogDir,

@@ -23,7 +23,7 @@ use uuid::Uuid;
 use super::shared::RequestContext;
 use crate::Server;
 
-/// The topic in requests of Kafka's tools.
+/// The topic name that Kafka's tools use in their requests.
 const TOPIC: &str = "__cluster_metadata";
 
 /// First version that returns nodes and the directories of replicas.

@@ -56,7 +56,7 @@ pub(super) async fn handle(
 
 struct Page<'a> {
     response: DescribeTopicPartitionsResponse,
-    /// The listener of the client.
+    /// The listener to which the client is connected.
     listener: &'a ListenerName,
     /// Number of partitions that still fit into the page.
     left: usize,

@@ -38,7 +38,7 @@ use crate::{
     writer::{PendingOutcome, RequestOutcome},
 };
 
-/// Starts a request. The connection waits for the outcome when it is its turn. An error closes the
+/// Starts a request. The connection awaits outcomes in request order. An error closes the
 /// connection.
 pub(crate) async fn start(
     server: &Arc<Server>,
@@ -66,8 +66,8 @@ pub(crate) async fn start(
     }
 }
 
-/// Starts the span of a request, if it has one. Requests of other brokers have none, except for the
-/// records that they write for clients of the REST API.
+/// Starts the span of a request, if it has one. Requests from other brokers have none, except for
+/// the records that they write for clients of the REST API.
 fn request_span(context: &RequestContext) -> Option<Span> {
     if !spans::is_enabled() {
         return None;

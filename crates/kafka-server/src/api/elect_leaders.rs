@@ -1,6 +1,7 @@
 //! ElectLeaders (43), versions 0 to 2: moves leadership back to preferred leaders. An unclean
 //! election also elects out-of-sync leaders for partitions without a leader. For a request without
-//! partitions, the response contains those that needed an election, as far as this broker knows.
+//! partitions, the response contains those that needed an election, according to this broker's
+//! metadata.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -91,7 +92,7 @@ async fn elect_named(
     (ErrorCode::NONE, results)
 }
 
-/// Lets the controller run all necessary elections. The results come from the updated metadata.
+/// Asks the controller to run all necessary elections. The results come from the updated metadata.
 async fn elect_all(context: &RequestContext, unclean: bool) -> (ErrorCode, ElectionResults) {
     let image = &context.server.image;
     let has_expected_leader = |partition: &Partition| match unclean {

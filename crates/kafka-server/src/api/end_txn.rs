@@ -13,7 +13,7 @@ use kafka_wire::messages::{EndTxnRequest, EndTxnResponse};
 
 use super::shared::RequestContext;
 
-/// First version that raises the epoch of the producer.
+/// First version that bumps the producer epoch.
 const RAISES_EPOCH_SINCE: i16 = 5;
 
 pub(super) async fn handle(context: Arc<RequestContext>, request: EndTxnRequest) -> EndTxnResponse {

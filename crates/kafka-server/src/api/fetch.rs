@@ -1,17 +1,17 @@
 //! Fetch (1), versions 4 to 18: reads record batches for consumers and followers.
 //!
 //! - A long poll keeps no records while it waits. It reads, drops the result if it is too small,
-//!   and reads again when one of its partitions has news. The wait ends early after an error, at
+//!   and reads again when one of its partitions changes. The wait ends early after an error, at
 //!   shutdown, and if records were read from disk, because these are far from the end of the log.
 //! - If records are available, the response contains at least one batch, however large it is.
 //!   Further batches respect the limits.
 //! - A consumer that sends its rack is redirected to a replica there if that replica has the
 //!   records. Since version 11, followers return committed records to consumers (KIP-392). For
 //!   everything else, they redirect consumers to the leader.
-//! - In a session (KIP-227), requests contain only changes, and responses only partitions with
-//!   news. See `fetch_sessions`. The handler processes all partitions of the session.
-//! - If the quota of a consumer is exhausted, the response has no records, only the time after
-//!   which the consumer can fetch again (KIP-219).
+//! - In a session (KIP-227), requests contain only changes, and responses only partitions that have
+//!   changed. See `fetch_sessions`. The handler processes all partitions of the session.
+//! - If a consumer's quota is exhausted, the response has no records, only the time after which the
+//!   consumer can fetch again (KIP-219).
 //! - Records in memory are sent without copying them. Records on disk are read into memory and
 //!   checked, so that consumers never receive damaged data. Sending them from the page cache was
 //!   measured and is slower, see ADR 0005.
@@ -123,8 +123,8 @@ async fn fetch(context: RequestContext, mut request: FetchRequest) -> crate::wri
     fetch.context.respond(response, records, result.memory)
 }
 
-/// Rejects each partition of the request, or the whole request if it contains none. The request has
-/// no effect.
+/// Rejects each partition of the request, or the whole request if it contains none. Nothing else
+/// happens.
 fn reject(request: &FetchRequest, error_code: ErrorCode) -> FetchResponse {
     let failed = |requested: &FetchPartition| FetchedPartition::failed(requested.partition, error_code).data;
     let topics = request.topics.iter().map(|topic| FetchableTopicResponse {
@@ -160,7 +160,7 @@ struct Fetch {
 
 /// A topic that the sender of the fetch may read.
 enum ReadableTopic<'a> {
-    /// The sender is a consumer with the permission.
+    /// The sender is a consumer with read permission.
     Consumer(Allowed<Read, NamedTopic<'a>>),
     /// The sender is a follower with this id and epoch.
     Follower(TopicRef<'a>, (BrokerId, BrokerEpoch)),
@@ -243,7 +243,8 @@ impl Fetch {
                 return result;
             }
             drop(result);
-            // Read again in any case: after news, a timeout or a shutdown.
+            // Always read again, whether the wait ended because of a change, a timeout or a
+            // shutdown.
             must_release_memory = tokio::select! {
                 _ = timeout_at(deadline, stop.or(news.notified())) => false,
                 // The request itself uses memory while it waits.
@@ -320,8 +321,8 @@ impl Fetch {
         self.context.arrived + wait
     }
 
-    /// Returns the response for a partition that cannot be read. If the offset of a follower is not
-    /// in the log, the response contains the offset at which it can start again.
+    /// Returns the response for a partition that cannot be read. If a follower's fetch offset is
+    /// not in the log, the response contains the offset at which it can start again.
     fn failed_partition(&self, partition: i32, error: &PartitionError) -> FetchedPartition {
         let mut failed = FetchedPartition::failed(partition, errors::from_partition_error(error));
         if let (Some(_), PartitionError::OffsetOutOfRange { range, .. }) = (self.follower, error) {

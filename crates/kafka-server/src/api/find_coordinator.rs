@@ -1,8 +1,8 @@
 //! FindCoordinator (10), versions 0 to 6: returns the coordinator of a group or transactional id.
 //!
 //! The coordinator is the leader of the id's partition of `__consumer_offsets` or
-//! `__transaction_state`. The first request creates this topic and waits for it. Transactions need
-//! the feature level with which all brokers support them.
+//! `__transaction_state`. The first request creates this topic and waits for it. Transactions
+//! require the feature level at which all brokers support them.
 
 use std::sync::Arc;
 

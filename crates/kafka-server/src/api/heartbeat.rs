@@ -2,7 +2,7 @@
 //! rebalances.
 //!
 //! While the coordinator is loading, heartbeats succeed, as in Kafka. Every member then starts with
-//! a full session.
+//! a full session timeout.
 
 use std::sync::Arc;
 

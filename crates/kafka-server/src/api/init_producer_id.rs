@@ -1,4 +1,4 @@
-//! InitProducerId (22), versions 0 to 5: gives an identity to a producer.
+//! InitProducerId (22), versions 0 to 5: assigns a producer id and epoch.
 //!
 //! Each request without a transactional id gets a new id with epoch 0. With one, the transaction
 //! coordinator fences earlier producers and aborts their transaction.

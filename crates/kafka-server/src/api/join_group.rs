@@ -35,7 +35,7 @@ const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 /// members becomes one record.
 const METADATA_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum number of protocols of a member. Usual clients have only a few.
+/// Maximum number of protocols per member. Typical clients have only a few.
 const PROTOCOLS_MAX: usize = 1_000;
 
 pub(super) async fn handle(context: Arc<RequestContext>, request: JoinGroupRequest) -> JoinGroupResponse {

@@ -5,7 +5,7 @@
 //! | -1 | the next offset that the consumer would read |
 //! | -2 | the first offset |
 //! | -3 | the record with the largest timestamp (KIP-734) |
-//! | -4 | the first offset on the disk of the leader |
+//! | -4 | the first offset on the leader's disk |
 //! | -5 | the last offset in object storage, see `docs/tiered-storage.md` |
 //! | -6 | the first offset that is not in object storage |
 //! | >= 0 | the first record with this time or a later one |
@@ -40,7 +40,8 @@ const DEBUGGING_CONSUMER: i32 = -2;
 /// Before this version, a leader that does not know the latest offset returns LEADER_NOT_AVAILABLE.
 const OFFSET_NOT_AVAILABLE_SINCE: i16 = 5;
 
-/// The time for all searches by timestamp, unless the request allows less (since version 10).
+/// The timeout for all searches by timestamp in a request, unless the request sets a shorter one
+/// (since version 10).
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// First version whose response contains the leader epoch.

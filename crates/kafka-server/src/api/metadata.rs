@@ -5,10 +5,10 @@
 //!   then retry.
 //! - Every broker names itself as the controller, because it forwards changes. If the list of
 //!   brokers does not contain it, it names another broker from the list.
-//! - A leader without contact to the controllers may have been replaced. It reports that its
-//!   partitions have no leader, so that clients ask another broker.
-//! - Brokers have the addresses of the listener that the client is connected to. Brokers that are
-//!   offline or lack this listener are not listed. Their partitions have no leader.
+//! - A leader that has lost contact with the controllers may have been replaced. It reports that
+//!   its partitions have no leader, so that clients ask another broker.
+//! - Brokers are listed with their address on the listener that the client is connected to. Brokers
+//!   that are offline or lack this listener are not listed. Their partitions have no leader.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -41,8 +41,7 @@ const AUTO_CREATE_WAIT: Duration = Duration::from_secs(5);
 /// First version that lists replicas on unavailable brokers.
 const OFFLINE_REPLICAS_SINCE: i16 = 1;
 
-/// First version that distinguishes leaders without the listener of the client from missing
-/// leaders.
+/// First version that distinguishes leaders that lack the client's listener from missing leaders.
 const LISTENER_ERROR_SINCE: i16 = 6;
 
 /// First version in which a client can disable automatic creation.
@@ -131,8 +130,8 @@ fn remove_offline_replicas(response: &mut MetadataResponse) {
     }
 }
 
-/// If this broker has no contact to the controllers, removes it as the leader of partitions that it
-/// does not serve. Otherwise, clients would return to it repeatedly.
+/// If this broker has lost contact with the controllers, removes it as the leader of partitions
+/// that it does not serve. Otherwise, clients would return to it repeatedly.
 fn remove_isolated_leader(server: &Server, response: &mut MetadataResponse) {
     for topic in &mut response.topics {
         let led = topic.partitions.iter_mut().filter(|it| it.leader_id == server.settings.broker_id.0);
@@ -145,7 +144,7 @@ fn remove_isolated_leader(server: &Server, response: &mut MetadataResponse) {
     }
 }
 
-/// Creates the topics that do not exist, and waits until this broker knows them.
+/// Creates the topics that do not exist, and waits until they appear in this broker's metadata.
 async fn create_missing(context: &RequestContext, names: BTreeSet<&str>) {
     let server = &context.server;
     let is_missing = |name: &TopicName| server.image.read(|state| state.topic(name.as_str()).is_none());

@@ -1,9 +1,9 @@
 //! OffsetCommit (8), versions 2 to 10: stores the offsets up to which a group has consumed.
 //!
-//! A commit enters the coordinator's queue as soon as it is read. Commits of one connection are
-//! therefore pipelined, like produce requests. The response is sent in turn, when the offsets are
-//! as durable as records with acks=all. A commit that takes longer than `offsets.commit.timeout.ms`
-//! returns COORDINATOR_NOT_AVAILABLE, but it may still succeed.
+//! A commit enters the coordinator's queue as soon as it is read. Commits on the same connection
+//! are therefore pipelined, like produce requests. The response is sent in request order, once the
+//! offsets are as durable as records with acks=all. A commit that takes longer than
+//! `offsets.commit.timeout.ms` returns COORDINATOR_NOT_AVAILABLE, but it may still succeed.
 
 use std::sync::Arc;
 

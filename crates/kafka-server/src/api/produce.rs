@@ -1,8 +1,8 @@
 //! Produce (0), versions 3 to 13: appends record batches.
 //!
-//! Records are appended when the request is read, in the order of the requests. Only the
-//! acknowledgement is awaited when it is the request's turn. This makes pipelining fast and
-//! preserves the order that idempotent producers need.
+//! Records are appended when the request is read, in the order of the requests. Only the wait for
+//! the acknowledgement is deferred until earlier requests have completed. This makes pipelining
+//! fast and preserves the order that idempotent producers need.
 //!
 //! - Requests with acks=0 get no response. An error closes the connection, because the client would
 //!   not notice it otherwise.
@@ -58,8 +58,8 @@ const TOPIC_IDS_SINCE: i16 = 13;
 /// First version that returns the current leader (KIP-951).
 const LEADERS_SINCE: i16 = 10;
 
-/// Maximum size of the rest of a request that a batch may keep in memory, in bytes. The requests of
-/// usual clients have at most 1 MiB.
+/// The maximum number of other request bytes that a cached batch may keep alive. Requests from
+/// typical clients are at most 1 MiB.
 const RETAINED_BYTES_MAX: usize = 2 << 20;
 
 /// A partition whose acknowledgement is pending, with the position of its response.
@@ -198,7 +198,7 @@ async fn find_partition(
     Ok(partition)
 }
 
-/// Appends the batch of a partition. `begun` belongs to transactional batches.
+/// Appends the batch of a partition. `begun` applies only to transactional batches.
 async fn append(
     context: &RequestContext,
     topic: &AllowedTopic<'_>,
@@ -270,8 +270,8 @@ fn describe_append(
     }
 }
 
-/// Appends a batch. If a large batch must be checked or converted, another thread prepares it. The
-/// next requests of the connection wait meanwhile, so that batches keep their order.
+/// Appends a batch. If a large batch must be checked or converted, another thread prepares it.
+/// Later requests on the connection wait in the meantime, so that batches keep their order.
 async fn produce(
     context: &RequestContext,
     partition: &Arc<Partition>,

@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout_at};
 use super::shared::{RequestContext, topics::TopicRef};
 use crate::errors;
 
-/// First version with which the coordinator adds the offsets to the transaction.
+/// First version in which the coordinator adds the offsets to the transaction.
 const ADDS_OFFSETS_SINCE: i16 = 5;
 
 /// First version whose clients retry after COORDINATOR_LOAD_IN_PROGRESS.

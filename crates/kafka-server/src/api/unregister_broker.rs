@@ -28,7 +28,7 @@ pub(super) async fn handle(
             ..UnregisterBrokerResponse::default()
         };
     }
-    // Wait until this broker knows the change, so that the client's next request sees it.
+    // Wait until this broker has received the change, so that the client's next request sees it.
     let removed =
         server.image.wait_for(|state| (previous.is_none() || epoch(state) != previous).then_some(()));
     let _ = tokio::time::timeout(METADATA_WAIT, removed).await;

@@ -35,7 +35,7 @@ pub(super) async fn handle(
     if context.version() >= SINGLE_RESULT_SINCE || request.feature_updates.is_empty() {
         return UpdateFeaturesResponse { error_code, error_message, ..UpdateFeaturesResponse::default() };
     }
-    // Either all updates succeed, or none.
+    // Either all updates succeed, or none does.
     let result = |update: FeatureUpdateKey| UpdatableFeatureResult {
         feature: update.feature,
         error_code,

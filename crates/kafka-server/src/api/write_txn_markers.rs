@@ -5,9 +5,9 @@
 //! Clients can only abort the transaction that is open in a partition, with the epoch of its
 //! producer. They cannot fence a producer or a coordinator.
 //!
-//! The response is sent when all markers are replicated. Those of `__consumer_offsets` are complete
-//! when the offsets of the transaction are visible (KAFKA-17507). A marker that is already in the
-//! log is a success.
+//! The response is sent when all markers are replicated. Markers for `__consumer_offsets` are
+//! complete when the offsets of the transaction are visible (KAFKA-17507). Writing a marker that is
+//! already in the log succeeds.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,7 +31,8 @@ use tokio::time::{Instant, timeout_at};
 use super::shared::{RequestContext, topics::TopicRef};
 use crate::{errors, followers::MarkerOrigin};
 
-/// The maximum time until the markers are replicated. The coordinator then sends them again.
+/// The maximum time to wait for markers to be replicated. After that, the coordinator sends them
+/// again.
 const REPLICATION_WAIT: Duration = Duration::from_secs(10);
 
 pub(super) async fn handle(
@@ -118,8 +119,7 @@ async fn write(
     written.map_err(|error| errors::from_partition_error(&error))
 }
 
-/// Limits the marker of a client to the open transaction of the producer. Returns `None` if none is
-/// open.
+/// Restricts a client's marker to the producer's open transaction. Returns `None` if none is open.
 fn limit(partition: &Partition, marker: &TransactionMarker) -> Result<Option<TransactionMarker>, ErrorCode> {
     if marker.result == TransactionResult::Commit {
         return Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);

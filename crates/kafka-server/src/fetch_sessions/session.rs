@@ -1,4 +1,4 @@
-//! One fetch session: the partitions of a client and the state of its last responses.
+//! One fetch session: a client's partitions and the state last sent to it.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 use super::FetchSessions;
 
-/// A partition, by the name or the id of its topic. The other one is empty.
+/// A partition, identified by either topic name or topic id. The unused one is empty.
 type PartitionKey = (Arc<str>, Uuid, i32);
 
 /// Returns the epoch after `epoch`.
@@ -53,12 +53,12 @@ struct SessionPartition {
     key: PartitionKey,
     request: FetchPartition,
     /// High watermark, last stable offset and log start offset in the last response. `None` if the
-    /// next response must contain them in any case.
+    /// next response must contain them regardless of changes.
     last_sent: Option<[i64; 3]>,
 }
 
-/// The client that can continue and end a session. A session of a follower shows how many records
-/// it has replicated, and one of a consumer which topics its user reads.
+/// The client that can continue and end a session. A follower's session reveals how many records it
+/// has replicated, and a consumer's session reveals which topics its user reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SessionOwner {
     /// A follower.
@@ -207,7 +207,7 @@ impl SessionState {
             || data.preferred_read_replica >= 0
             || data.diverging_epoch.epoch >= 0
             || data.diverging_epoch.end_offset >= 0;
-        // The end of an error must be reported, too.
+        // The client must also learn when the error clears.
         entry.last_sent = (!failed).then_some(offsets);
         if has_records && let Some(entry) = self.partitions.remove(position) {
             *position = self.next_position;
@@ -228,7 +228,7 @@ impl FetchContext {
         FetchResponse { session_id, ..FetchResponse::default() }
     }
 
-    /// Completes a full response: removes partitions without news and sets the session id.
+    /// Completes a full response: removes unchanged partitions and sets the session id.
     pub(crate) fn finish(
         self,
         sessions: &FetchSessions,

@@ -15,7 +15,7 @@ use super::{Guard, Guarded, Verdict};
 const TOPIC: i8 = 2;
 const GROUP: i8 = 32;
 
-/// The message of a refused resource.
+/// The error message for a refused resource.
 const MESSAGE: &str = "missing permission for these settings";
 
 /// Returns the error if the client may not perform `operation` on the settings of a resource.

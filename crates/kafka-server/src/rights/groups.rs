@@ -194,7 +194,7 @@ impl Guarded for ConsumerGroupHeartbeatRequest {
         if !guard.group(Operation::Read, &self.group_id) {
             return refuse(DENIED, "missing Read permission on the group");
         }
-        // The handler limits the matches of a regular expression.
+        // The handler restricts which topics a regular expression can match.
         let mut names = self.subscribed_topic_names.iter().flatten();
         if !names.all(|name| guard.topic(Operation::Describe, name)) {
             return refuse(TOPIC_DENIED, "missing Describe permission on the topics");

@@ -36,7 +36,7 @@ fn refuse(
             || guard.permissions().may_create_topic(name));
     (!is_allowed).then(|| MetadataResponseTopic {
         error_code: DENIED,
-        // The response to an id must not reveal the name, and vice versa.
+        // The response to a lookup by id must not reveal the name, and vice versa.
         name: topic.name.clone(),
         topic_id: topic.topic_id,
         topic_authorized_operations: OPERATIONS_NOT_REQUESTED,

@@ -22,12 +22,12 @@ use crate::{
     errors,
 };
 
-/// First version with which the coordinator adds the partition to the transaction. With older
-/// versions, clients have added it themselves.
+/// First version in which the coordinator adds the partition to the transaction. With older
+/// versions, clients add it themselves.
 const ADDS_PARTITIONS_SINCE: i16 = 12;
 
-/// The maximum time until a transaction begins. Later requests of the connection wait in the
-/// meantime. After this time, the client sends the batch again.
+/// The maximum time to wait for a transaction to begin. Later requests on the connection wait in
+/// the meantime. After this time, the client sends the batch again.
 const BEGIN_WAIT: Duration = Duration::from_secs(3);
 
 /// The partition of a transactional batch, and the guard of the batch. `None`: the transaction is
@@ -42,9 +42,9 @@ struct TransactionalBatch<'a> {
     producer: ProducerStamp,
 }
 
-/// Begins the transaction in all partitions of a request to which the client may write, where it is
-/// not open yet. `topics` contains the topics of the request. Returns the results of transactional
-/// batches by the positions of their topic and their partition.
+/// Begins the transaction in each partition of the request that the client may write to and in
+/// which it is not open yet. `topics` contains the request's topics. Returns the results for the
+/// transactional batches, keyed by topic position and partition position.
 pub(super) async fn begin(
     context: &RequestContext,
     request: &ProduceRequest,
@@ -115,8 +115,8 @@ async fn begin_in_partition(
     }
 }
 
-/// Returns the code for a transaction that cannot begin. After retriable codes of the coordinator,
-/// older clients would search for another partition leader or fail.
+/// Returns the code for a transaction that cannot begin. If older clients received the
+/// coordinator's retriable codes, they would search for another partition leader or fail.
 fn begin_error(version: i16, code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::CONCURRENT_TRANSACTIONS if version >= ADDS_PARTITIONS_SINCE => code,
