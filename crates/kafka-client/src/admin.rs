@@ -14,7 +14,7 @@ use kafka_wire::{
 
 use crate::cluster::{Cluster, ClusterError};
 
-/// Timeout of the brokers for creating or deleting a topic.
+/// How long brokers may take to create or delete a topic.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The last version of DeleteTopics with a plain list of names.
@@ -29,7 +29,7 @@ pub struct NewTopic {
     pub partitions: Option<i32>,
     /// The number of replicas per partition; `None` for the cluster's default.
     pub replication_factor: Option<i16>,
-    /// Topic settings, by Kafka's names.
+    /// Topic settings, keyed by their Kafka names.
     pub configs: BTreeMap<String, String>,
 }
 
@@ -38,7 +38,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns an error if the cluster refuses. After a timeout or a lost connection, the topic may
-    /// exist nevertheless.
+    /// still have been created.
     pub async fn create_topic(&self, topic: &NewTopic) -> Result<(), ClusterError> {
         let configs = topic
             .configs
@@ -67,7 +67,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns an error if the cluster refuses. After a timeout or a lost connection, the topic may
-    /// be deleted nevertheless.
+    /// still have been deleted.
     pub async fn delete_topic(&self, name: &str) -> Result<(), ClusterError> {
         let connection = self.any().await?;
         let states = [DeleteTopicState { name: Some(name.to_owned()), ..DeleteTopicState::default() }];

@@ -26,8 +26,8 @@ impl Cluster {
     /// in this crate.
     ///
     /// # Errors
-    /// Returns an error if the leader refuses or does not respond. The records may be deleted
-    /// nevertheless.
+    /// Returns an error if the leader refuses or does not respond. The records may still have been
+    /// deleted.
     pub fn delete_records<'a>(
         &'a self,
         partition: &'a TopicPartition,

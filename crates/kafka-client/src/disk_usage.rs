@@ -17,7 +17,8 @@ pub struct DiskUsage {
     pub replicas: BTreeMap<TopicPartition, u64>,
     /// The free space in bytes; `None` if the broker does not report it.
     pub free_bytes: Option<u64>,
-    /// The free space of the data directory that has the most. Each replica is in one directory.
+    /// The free space in the data directory with the most free space. A replica cannot span
+    /// directories.
     pub largest_free_bytes: Option<u64>,
 }
 

@@ -1,6 +1,6 @@
 //! An incremental fetch session with a leader (KIP-227), used by followers and consumers. A request
 //! names only the partitions whose parameters changed and those to forget; the leader remembers the
-//! others. Its response contains only partitions with news.
+//! others. Its response contains only partitions that have changed.
 //!
 //! The offset in a follower's fetch asserts that the follower has stored all earlier records
 //! durably. A partition that a request omits repeats the last assertion, so the session always
@@ -78,7 +78,7 @@ impl FetchSession {
     }
 
     /// Whether this error means that the leader does not know the session or its state. After
-    /// [`on_error`](Self::on_error), the fetch can be repeated at once.
+    /// [`on_error`](Self::on_error), the fetch can be retried immediately.
     pub fn is_session_error(code: ErrorCode) -> bool {
         matches!(
             code,
@@ -94,8 +94,7 @@ impl FetchSession {
         *self = Self { id: self.id, ..Self::default() };
     }
 
-    /// Closes the session after an error of the whole request. The next request names all
-    /// partitions.
+    /// Closes the session after a request-level error. The next request names all partitions.
     pub fn on_error(&mut self, code: ErrorCode) {
         match code {
             // The leader has already closed the session.

@@ -23,7 +23,7 @@ use crate::{
 pub enum OffsetSpec {
     /// The offset of the first record.
     Earliest,
-    /// The end offset: the next record that becomes visible to consumers will have it.
+    /// The end offset, which the next record that becomes visible to consumers will have.
     Latest,
     /// The offset of the first record with this timestamp or a later one, in Unix milliseconds.
     Timestamp(i64),
@@ -107,8 +107,8 @@ impl Cluster {
         })
     }
 
-    /// Queries the leaders of all partitions at the same time, for at most `time_limit`. Offsets
-    /// that cannot be determined are missing in the result, so an unavailable leader does not delay
+    /// Queries the leaders of all partitions concurrently, for at most `time_limit`. Offsets that
+    /// cannot be determined are omitted from the result, so an unavailable leader does not delay
     /// others.
     pub async fn offsets_within(
         &self,

@@ -119,8 +119,8 @@ impl Cluster {
 
 /// Returns the name and the values of a setting. Omits secret values and unknown sources.
 ///
-/// Apache Kafka reports no synonym for some effective values, such as a `retention.ms` that follows
-/// from `log.retention.hours`.
+/// Apache Kafka reports no synonym for some effective values, such as a `retention.ms` that is
+/// derived from `log.retention.hours`.
 fn values(config: DescribeConfigsResourceResult) -> (String, Vec<ConfigValue>) {
     let value = |value: Option<String>, source| {
         Some(ConfigValue { value: value?, source: ConfigSource::from_code(source)? })

@@ -7,8 +7,8 @@ use transport::{Listener, Socket};
 
 use crate::tasks::StopSignal;
 
-/// The pause after an `accept` that failed because of missing descriptors or memory. Retrying at
-/// once would only use CPU time. The situation improves when connections close.
+/// The pause after an `accept` that failed for lack of file descriptors or memory. Retrying
+/// immediately would only waste CPU time. The situation improves when connections close.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The minimum time between two warnings about connections that were not accepted.

@@ -23,13 +23,14 @@ use transport::simulation;
 /// task.
 ///
 /// # Panics
-/// Panics outside of a tokio runtime. A panic of the work continues in the future.
+/// Panics outside of a tokio runtime. If `work` panics, the panic is propagated to the returned
+/// future.
 pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> BlockingWork<T> {
     let task = start(Box::new(move || -> AnyResult { Box::new(work()) }));
     BlockingWork { task: Some(task), result: PhantomData }
 }
 
-/// Hides the type of a result from tokio, whose code for tasks is then compiled only once.
+/// Erases the result type, so that tokio's task code is compiled only once.
 type AnyResult = Box<dyn Any + Send>;
 
 #[expect(clippy::disallowed_methods, reason = "the owner of the task is the returned future")]
@@ -45,8 +46,8 @@ pub fn has_threads() -> bool {
 
 /// Waits for the result of blocking work.
 ///
-/// The end of the process cancels work that has not started. This future then never completes, and
-/// the runtime drops it together with its task.
+/// Process shutdown cancels work that has not started. This future then never completes, and the
+/// runtime drops it together with its task.
 #[derive(Debug)]
 #[must_use = "errors in the result would be lost"]
 pub struct BlockingWork<T> {

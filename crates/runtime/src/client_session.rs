@@ -1,7 +1,7 @@
 //! [`ClientSession`]: the client of a Kafka connection or of an HTTP request.
 //!
 //! Only authenticators create a [`Principal`]: this file and the crate `access`. Clients that have
-//! neither a certificate nor logged in are `User:ANONYMOUS`.
+//! no certificate and have not logged in are `User:ANONYMOUS`.
 
 use std::{
     fmt,
@@ -17,8 +17,8 @@ use transport::{PeerCertificate, Stream};
 
 use crate::authorizer::Login;
 
-/// The maximum length of the name and of the version of the client software, in characters. Logs
-/// contain them.
+/// The maximum length of the client software's name and version, in characters. Both appear in
+/// logs.
 const SOFTWARE_CHARS_MAX: usize = 100;
 
 /// How often a connection checks whether the credentials of its client still exist.
@@ -52,7 +52,7 @@ impl ConnectionIdentity {
         self.peer_certificate.as_deref().is_none_or(transport::is_valid)
     }
 
-    /// Waits until the certificate of the client expires or is revoked.
+    /// Waits until the client's certificate expires or is revoked.
     pub(crate) async fn certificate_end(&self) {
         if self.peer_certificate.is_none() {
             std::future::pending::<()>().await;
@@ -82,7 +82,7 @@ pub struct ClientSession {
     software: OnceLock<ClientSoftware>,
 }
 
-/// The software of a client, as the client names it.
+/// The client's software, as the client reports it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientSoftware {
     /// The name, for example `librdkafka`.
@@ -112,8 +112,8 @@ impl ClientSession {
         }
     }
 
-    /// Returns the session of the user in the certificate of the connection. `Ok(None)`: it has no
-    /// certificate.
+    /// Returns the session of the user that the connection's certificate names, or `Ok(None)` if
+    /// the connection has no certificate.
     pub(crate) fn with_certificate_name(
         &self,
         names: &CertificateNames,
@@ -129,8 +129,8 @@ impl ClientSession {
         Self { principal, roles, login: Some(login), ..self.clone() }
     }
 
-    /// Returns the session of a user whose request `broker` has forwarded. The certificate of the
-    /// connection names this broker.
+    /// Returns the session of a user whose request `broker` has forwarded. The connection's
+    /// certificate names this broker.
     pub(crate) fn forwarded_by_node(&self, broker: BrokerId, user: ForwardedUser) -> Self {
         Self {
             listener: self.listener.clone(),
@@ -171,13 +171,13 @@ impl ClientSession {
         self.connection.is_encrypted
     }
 
-    /// Whether the password of a client can be sent: the connection is encrypted, or stays on this
+    /// Whether a client can safely send its password: the connection is encrypted or local to this
     /// machine.
     pub fn is_private(&self) -> bool {
         self.is_encrypted() || self.peer.ip().to_canonical().is_loopback()
     }
 
-    /// Returns the process of this cluster that the certificate of the connection names.
+    /// Returns the process of this cluster that the connection's certificate names.
     pub fn node(&self) -> Option<ClusterMember> {
         self.connection.node
     }
@@ -206,7 +206,7 @@ impl ClientSession {
         &self.principal
     }
 
-    /// Returns the roles from the OIDC token of the user. All other roles are in the metadata.
+    /// Returns the roles from the user's OIDC token. All other roles are in the metadata.
     pub fn roles(&self) -> &[RoleName] {
         &self.roles
     }

@@ -7,7 +7,7 @@ use transport::simulation;
 
 /// Returns the wall clock time in Unix milliseconds, or 0 before 1970.
 ///
-/// Use it for records and for people. Use [`MonotonicClock`] for timeouts, and
+/// Use it for records and for display. Use [`MonotonicClock`] for timeouts, and
 /// [`RunningClock`](crate::RunningClock) for the sessions of clients.
 pub fn unix_ms() -> u64 {
     if let Some(host) = simulation::current_host() {
@@ -21,8 +21,8 @@ pub fn timestamp_ms() -> i64 {
     i64::try_from(unix_ms()).unwrap_or(i64::MAX)
 }
 
-/// Returns the wall clock time in Unix microseconds, or 0 before 1970. For events that people
-/// compare.
+/// Returns the wall clock time in Unix microseconds, or 0 before 1970. Use it for events whose
+/// times operators compare.
 pub fn unix_us() -> u64 {
     if let Some(host) = simulation::current_host() {
         return host.unix_ms().saturating_mul(1_000);

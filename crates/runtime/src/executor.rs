@@ -10,7 +10,7 @@ use crate::{
 /// Runs `main` to completion on a runtime with `worker_threads` threads, which the environment
 /// variable `DMQ_WORKER_THREADS` overrides.
 ///
-/// Raises the limit of open files first. Returns without waiting for blocking work that is still
+/// Raises the open file limit first. Returns without waiting for blocking work that is still
 /// running.
 ///
 /// # Errors

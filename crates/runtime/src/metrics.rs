@@ -17,7 +17,8 @@ use crate::{security::TlsCollector, spans::SpanMetrics};
 /// The `Content-Type` of the text that [`Metrics::encode`] returns.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// All metrics of a process. Cheap to clone. Created once, after all parts have registered theirs.
+/// All metrics of a process. Cheap to clone. Created once, after all components have registered
+/// their metrics.
 #[derive(Debug, Clone)]
 pub struct Metrics {
     registry: Arc<Registry>,

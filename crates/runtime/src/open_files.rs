@@ -1,7 +1,7 @@
-//! The limit of open files (`ulimit -n`), and its division between the parts of a server.
+//! The open file limit (`ulimit -n`), and how it is divided among the parts of a server.
 //!
-//! Connections, logs and jobs all need file descriptors. Without a division, one of them could use
-//! all descriptors. For example, a topic with many partitions would block every client.
+//! Connections, logs and jobs all need file descriptors. Without separate budgets, one of them
+//! could use all descriptors. For example, a topic with many partitions would block every client.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 

@@ -1,4 +1,4 @@
-//! Child processes that end when their parent dies, even if it crashes.
+//! Child processes that exit when their parent dies, even if it crashes.
 //!
 //! The parent sets [`PARENT_PID_VAR`] for the child. The child calls [`die_with_parent`] at the
 //! start of `main`. On Linux, the kernel then sends SIGKILL to the child when the parent dies

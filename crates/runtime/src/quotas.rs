@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::{ClientSession, clock};
 
-/// The start of the client ids of brokers.
+/// The prefix of the client ids that brokers use.
 pub const BROKER_CLIENT_IDS: &str = "dmq-broker-";
 
 /// The keys that limit at least one client.
@@ -147,8 +147,8 @@ impl QuotaLimiter {
         self.quotas().effective(key, client.principal().name().user(), client_id)
     }
 
-    /// Whether the client is a node of this cluster. A broker that forwards the request of a user
-    /// has already counted it.
+    /// Whether the client is a node of this cluster. A broker that forwards a user's request has
+    /// already counted it.
     fn is_exempt(&self, client: &ClientSession, client_id: &str) -> bool {
         let has_broker_id = || {
             client_id.starts_with(BROKER_CLIENT_IDS)
@@ -181,8 +181,8 @@ pub fn percent_of_a_thread(time: Duration) -> f64 {
     time.as_secs_f64() * 100.0
 }
 
-/// Runs a future. Returns its result and the time that threads have spent on it, without waiting
-/// time.
+/// Runs a future. Returns its result and the time that threads have spent on it, excluding time
+/// spent waiting.
 pub async fn measure<F: Future>(future: F) -> (F::Output, Duration) {
     let mut future = pin!(future);
     let mut spent = Duration::ZERO;

@@ -26,7 +26,7 @@ const LINES_MAX: usize = 10_000;
 /// The maximum size of all lines in memory, in bytes (estimated).
 const BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The memory of a line without its texts, in bytes.
+/// The memory overhead of a line in bytes, excluding its strings.
 const LINE_BYTES: usize = 200;
 
 /// The default number of lines in a response.

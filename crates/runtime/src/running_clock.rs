@@ -12,17 +12,17 @@ use crate::clock;
 /// The time between two ticks.
 const TICK: Duration = Duration::from_millis(100);
 
-/// The maximum time that counts between two ticks. A session has at least one second, so most of it
-/// remains after a pause. On a slow machine the clock is slow, but it never stops.
+/// The maximum time that is counted between two ticks. A session lasts at least one second, so most
+/// of it remains after a pause. On a slow machine the clock runs slow, but it never stops.
 const STEP_MAX: Duration = Duration::from_millis(200);
 
-/// A pause of this length is logged.
+/// Pauses of at least this length are logged.
 const HELD_UP: Duration = Duration::from_secs(2);
 
 /// Measures the time during which this process runs, for the sessions and leases of its clients.
 ///
 /// While a process is paused, it cannot receive heartbeats and renewals. On the monotonic clock,
-/// all sessions could end when it continues, before it reads the requests that arrived meanwhile.
+/// all sessions could expire when it resumes, before it reads the requests that arrived meanwhile.
 /// [`Tasks::running_clock`](crate::Tasks::running_clock) returns the clock of a process. Clones
 /// share it.
 #[derive(Debug, Clone)]
@@ -50,7 +50,7 @@ impl RunningClock {
         clock::as_signed_ms(self.now())
     }
 
-    /// Returns the earliest moment at which the clock can show `time`, for
+    /// Returns the earliest moment at which the clock can reach `time`, for
     /// `tokio::time::sleep_until`. Compare the time again afterwards: pauses delay it.
     pub fn earliest(&self, time: Duration) -> Instant {
         let remaining = time.saturating_sub(self.now());
@@ -62,7 +62,7 @@ impl RunningClock {
         self.earliest(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))
     }
 
-    /// Keeps the clock running. Does not end.
+    /// Keeps the clock running. Never returns.
     pub(crate) async fn run(&self) {
         loop {
             sleep(TICK).await;

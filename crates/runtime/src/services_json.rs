@@ -22,7 +22,7 @@ pub enum LoadError {
     Io {
         /// The file.
         path: PathBuf,
-        /// The error of the system.
+        /// The operating system error.
         source: io::Error,
         /// Where to find or how to create the file.
         advice: String,

@@ -1,4 +1,4 @@
-//! The end of a process: who requests it, and the reason.
+//! Process shutdown: how it is requested, and why.
 
 use std::{
     fmt,
@@ -47,7 +47,7 @@ impl fmt::Display for ShutdownReason {
     }
 }
 
-/// Requests the end of a process. Cheap to clone; clones share the same request.
+/// Requests the shutdown of a process. Cheap to clone; clones share the same request.
 #[derive(Debug, Clone, Default)]
 pub struct Shutdown {
     token: CancellationToken,
@@ -56,7 +56,7 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Creates a handle without a request.
+    /// Creates a handle on which no shutdown has been requested yet.
     pub fn new() -> Self {
         Self::default()
     }

@@ -94,7 +94,7 @@ pub enum TelemetryError {
         /// The reason.
         detail: String,
     },
-    /// Logging was initialized before.
+    /// Logging is already initialized.
     #[error("logging is already initialized in this process")]
     AlreadyInitialized,
 }
@@ -149,7 +149,7 @@ fn parse_filter(filter: &str) -> Result<Targets, TelemetryError> {
     if filter.trim().is_empty() {
         return Err(invalid("the filter is empty".to_owned()));
     }
-    // `Targets` would interpret an unknown level as a target that is logged completely.
+    // `Targets` would interpret an unknown level as a target with all levels enabled.
     for part in filter.split(',').filter(|part| !part.contains('=')) {
         LevelFilter::from_str(part.trim()).map_err(|_| invalid(format!("{part:?} is not a level")))?;
     }

@@ -34,7 +34,7 @@ const CHECKED_BYTES: u64 = 8 << 20;
 /// The local log of the partition.
 pub trait LocalLog: Send + Sync {
     /// Reads some batches, starting with the one that contains `from`. All of them end at or before
-    /// `limit`. Returns nothing if there are no such records.
+    /// `limit`. Returns nothing if no such records exist.
     fn read(&self, from: Offset, limit: Offset)
     -> impl Future<Output = Result<Vec<Bytes>, TierError>> + Send;
 
@@ -247,7 +247,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         Ok(())
     }
 
-    /// Writes an object and reads it back to verify it. Returns `None` if there are no records.
+    /// Writes an object and reads it back to verify it. Returns `None` if it would be empty.
     async fn write_object(
         &self,
         start: Offset,

@@ -1,7 +1,7 @@
 //! The memory limit for large buffers, shared by all encrypted connections of the process.
 //!
-//! Without this limit, clients that do not read their responses could use 256 kB for each
-//! connection. Connections that cannot reserve memory use small buffers, which are slower.
+//! Without this limit, clients that do not read their responses could use 256 kB per connection.
+//! Connections that cannot reserve memory use small buffers, which are slower.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

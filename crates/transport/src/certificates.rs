@@ -50,7 +50,7 @@ pub enum CertificateError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The error of the system.
+        /// The operating system error.
         source: io::Error,
     },
     /// The content of a file is invalid.
@@ -63,7 +63,7 @@ pub enum CertificateError {
     },
 }
 
-/// The end of the validity of a file.
+/// The expiry of a certificate file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateExpiry {
     /// The name of the file.
@@ -81,7 +81,7 @@ pub(crate) struct CertificateFiles {
     contents: BTreeMap<String, Vec<u8>>,
 }
 
-/// The certificates in use, and the settings of rustls that contain them.
+/// The certificates in use, and the rustls configurations built from them.
 pub(crate) struct Credentials {
     pub(crate) files: CertificateFiles,
     /// `None` for programs without a certificate of their own.
@@ -92,7 +92,7 @@ pub(crate) struct Credentials {
     users: Option<Arc<dyn ClientCertVerifier>>,
 }
 
-/// Without the keys.
+/// Omits the keys.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").field("directory", &self.files.directory).finish_non_exhaustive()
@@ -215,14 +215,14 @@ impl Credentials {
         Ok(Self { files, server: server.map(Arc::new), client: Arc::new(client), expiries, nodes, users })
     }
 
-    /// Returns the process that has these certificates, if the CA of the nodes has signed them.
+    /// Returns the process that has these certificates, if the node CA has signed them.
     pub(crate) fn identify(&self, certificates: &[CertificateDer<'_>]) -> Option<NodeName> {
         let (own, intermediates) = certificates.split_first()?;
         let name = node_name(own)?;
         self.nodes.verify_client_cert(own, intermediates, UnixTime::now()).ok().map(|_| name)
     }
 
-    /// Whether the list of revoked certificates contains a certificate.
+    /// Whether the revocation list contains a certificate.
     pub(crate) fn have_revoked(&self, certificates: &[CertificateDer<'_>], now: UnixTime) -> bool {
         let Some((own, intermediates)) = certificates.split_first() else { return false };
         std::iter::once(&self.nodes).chain(&self.users).any(|verifier| {
@@ -231,8 +231,8 @@ impl Credentials {
         })
     }
 
-    /// Returns the subject of a user's certificate, if the CA of the users has signed it. The form
-    /// is DER without the outer sequence.
+    /// Returns the subject of a user's certificate, if the user CA has signed it. The form is DER
+    /// without the outer sequence.
     pub(crate) fn identify_user(&self, certificates: &[CertificateDer<'_>]) -> Option<Vec<u8>> {
         let (own, intermediates) = certificates.split_first()?;
         self.users.as_ref()?.verify_client_cert(own, intermediates, UnixTime::now()).ok()?;
@@ -309,7 +309,7 @@ fn server_config(
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(Arc::new(clients))
         .with_single_cert(own.chain, own.key)?;
-    // A resumed session would not check whether the certificate of the client is still valid.
+    // A resumed session would not check whether the client's certificate is still valid.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(config)

@@ -1,8 +1,8 @@
-//! The end of the validity of a certificate. rustls checks it, but does not return it.
+//! Parses the expiry time of a certificate. rustls checks it, but does not return it.
 
 use common::der::{SEQUENCE, read, read_any};
 
-/// The tags of DER values on the way to the validity (RFC 5280, 4.1).
+/// The DER tags that lead to the validity field (RFC 5280, 4.1).
 const VERSION: u8 = 0xa0;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
@@ -27,7 +27,7 @@ pub(crate) fn not_after(certificate: &[u8]) -> Option<u64> {
 fn unix_seconds(tag: u8, text: &str) -> Option<u64> {
     let digits = text.strip_suffix('Z')?;
     let (century, rest) = match tag {
-        // Two digits mean 1950 to 2049.
+        // A two-digit year lies between 1950 and 2049.
         UTC_TIME if digits.get(..2)? >= "50" => (1900, digits),
         UTC_TIME => (2000, digits),
         GENERALIZED_TIME => (digits.get(..2)?.parse::<u64>().ok()? * 100, digits.get(2..)?),

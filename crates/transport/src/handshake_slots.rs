@@ -1,8 +1,8 @@
 //! [`HandshakeSlots`]: a limit for unfinished handshakes.
 //!
-//! Clients that have not logged in must not use much memory. A handshake needs up to 64 kB for
-//! messages of the client, which can send them slowly. If there are too many handshakes, the oldest
-//! one is closed, so that unfinished handshakes do not delay other clients.
+//! Clients that have not logged in must not use much memory. A handshake needs up to 64 kB for the
+//! client's messages, and the client can send them slowly. If there are too many handshakes, the
+//! oldest one is closed, so that unfinished handshakes do not delay other clients.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 /// The maximum number of unfinished handshakes.
 const SLOTS_MAX: usize = 2_000;
 
-/// The maximum number of unfinished handshakes of one network, so that it cannot displace those of
-/// other networks.
+/// The maximum number of unfinished handshakes from one network, so that it cannot displace those
+/// of other networks.
 const NETWORK_SLOTS_MAX: usize = 500;
 
 /// The handshakes in progress.

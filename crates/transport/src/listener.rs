@@ -1,4 +1,4 @@
-//! Listeners and accepted connections, of the operating system or of a simulation.
+//! Listeners and accepted connections, either real or simulated.
 
 use std::{future::poll_fn, io, net::SocketAddr};
 
@@ -37,7 +37,7 @@ impl Listener {
     /// Listens on `address`. Port 0 selects a free port.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         match simulation::current_host() {
             Some(host) => host.listen(address).map(Self::Simulated),
@@ -48,7 +48,7 @@ impl Listener {
     /// Accepts a connection. Returns it with the address of its client. Cancel safe.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub async fn accept(&self) -> io::Result<(Socket, SocketAddr)> {
         match self {
             Self::Tcp(listener) => {
@@ -64,7 +64,7 @@ impl Listener {
     /// The address of the port.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Tcp(listener) => listener.local_addr(),
@@ -77,7 +77,7 @@ impl ReservedPort {
     /// Reserves the port of `address`. Port 0 selects a free port, except in a simulation.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         if simulation::is_active() {
             return Ok(Self::Simulated(address));
@@ -93,7 +93,7 @@ impl ReservedPort {
     /// The address of the port.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Tcp(socket) => socket.local_addr(),
@@ -104,7 +104,7 @@ impl ReservedPort {
     /// Accepts connections from now on. Up to `backlog` connections can wait.
     ///
     /// # Errors
-    /// Returns the error of the system, for example if another process listens on the port.
+    /// Returns the I/O error, for example if another process listens on the port.
     pub fn listen(self, backlog: u32) -> io::Result<Listener> {
         match self {
             Self::Tcp(socket) => socket.listen(backlog).map(Listener::Tcp),
@@ -128,11 +128,10 @@ impl Socket {
         }
     }
 
-    /// Sends small packets without waiting for earlier acknowledgements. Simulated connections
-    /// always do.
+    /// Disables Nagle's algorithm (`TCP_NODELAY`). Simulated connections never delay small packets.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub fn set_nodelay(&self) -> io::Result<()> {
         match self {
             Self::Tcp(socket) => socket.set_nodelay(true),

@@ -1,4 +1,4 @@
-//! The user name and password with which this process logs in at servers.
+//! The user name and password with which this process logs in to servers.
 //!
 //! Like the certificates, they are set once at startup. Nodes do not need them, because their
 //! certificates identify them.
@@ -12,7 +12,7 @@ use crate::process::installed;
 
 static LOGIN: OnceLock<PasswordLogin> = OnceLock::new();
 
-/// A user name with a password or an API token. `Debug` does not show it.
+/// A user name with a password or an API token. `Debug` omits the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PasswordLogin {
     /// The name without `User:`.
@@ -27,13 +27,13 @@ impl fmt::Debug for PasswordLogin {
     }
 }
 
-/// Logs in at all servers with `login` from now on. Returns `false` if the process already has a
+/// Logs in to all servers with `login` from now on. Returns `false` if the process already has a
 /// login.
 pub fn log_in_as(login: PasswordLogin) -> bool {
     LOGIN.set(login).is_ok()
 }
 
-/// The name of the user as whom this process logs in with a password or a token.
+/// The user name with which this process logs in, if it uses a password or a token.
 pub fn login_user() -> Option<&'static str> {
     LOGIN.get().map(|login| login.user.as_str())
 }

@@ -35,7 +35,7 @@ pub fn installed() -> Option<&'static Arc<Tls>> {
 }
 
 /// Returns the URL of a cluster process with the scheme that clients must use. Configuration and
-/// metadata contain these URLs with `http://`, also if TLS is required.
+/// metadata contain these URLs with `http://`, even if TLS is required.
 pub fn client_url(url: &str) -> Cow<'_, str> {
     url_for(installed().map(|tls| tls.mode()), url)
 }
@@ -50,7 +50,7 @@ fn url_for(mode: Option<SecurityMode>, url: &str) -> Cow<'_, str> {
 /// Connects to `host`:`port`.
 ///
 /// # Errors
-/// Returns the error of the system or of the TLS handshake.
+/// Returns an error if connecting or the TLS handshake fails.
 pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
     if let Some(simulated) = simulation::current_host() {
         return simulated.connect(host, port).await.map(Stream::Simulated);
@@ -63,17 +63,18 @@ pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
 }
 
 /// Whether the process `member` of this cluster can be at the other end of a connection whose
-/// certificate names `peer`. Without a certificate, only if TLS is not required.
+/// certificate names `peer`. If the peer has no certificate, this is true only if TLS is not
+/// required.
 pub fn may_be(peer: Option<&NodeName>, member: ClusterMember) -> bool {
     installed().is_none_or(|tls| tls.may_be(peer, member))
 }
 
-/// Returns the process of this cluster that the certificate of a connection names.
+/// Returns the process of this cluster that a connection's certificate names.
 pub fn member(peer: Option<&NodeName>) -> Option<ClusterMember> {
     installed()?.member(peer?)
 }
 
-/// Whether the certificate of a client has neither expired nor been revoked.
+/// Whether a client's certificate has neither expired nor been revoked.
 pub fn is_valid(certificate: &PeerCertificate) -> bool {
     installed().is_none_or(|tls| tls.is_valid(certificate))
 }

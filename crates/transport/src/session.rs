@@ -4,7 +4,7 @@
 //!   request while the socket has no data.
 //! - Writes return when the data is encrypted. Only a flush ensures that it has been sent.
 //! - Some clients, and all processes that crash, disconnect without `close_notify`. This counts as
-//!   the end of the stream, because all protocols of the project contain lengths.
+//!   the end of the stream, because all of the project's protocols are length-delimited.
 
 use std::{
     io::{self, BufRead as _, IoSlice, Read, Write},
@@ -55,9 +55,9 @@ struct Session {
     received_memory: Option<BufferMemory>,
     /// The memory of encrypted bytes that have not been sent.
     unsent_memory: Option<BufferMemory>,
-    /// The number of decrypted bytes in the buffer of rustls.
+    /// The number of decrypted bytes in the rustls buffer.
     decrypted: usize,
-    /// Whether the peer sends no more data.
+    /// Whether the peer has finished sending.
     has_ended: bool,
 }
 
@@ -76,7 +76,7 @@ impl TlsStream {
         Self { socket, session, peer_name: None, peer_user: None, peer_certificate: None }
     }
 
-    /// Completes the handshake. `slots` limits the handshakes that compute at the same time, so
+    /// Completes the handshake. `slots` limits the handshakes that use the CPU concurrently, so
     /// that many new connections do not delay the existing ones.
     pub(crate) async fn handshake(&mut self, slots: &Semaphore) -> io::Result<()> {
         loop {
@@ -336,7 +336,7 @@ impl Session {
     }
 }
 
-/// The socket for rustls, without blocking.
+/// A non-blocking socket adapter for rustls.
 struct Socket<'a>(&'a TcpStream);
 
 impl Read for Socket<'_> {

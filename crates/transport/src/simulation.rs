@@ -178,7 +178,7 @@ impl SimulatedStream {
         }
     }
 
-    /// Written bytes are on their way at once.
+    /// Written bytes are sent immediately.
     pub(crate) fn poll_flush(&self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

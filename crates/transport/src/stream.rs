@@ -65,7 +65,7 @@ impl Stream {
     /// The address of the other end.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Plain(socket) => socket.peer_addr(),
@@ -90,7 +90,7 @@ impl Stream {
     /// connection breaks after `probes` checks without a response.
     ///
     /// # Errors
-    /// Returns the error of the system.
+    /// Returns the I/O error.
     pub fn set_keepalive(&self, idle: Duration, interval: Duration, probes: u32) -> io::Result<()> {
         let socket = match self {
             Self::Plain(socket) => socket,
@@ -106,7 +106,7 @@ impl Stream {
     }
 }
 
-/// The half of a [`Stream`] that receives.
+/// The read half of a [`Stream`].
 #[derive(Debug)]
 pub enum ReadHalf<'a> {
     /// Without TLS.
@@ -117,7 +117,7 @@ pub enum ReadHalf<'a> {
     Simulated(&'a SimulatedStream),
 }
 
-/// The half of a [`Stream`] that sends.
+/// The write half of a [`Stream`].
 #[derive(Debug)]
 pub enum WriteHalf<'a> {
     /// Without TLS.

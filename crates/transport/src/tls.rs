@@ -56,7 +56,7 @@ pub struct Tls {
     /// Whether connections have no certificate, even if the directory contains one for a user.
     is_anonymous: bool,
     credentials: RwLock<Arc<Credentials>>,
-    /// The number of changes of `credentials`.
+    /// The number of times that `credentials` has changed.
     generation: AtomicU64,
     /// Limits the handshakes that use the CPU at the same time.
     handshakes: Semaphore,
@@ -88,8 +88,9 @@ pub struct AcceptedConnections {
 /// The reason why a connection was not accepted.
 #[derive(Debug, Error)]
 pub enum AcceptError {
-    /// The client does not use TLS, but it is required. Never send a TLS alert to such a client:
-    /// old Java clients interpret it as a length and allocate that much memory (KAFKA-4090).
+    /// The client does not use TLS, although TLS is required. Never send a TLS alert to such a
+    /// client: old Java clients interpret it as a length and allocate that much memory
+    /// (KAFKA-4090).
     #[error("the client does not use TLS, which `security.mode` requires")]
     Plain(TcpStream),
     /// The client did not send any data.
@@ -102,7 +103,7 @@ pub enum AcceptError {
 
 impl Tls {
     /// Reads the certificates in `directory`. A server passes its name, which its certificate must
-    /// contain. Clients need only the certificate of the CA.
+    /// contain. Clients need only the CA certificate.
     ///
     /// # Errors
     /// Returns [`CertificateError`] if a file is missing or invalid.
@@ -168,7 +169,7 @@ impl Tls {
         self.mode
     }
 
-    /// Returns the file with the certificate of the CA.
+    /// Returns the path of the CA certificate.
     pub fn ca_file(&self) -> PathBuf {
         self.directory.join(CA_FILE)
     }
@@ -194,7 +195,7 @@ impl Tls {
         (peer.cluster_id == own.cluster_id).then_some(peer.member)
     }
 
-    /// Whether the certificate of a client has neither expired nor been revoked.
+    /// Whether a client's certificate has neither expired nor been revoked.
     pub fn is_valid(&self, certificate: &PeerCertificate) -> bool {
         self.is_valid_at(certificate, UnixTime::now())
     }
@@ -252,7 +253,7 @@ impl Tls {
 
     async fn accept_encrypted(&self, socket: TcpStream) -> io::Result<TlsStream> {
         let slot = self.slots.begin(socket.peer_addr()?.ip());
-        // Read before the credentials: if they change in between, the certificate of the client is
+        // Read before the credentials: if they change in between, the client's certificate is
         // checked again.
         let generation = self.generation.load(Ordering::Acquire);
         let credentials = self.credentials();
@@ -281,7 +282,7 @@ impl Tls {
     /// do not support TLS yet get a plain connection.
     ///
     /// # Errors
-    /// Returns the error of the system or of the handshake.
+    /// Returns an error if connecting or the TLS handshake fails.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<Stream> {
         let socket = open(host, port).await?;
         if self.mode == SecurityMode::Off
@@ -349,7 +350,7 @@ fn read_files(
     Ok(if is_anonymous { files.without_user() } else { files })
 }
 
-/// Opens a TCP connection without delay for small packets.
+/// Opens a TCP connection with `TCP_NODELAY`.
 pub(crate) async fn open(host: &str, port: u16) -> io::Result<TcpStream> {
     let socket = TcpStream::connect((host, port)).await?;
     socket.set_nodelay(true)?;

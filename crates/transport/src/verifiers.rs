@@ -22,9 +22,9 @@ pub(crate) fn node_name(certificate: &CertificateDer<'_>) -> Option<NodeName> {
 /// Accepts clients without a certificate, nodes, and the certificates of users.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    /// Accepts certificates that the CA of the nodes has signed.
+    /// Accepts certificates that the node CA has signed.
     nodes: Arc<dyn ClientCertVerifier>,
-    /// Accepts certificates that the CA of the users has signed.
+    /// Accepts certificates that the user CA has signed.
     users: Option<Arc<dyn ClientCertVerifier>>,
     /// The names of both CAs.
     issuers: Vec<DistinguishedName>,
@@ -113,7 +113,8 @@ impl ServerCertVerifier for ServerVerifier {
             self.servers.verify_server_cert(certificate, intermediates, server_name, ocsp_response, now);
         let (Some(own), Some(name)) = (&self.cluster_id, node_name(certificate)) else { return verified };
         match verified {
-            // The host name is checked last, after the issuer, the validity and the revocation.
+            // The host name is checked last, after the issuer, the validity period and the
+            // revocation status.
             Ok(_)
             | Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },

@@ -57,15 +57,15 @@ impl WebConnector {
         Ok(Self(Arc::new(config)))
     }
 
-    /// Connects to `host`:`port`. The caller limits the time.
+    /// Connects to `host`:`port`. The caller applies a timeout.
     ///
     /// # Errors
-    /// Returns the error of the system or of the handshake.
+    /// Returns an error if connecting or the TLS handshake fails.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<Stream> {
         self.encrypt(open(host, port).await?, host).await
     }
 
-    /// Encrypts a connection to `host`, which may lead through a proxy. The caller limits the time.
+    /// Encrypts a connection to `host`, which may go through a proxy. The caller applies a timeout.
     ///
     /// # Errors
     /// Returns the error of the handshake.

@@ -8,7 +8,7 @@ use crate::connection::RequestError;
 /// Metadata is missing, or a request failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ClusterError {
-    /// No known broker returned a useful response.
+    /// No known broker returned a usable response.
     #[error("no broker is available: {}", .errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     NoBroker {
         /// The error of each broker.

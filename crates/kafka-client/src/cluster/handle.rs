@@ -1,4 +1,4 @@
-//! The handle of a cluster: requests metadata when it is needed and shares connections.
+//! The cluster handle: requests metadata on demand and shares connections.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +25,7 @@ use crate::{
     versions::ApiVersions,
 };
 
-/// A cluster. Clones share metadata and connections, and are cheap.
+/// A cluster. Cheap to clone; clones share metadata and connections.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -35,8 +35,8 @@ pub struct Cluster {
 struct Inner {
     options: ClusterOptions,
     bootstrap: Vec<Address>,
-    /// Varies the pauses of this client, from 0 to 1. It is constant, so that operations that
-    /// failed together are also retried together.
+    /// This client's back-off jitter, from 0 to 1. It is constant, so that operations that failed
+    /// together are also retried together.
     jitter: f64,
     metadata: Mutex<Metadata>,
     refresh: SingleFlight<Result<(), ClusterError>>,
@@ -164,7 +164,8 @@ impl Cluster {
     /// it has none.
     ///
     /// # Errors
-    /// Returns an error if the partition does not exist or has no leader in time.
+    /// Returns an error if the partition does not exist or still has no leader when the timeout
+    /// expires.
     pub async fn await_leader(&self, topic: &str, partition: PartitionId) -> Result<Leader, ClusterError> {
         let mut retries = self.retries();
         loop {
@@ -270,7 +271,7 @@ impl Cluster {
         })
     }
 
-    /// Sends a request to any broker. If the response is not useful or takes longer than the
+    /// Sends a request to any broker. If the response is not usable or takes longer than the
     /// metadata timeout, tries the next broker.
     ///
     /// # Errors
@@ -365,7 +366,7 @@ impl Cluster {
         self.inner.metadata.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For an operation that may succeed later.
+    /// Starts the retry state for an operation that may succeed later.
     pub(crate) fn retries(&self) -> Retries {
         let deadline = Instant::now() + self.inner.options.max_block;
         Retries { cluster: self.clone(), deadline, failures: 0 }

@@ -20,7 +20,7 @@ pub(crate) struct MetadataRefresher {
     useless_attempts: u32,
 }
 
-/// Whether the refresh changed any metadata.
+/// The result of a refresh: whether it changed any metadata.
 pub(crate) type RefreshResult = Result<bool, ClusterError>;
 
 impl MetadataRefresher {
@@ -61,7 +61,7 @@ impl MetadataRefresher {
     ) -> impl Future<Output = RefreshResult> + Send + use<> {
         (self.is_refreshing, self.is_stale) = (true, false);
         if now > self.next_attempt + self.cluster.options().retry_backoff_max {
-            // The last attempt was long ago and had another cause.
+            // The last attempt was long ago and had a different cause.
             self.useless_attempts = 0;
         }
         self.next_attempt = now + self.cluster.backoff(self.useless_attempts + 1);

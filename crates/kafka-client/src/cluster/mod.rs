@@ -1,6 +1,6 @@
 //! The client's view of a cluster: brokers, topics, partition leaders and connections.
 //!
-//! `metadata` merges responses without I/O, `handle` requests them when they are needed.
+//! `metadata` merges responses without I/O; `handle` requests them when they are needed.
 
 mod error;
 mod handle;

@@ -9,7 +9,7 @@ use crate::connection::ConnectionOptions;
 pub struct ClusterOptions {
     /// Options of each connection.
     pub connection: ConnectionOptions,
-    /// Timeout of a metadata request. After it, the client asks another broker.
+    /// Timeout of a metadata request. When it expires, the client asks another broker.
     pub metadata_timeout: Duration,
     /// How long to wait for a topic or for the leader of a partition: `max.block.ms`.
     pub max_block: Duration,

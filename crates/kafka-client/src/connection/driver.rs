@@ -20,8 +20,8 @@ use transport::{ReadHalf, Stream, WriteHalf};
 use super::{RequestError, write_buffer::WriteBuffer};
 use crate::address::Address;
 
-/// The frame of a response or the error. Empty for a request without a response, once it is
-/// written.
+/// The response frame, or the error. For a request that expects no response, the frame is empty and
+/// is delivered once the request is written.
 pub(super) type ResponseResult = Result<Bytes, RequestError>;
 
 /// A request to write.
@@ -55,7 +55,7 @@ struct InFlightRequest {
 struct InFlightRequests {
     /// In the order of their responses.
     awaiting_response: VecDeque<InFlightRequest>,
-    /// Requests without a response. They are written together and complete then.
+    /// Requests that expect no response. They are written together and complete once written.
     awaiting_write: Vec<InFlightRequest>,
 }
 

@@ -1,4 +1,4 @@
-//! Errors of requests, which say whether the broker may have received the request.
+//! Request errors. Each one indicates whether the broker may have received the request.
 
 use std::sync::Arc;
 
@@ -6,9 +6,9 @@ use kafka_wire::{ApiKey, DecodeError, EncodeError};
 
 use crate::address::Address;
 
-/// A request without a valid response.
+/// A request failed to get a valid response.
 ///
-/// [`RequestError::was_not_received`] tells whether it is safe to repeat the request.
+/// [`RequestError::was_not_received`] tells whether it is safe to retry the request.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum RequestError {
     /// The connection failed before the first byte of the request was written.
@@ -53,7 +53,7 @@ pub enum RequestError {
         /// The API.
         api: ApiKey,
     },
-    /// The broker does not accept the login of this process.
+    /// The broker does not accept this process's credentials.
     #[error("broker {address} refused the login of `{user}`: {reason}")]
     Login {
         /// The broker.
@@ -69,7 +69,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Whether the broker certainly did not receive the request.
+    /// Whether it is certain that the broker did not receive the request.
     pub fn was_not_received(&self) -> bool {
         match self {
             Self::NotSent { .. } | Self::Version { .. } | Self::Login { .. } | Self::Encode(_) => true,

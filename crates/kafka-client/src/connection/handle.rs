@@ -29,8 +29,8 @@ use super::{
 };
 use crate::{address::Address, versions::ApiVersions};
 
-/// The version of ApiVersions that the client tries first, and the version in which a broker
-/// responds that does not support it (KIP-511).
+/// The ApiVersions version that the client tries first, and the version in which a broker responds
+/// if it does not support the first one (KIP-511).
 const API_VERSIONS: (i16, i16) = (4, 0);
 
 /// The reason for a refused login. Brokers do not distinguish unknown users from wrong passwords.
@@ -269,7 +269,7 @@ async fn receive(
     response: oneshot::Receiver<ResponseResult>,
     connection: &ConnectionState,
 ) -> Result<Bytes, RequestError> {
-    // The driver was dropped with the connection and may have written the request before.
+    // The driver was dropped with the connection and may already have written the request.
     response.await.unwrap_or_else(|_| {
         let (address, reason) = (connection.address.clone(), "the connection was closed".into());
         Err(RequestError::NoResponse { address, reason })

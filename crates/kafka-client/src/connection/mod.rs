@@ -1,7 +1,7 @@
 //! A connection to one broker. Requests are pipelined and responses arrive in the same order. Each
 //! request has a timeout; requests in flight and response sizes are limited.
 //!
-//! `handle` encodes requests and decodes responses, `driver` is the task that reads and writes the
+//! `handle` encodes requests and decodes responses; `driver` is the task that reads and writes the
 //! socket.
 
 mod driver;

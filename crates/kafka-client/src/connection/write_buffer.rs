@@ -16,7 +16,7 @@ impl WriteBuffer {
     /// Appends a frame.
     pub(super) fn push(&mut self, frame: &Frame) {
         for piece in frame.pieces() {
-            // Only responses of a broker contain records by reference.
+            // Only broker responses contain records by reference.
             if let Piece::Bytes(bytes) = piece {
                 self.length += bytes.len();
                 self.pieces.push_back(bytes);

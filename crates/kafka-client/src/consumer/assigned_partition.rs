@@ -15,7 +15,7 @@ pub(super) struct AssignedPartition {
     pub(super) is_fetching: bool,
     /// Whether an error stopped the partition until the next seek.
     pub(super) is_stopped: bool,
-    /// Fetch the partition without others, because a response for several partitions was too large.
+    /// Fetch the partition on its own, because a response for several partitions was too large.
     pub(super) fetch_alone: bool,
     pub(super) retry_at: Option<Instant>,
     /// Set while fetches fail.

@@ -12,7 +12,7 @@ use crate::cluster::ClusterError;
 /// called, and continues with the others.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ConsumeError {
-    /// The offset does not exist: its record is deleted or not written yet.
+    /// The offset does not exist: its record was deleted or has not been written yet.
     #[error("{topic}-{partition} has no offset {offset}")]
     OffsetOutOfRange {
         /// The topic.
@@ -34,7 +34,7 @@ pub enum ConsumeError {
         /// The error code from the broker.
         code: ErrorCode,
     },
-    /// The next batch is larger than a response may be.
+    /// The next batch exceeds the maximum response size.
     #[error(
         "{topic}-{partition} cannot be read at offset {offset}: the response with the next batch is \
          {size_bytes} bytes long; the maximum is {response_bytes_max}"

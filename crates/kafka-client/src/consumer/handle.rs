@@ -1,4 +1,4 @@
-//! The public handle of a consumer. It has at most one fetch per leader in flight, also while the
+//! The public handle of a consumer. It has at most one fetch per leader in flight, even while the
 //! caller processes records.
 
 use std::{
@@ -36,7 +36,7 @@ pub struct Consumer {
     /// Errors to return from [`next`](Self::next).
     pub(super) errors: VecDeque<ConsumeError>,
     pub(super) metadata: MetadataRefresher,
-    /// Rotates the order of partitions, so that each fetch begins with another one.
+    /// Rotates the order of partitions, so that each fetch begins with a different one.
     pub(super) turn: usize,
     pub(super) events: FuturesUnordered<BoxFuture<'static, ConsumerEvent>>,
 }
@@ -60,8 +60,8 @@ impl Consumer {
         }
     }
 
-    /// Adds partitions, which must not be assigned yet. If all starts are offsets, this does not
-    /// wait for partition leaders.
+    /// Adds partitions, which must not be assigned yet. If all start positions are explicit
+    /// offsets, this does not wait for partition leaders.
     ///
     /// # Errors
     /// Returns an error if a partition does not exist or its start offset cannot be looked up.

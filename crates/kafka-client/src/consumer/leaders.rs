@@ -59,8 +59,8 @@ pub(super) struct SentFetch {
 }
 
 impl Consumer {
-    /// Starts fetches from all idle leaders and refreshes metadata if necessary. Returns when to
-    /// call this again at the latest.
+    /// Starts fetches from all idle leaders and refreshes metadata if necessary. Returns the time
+    /// by which this must be called again.
     pub(super) fn start_fetches(&mut self) -> Option<Instant> {
         self.has_changed = false;
         let now = Instant::now();

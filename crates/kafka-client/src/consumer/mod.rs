@@ -1,7 +1,7 @@
 //! The consumer reads assigned partitions from given offsets.
 //!
 //! The position of a partition advances only over records that the consumer has returned. After a
-//! change of the leader, it continues at the same position. So no record is skipped or repeated.
+//! leader change, the consumer resumes at the same position, so no record is skipped or repeated.
 //!
 //! | module | contents |
 //! |---|---|

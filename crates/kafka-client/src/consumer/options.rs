@@ -9,7 +9,7 @@ use crate::offsets::OffsetSpec;
 /// Options of a consumer, with Kafka's names.
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
-    /// How long a broker may wait until there are `fetch.min.bytes`: `fetch.max.wait.ms`.
+    /// How long a broker may wait for `fetch.min.bytes` to accumulate: `fetch.max.wait.ms`.
     pub fetch_max_wait: Duration,
     /// `fetch.min.bytes`.
     pub fetch_min_bytes: usize,
@@ -71,6 +71,6 @@ impl IsolationLevel {
 pub enum StartAt {
     /// At this offset.
     Offset(Offset),
-    /// At an offset to look up. If no record is as late as the timestamp, at the end.
+    /// At an offset to look up. If all records are older than the timestamp, at the end of the log.
     Listed(OffsetSpec),
 }

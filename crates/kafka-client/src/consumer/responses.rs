@@ -64,8 +64,8 @@ impl Consumer {
                 session.restart();
             }
         }
-        // Repeat the fetch at once with a full request. An error for that one is treated like any
-        // other.
+        // Retry immediately with a full fetch request. If that one fails too, it is treated like
+        // any other error.
         let repeat_at_once = is_incremental && FetchSession::is_session_error(code);
         for target in &targets {
             match results.get(target) {

@@ -1,4 +1,4 @@
-//! Lists all groups, and reads and writes their offsets from outside. Backups use this.
+//! Lists all groups, and reads and writes their offsets without joining them. Backups use this.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,7 +77,7 @@ impl Cluster {
     }
 
     /// Returns the positions of a group in all partitions. Offsets in open transactions are not
-    /// part of them.
+    /// included.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not respond or refuses.
@@ -103,7 +103,7 @@ impl Cluster {
         Ok(offsets)
     }
 
-    /// Sets the positions of a group without members.
+    /// Sets the positions of an empty group.
     ///
     /// # Errors
     /// Returns [`ClusterError::Refused`] with `UNKNOWN_MEMBER_ID` if the group has members.

@@ -24,7 +24,7 @@ pub(super) fn assign(
 }
 
 /// Assigns consecutive partitions of each topic. If they cannot be divided evenly, the first
-/// members get one more.
+/// members get one extra partition.
 fn range(members: &Members, counts: &BTreeMap<String, i32>) -> BTreeMap<String, Partitions> {
     let mut assignments: BTreeMap<String, Partitions> =
         members.keys().map(|member| (member.clone(), Partitions::new())).collect();

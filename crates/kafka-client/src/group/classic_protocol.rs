@@ -105,7 +105,7 @@ async fn join(task: &MemberTask, assignor: Assignor) -> Result<JoinGroupResponse
     }
 }
 
-/// Sends a request that the coordinator answers when all members have joined. Sends heartbeats of
+/// Sends a request that the coordinator answers when all members have joined. Sends heartbeats for
 /// this generation in the meantime.
 async fn call_during_rebalance<R: Request>(
     task: &MemberTask,

@@ -59,7 +59,7 @@ pub(super) async fn run(task: &mut MemberTask) -> Interruption {
 }
 
 /// Sends a heartbeat and applies the target assignment. Returns early if the next heartbeat has
-/// news.
+/// changes to report.
 async fn step(task: &mut MemberTask, state: &mut ProtocolState) -> Result<(), Interruption> {
     let next = send_heartbeat(task, state).await?;
     // Looking up topic names must not delay the next heartbeat.
@@ -106,7 +106,7 @@ async fn heartbeats_until_revoked(
 async fn send_heartbeat(task: &MemberTask, state: &mut ProtocolState) -> Result<Instant, Interruption> {
     let mut failures = 0;
     loop {
-        // Until there is a response, it is uncertain what the coordinator knows.
+        // Until the response arrives, the coordinator's view of this member is unknown.
         let reported = state.reported.take();
         let build = |is_retry: bool| heartbeat_request(task, state, reported.as_ref().filter(|_| !is_retry));
         let response = task.call(build, |response| response.error_code).await?;

@@ -52,7 +52,7 @@ impl From<RequestError> for GroupError {
     }
 }
 
-/// Whether the error means that the broker is temporarily not available as coordinator.
+/// Whether the error means that the broker is temporarily unavailable as the coordinator.
 pub(super) fn is_temporary(code: ErrorCode) -> bool {
     matches!(
         code,

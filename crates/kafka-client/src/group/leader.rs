@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 #[derive(Debug)]
 pub(super) struct GroupLeader {
     members: Members,
-    /// The number of partitions of each subscribed topic. Topics that do not exist are missing.
+    /// The number of partitions of each subscribed topic. Topics that do not exist are omitted.
     counts: BTreeMap<String, i32>,
 }
 

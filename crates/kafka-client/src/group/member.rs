@@ -20,7 +20,7 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// The number of changes that wait for the caller.
+/// The maximum number of changes that are queued for the caller.
 const CHANGE_QUEUE_SIZE: usize = 16;
 
 /// The member epochs in the last heartbeat of a KIP-848 member. A static member uses the second
@@ -40,7 +40,7 @@ pub struct GroupMember {
     task: JoinSet<GroupError>,
 }
 
-/// A change of the member's assignment. Drop it when the change is carried out.
+/// A change of the member's assignment. Drop it once the change has been applied.
 #[derive(Debug)]
 pub struct AssignmentChange {
     /// The kind of the change.
@@ -54,7 +54,7 @@ pub struct AssignmentChange {
     pub(super) _done: oneshot::Sender<()>,
 }
 
-/// The kind of a change of the assignment.
+/// The kind of assignment change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeKind {
     /// The partitions are assigned to the member.
@@ -62,9 +62,9 @@ pub enum ChangeKind {
     /// The member must give up the partitions. Stop processing them before dropping the
     /// [`AssignmentChange`]. Until then, their offsets can be committed.
     Revoked,
-    /// The member has lost the partitions. Stop processing them at once; commits fail already. They
-    /// may include partitions whose revocation was pending, and partitions whose assignment was not
-    /// reported.
+    /// The member has lost the partitions. Stop processing them immediately; commits are already
+    /// being rejected. They may include partitions whose revocation was pending, and partitions
+    /// whose assignment was not reported.
     Lost,
 }
 
@@ -119,15 +119,16 @@ impl GroupMember {
     }
 
     /// Whether the member is in its group and owns its partitions at this moment. After a suspended
-    /// process resumes, this is `false` at once, while [`AssignmentChange`]s arrive later. Check it
-    /// before any operation that must not overlap with the next owner's; commits do so themselves.
+    /// process resumes, this is `false` immediately, whereas [`AssignmentChange`]s arrive later.
+    /// Check it before any operation that must not overlap with the next owner's; commits do so
+    /// themselves.
     pub fn is_in_group(&self) -> bool {
         self.membership.valid_identity().is_some()
     }
 
-    /// When the coordinator can assign the member's partitions to others, unless the member renews
-    /// its session before. After a loss of the assignment, this is the end of the lost session: the
-    /// [`AssignmentChange`] can arrive later.
+    /// The time at which the coordinator can assign the member's partitions to others, unless the
+    /// member renews its session first. After a loss of the assignment, this is the end of the lost
+    /// session: the [`AssignmentChange`] can arrive later.
     pub fn session_end(&self) -> Instant {
         self.membership.session_end()
     }
@@ -154,7 +155,7 @@ impl GroupMember {
     ///
     /// # Errors
     /// Returns an error if the member is not in its group, or if the coordinator rejects the commit
-    /// or does not respond. In the last case, the offsets may be committed nevertheless.
+    /// or does not respond. In the last case, the offsets may still have been committed.
     /// [`GroupError::is_retriable`] tells whether a retry may help.
     pub fn commit(
         &self,
@@ -163,8 +164,8 @@ impl GroupMember {
         let (link, identity) = (self.link.clone(), self.membership.valid_identity());
         let (group_id, instance_id) = (self.options.group_id.clone(), self.options.instance_id.clone());
         async move {
-            // A commit without an epoch would count as one from outside, which an empty group
-            // accepts.
+            // A commit without an epoch would count as a commit from a non-member, which an empty
+            // group accepts.
             let Some(identity) = identity else { return Err(GroupError::NotInGroup { group_id }) };
             offsets::commit(&link, &group_id, &identity, instance_id.as_deref(), &offsets).await
         }
@@ -184,7 +185,7 @@ impl GroupMember {
     }
 
     /// Leaves the group like Kafka's clients: a static member of a classic group sends nothing, and
-    /// one of a KIP-848 group announces that it will return. Does not retry.
+    /// a static member of a KIP-848 group announces that it will return. Does not retry.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not respond. It then removes the member after the

@@ -38,7 +38,7 @@ pub(super) struct MemberTask {
     pub(super) membership: Arc<Membership>,
     /// The partitions that the caller may process.
     pub(super) owned: Partitions,
-    /// For requests that the coordinator answers at once.
+    /// For requests that the coordinator answers immediately.
     pub(super) link: CoordinatorLink,
     /// For requests that the coordinator answers when all members have joined. They would delay
     /// others.
@@ -91,7 +91,7 @@ impl MemberTask {
     }
 
     /// Sends a request to the coordinator. Retries until a coordinator responds. The argument of
-    /// `request` is true if an earlier attempt may have been carried out.
+    /// `request` is true if an earlier attempt may have been processed.
     pub(super) async fn call<R: Request>(
         &self,
         request: impl Fn(bool) -> R,
@@ -147,8 +147,8 @@ impl MemberTask {
         drop(self.notify(ChangeKind::Assigned, assigned).await);
     }
 
-    /// Notifies the caller of a change. The returned receiver completes when the caller has carried
-    /// it out.
+    /// Notifies the caller of a change. The returned receiver completes when the caller has applied
+    /// it.
     pub(super) async fn notify(&self, kind: ChangeKind, partitions: Partitions) -> oneshot::Receiver<()> {
         let (done, is_done) = oneshot::channel();
         let (losses, epoch) = (self.membership.losses(), self.membership.identity().epoch);

@@ -2,7 +2,7 @@
 //!
 //! The coordinator removes a member when it has not received a request from it for a session
 //! timeout. The member measures the same time from when it *sent* the last successful request,
-//! which is earlier. So it stops before another member can start, unless the clocks of the
+//! which is earlier. It therefore stops before another member can start, unless the clocks of the
 //! processes run at different speeds. The clock continues while the process is suspended (SIGSTOP,
 //! a debugger, a frozen container), so the identity has expired when the process resumes.
 
@@ -39,7 +39,7 @@ struct State {
     identity: GroupIdentity,
     /// When the coordinator may assign the member's partitions to others. Only valid in an epoch.
     expires_at: Instant,
-    /// How often the member has lost its assignment.
+    /// The number of times that the member has lost its assignment.
     losses: u64,
 }
 
@@ -62,12 +62,12 @@ impl Membership {
         is_valid.then(|| state.identity.clone())
     }
 
-    /// When the current session ends, or the last one has ended.
+    /// When the current session ends, or when the last one ended.
     pub(super) fn session_end(&self) -> Instant {
         self.state.borrow().expires_at
     }
 
-    /// How often the member has lost its assignment.
+    /// The number of times that the member has lost its assignment.
     pub(super) fn losses(&self) -> u64 {
         self.state.borrow().losses
     }

@@ -8,20 +8,21 @@
 //! | `view` | [`GroupView`]: the members and offsets of a group, for clients outside it |
 //! | `member_task` | what both protocols share: the current assignment, requests, notifications |
 //! | `classic_protocol`, `consumer_protocol` | the two protocols |
-//! | `membership` | the member id and epoch, and until when they are valid |
+//! | `membership` | the member id and epoch, and how long they are valid |
 //! | `leader`, `assignor` | how the leader of a classic group assigns partitions |
 //! | `subscription` | data that members of a classic group exchange |
 //!
 //! **A member owns its partitions for a limited time.** It drops its assignment when the
 //! coordinator has not responded for a session timeout, measured from when the last successful
-//! request was sent. By then the coordinator may have assigned the partitions to other members. So
-//! no partition has two owners, unless the clocks of the processes run at different speeds.
+//! request was sent. By then the coordinator may have assigned the partitions to other members.
+//! Therefore, no partition has two owners, unless the clocks of the processes run at different
+//! speeds.
 //!
 //! **A member has up to three connections to the coordinator**, because responses on one connection
-//! arrive in order. Heartbeats are answered at once, commits when they are replicated, and joins
-//! when all members have joined. The connection for joins is open only during rebalances. Kafka's
-//! classic Java consumer has one connection and sends no heartbeats during a join; it relies on the
-//! coordinator to keep its partitions.
+//! arrive in order. Heartbeats are answered immediately, commits when they are replicated, and
+//! joins when all members have joined. The connection for joins is open only during rebalances.
+//! Kafka's classic Java consumer has one connection and sends no heartbeats during a join; it
+//! relies on the coordinator to keep its partitions.
 
 mod all_offsets;
 mod assignor;

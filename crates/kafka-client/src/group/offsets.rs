@@ -19,7 +19,7 @@ use crate::{coordinator_link::CoordinatorLink, offsets::TopicPartition};
 pub(super) const COMMIT_BY_NAME: i16 = 9;
 pub(super) const FETCH_BY_NAME: i16 = 9;
 
-/// The next offset to read of each partition.
+/// The next offset to read in each partition.
 pub(super) type Offsets = BTreeMap<TopicPartition, Offset>;
 
 /// Commits offsets as the given member, or with [`GroupIdentity::NONE`] from outside the group.

@@ -13,10 +13,9 @@ pub struct GroupOptions {
     pub topics: Vec<String>,
     /// The group protocol: `group.protocol`.
     pub protocol: GroupProtocol,
-    /// The coordinator removes a member that it has not received a heartbeat from for this long. In
-    /// the classic protocol the member chooses the timeout (`session.timeout.ms`). In the KIP-848
-    /// protocol the brokers do (`group.consumer.session.timeout.ms`), and this value must not be
-    /// longer.
+    /// The coordinator removes a member after this long without a heartbeat. In the classic
+    /// protocol the member chooses the timeout (`session.timeout.ms`). In the KIP-848 protocol the
+    /// brokers do (`group.consumer.session.timeout.ms`), and this value must not be longer.
     pub session_timeout: Duration,
     /// How long a rebalance waits for this member to revoke partitions: `max.poll.interval.ms`.
     pub rebalance_timeout: Duration,
@@ -45,7 +44,7 @@ pub enum Assignor {
 }
 
 impl Assignor {
-    /// Kafka's name of the assignor.
+    /// Kafka's name for the assignor.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Range => "range",

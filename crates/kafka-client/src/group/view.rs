@@ -82,11 +82,11 @@ impl GroupView {
         }
     }
 
-    /// Commits offsets for a group without members. Does not retry.
+    /// Commits offsets for an empty group. Does not retry.
     ///
     /// # Errors
     /// Returns an error if the coordinator rejects the request or does not respond. In the second
-    /// case, the offsets may be committed nevertheless.
+    /// case, the offsets may still have been committed.
     pub async fn commit(&self, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), GroupError> {
         offsets::commit(&self.link, &self.group_id, &GroupIdentity::NONE, None, offsets).await
     }

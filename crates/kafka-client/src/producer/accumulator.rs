@@ -92,7 +92,7 @@ impl Accumulator {
         topic.metadata = metadata;
     }
 
-    /// Resets the sequence numbers of all partitions. No batch may be unfinished.
+    /// Resets the sequence numbers of all partitions. All batches must be finished.
     pub(super) fn forget_sequences(&mut self) {
         self.queues().for_each(|(_, _, queue)| queue.forget_sequence());
     }

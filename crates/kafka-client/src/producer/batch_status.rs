@@ -14,7 +14,7 @@ pub(super) enum BatchStatus {
         /// Whether another broker may be the leader now.
         leader_changed: bool,
     },
-    /// The broker expects another sequence number.
+    /// The broker expects a different sequence number.
     OutOfOrder,
     /// The broker rejected the batch.
     Rejected {

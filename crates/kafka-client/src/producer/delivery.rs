@@ -39,7 +39,8 @@ impl Delivery {
     /// Waits for the result. Cancel safe.
     ///
     /// # Errors
-    /// Returns an error if the record is not known to be written; the error says whether it may be.
+    /// Returns an error if the write is not confirmed. The error indicates whether the record may
+    /// have been written.
     pub async fn acked(&self) -> Result<Ack, ProduceError> {
         self.ack(self.batch.outcome.wait().await)
     }
@@ -76,7 +77,8 @@ impl LastError {
         Self { reason: reason.into(), code: Some(code) }
     }
 
-    /// An error of a request that precedes the batches. Only a permanent refusal has a code.
+    /// An error from a request that must succeed before batches can be sent. Only a permanent
+    /// refusal has a code.
     pub(super) fn from_cluster(error: &ClusterError) -> Self {
         let code = match error {
             ClusterError::Refused { code, .. } if !code.is_retriable() => Some(*code),
@@ -85,7 +87,7 @@ impl LastError {
         Self { reason: error.to_string().into(), code }
     }
 
-    /// The description for people.
+    /// A human-readable description.
     pub(super) fn reason(&self) -> &Arc<str> {
         &self.reason
     }
@@ -135,12 +137,12 @@ impl BufferUsage {
         }
     }
 
-    /// Records that a record was not written. A transaction with such a record cannot commit.
+    /// Notes that a record could not be written. A transaction with such a record cannot commit.
     pub(super) fn record_failure(&self, error: &ProduceError) {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| error.clone());
     }
 
-    /// The first error of a record.
+    /// The first error that any record failed with.
     pub(super) fn failure(&self) -> Option<ProduceError> {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

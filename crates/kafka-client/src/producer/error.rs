@@ -1,4 +1,4 @@
-//! Errors of records that are not known to be written.
+//! Errors for records whose write was not confirmed.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use kafka_wire::ErrorCode;
 
 use crate::cluster::ClusterError;
 
-/// The record is not known to be written.
+/// The record's write was not confirmed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProduceError {
-    /// The broker rejected the record. It is not written.
+    /// The broker rejected the record. It was not written.
     #[error("partition {topic}-{partition} rejected the record: {code}{}", .message.as_ref().map(|text| format!(" ({text})")).unwrap_or_default())]
     Refused {
         /// The topic.
@@ -22,7 +22,7 @@ pub enum ProduceError {
         /// The error message from the broker.
         message: Option<Arc<str>>,
     },
-    /// No broker accepted the record in time. It is not written.
+    /// No broker accepted the record in time. It was not written.
     #[error("{topic}-{partition}: the record was not written: {reason}")]
     NotWritten {
         /// The topic.
@@ -34,7 +34,7 @@ pub enum ProduceError {
         /// The last error.
         reason: Arc<str>,
     },
-    /// The record may or may not be written.
+    /// The record may or may not have been written.
     #[error("{topic}-{partition}: it is unknown whether the record was written: {reason}")]
     Unknown {
         /// The topic.
@@ -44,7 +44,7 @@ pub enum ProduceError {
         /// The last error.
         reason: Arc<str>,
     },
-    /// The record is larger than a request may be. It was not sent.
+    /// The record exceeds the maximum request size. It was not sent.
     #[error("the record is about {size_bytes} bytes long; the maximum is {request_bytes_max}")]
     TooLarge {
         /// The estimated size.

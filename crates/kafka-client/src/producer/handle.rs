@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{cluster::Cluster, offsets::TopicPartition};
 
-/// Writes records. Clones share queues and connections, and are cheap. When the last clone is
+/// Writes records. Cheap to clone; clones share queues and connections. When the last clone is
 /// dropped, unfinished records fail; call [`Producer::flush`] first.
 #[derive(Debug, Clone)]
 pub struct Producer {
@@ -111,7 +111,7 @@ impl Producer {
         }
     }
 
-    /// The error because of which batches are being retried, with its partition.
+    /// The error that is causing batches to be retried, with its partition.
     pub fn retry_reason(&self) -> Option<String> {
         let mut accumulator = self.state.accumulator();
         let failing = accumulator
@@ -135,7 +135,7 @@ impl Producer {
     }
 }
 
-/// Counts a running flush, also if the caller cancels it.
+/// Counts a running flush, even if the caller cancels it.
 struct FlushGuard<'a>(&'a ProducerState);
 
 impl<'a> FlushGuard<'a> {

@@ -45,8 +45,8 @@ pub struct ProducerOptions {
     pub batch_bytes: usize,
     /// The maximum size of a request, and thus of a record: `max.request.size`.
     pub request_bytes_max: usize,
-    /// The memory for records without a result: `buffer.memory`. [`super::Producer::send`] waits
-    /// while it is full.
+    /// The memory for records that are waiting for a result: `buffer.memory`.
+    /// [`super::Producer::send`] waits while it is full.
     pub buffer_bytes: usize,
     /// The maximum number of requests in flight per broker:
     /// `max.in.flight.requests.per.connection`. Brokers detect duplicates among the last five

@@ -40,21 +40,20 @@ fn murmur2(data: &[u8]) -> u32 {
 pub(super) struct StickyPartitioner {
     /// The current partition.
     index: usize,
-    /// The size of the records that it has received since the last change.
+    /// The size of the records sent to the current partition since the last switch.
     bytes: usize,
 }
 
 impl StickyPartitioner {
-    /// Starts at a partition that depends on `seed`. With the same start everywhere, producers that
-    /// send less than a batch would all use the same partition.
+    /// Starts at a partition that depends on `seed`. If all producers started at the same
+    /// partition, those that send less than a batch would all use only that one.
     pub(super) fn new(seed: u32) -> Self {
         // `next` replaces an index that is out of range.
         Self { index: seed as usize, bytes: 0 }
     }
 
     /// The partition for a record of `size` bytes. Each partition receives about `batch_bytes`
-    /// before the next one. Partitions without a leader are skipped unless all are without a
-    /// leader.
+    /// before the next one. Partitions without a leader are skipped unless no partition has one.
     pub(super) fn next(
         &mut self,
         size: usize,

@@ -5,9 +5,9 @@
 //! order, regardless of the result of each batch.
 //!
 //! An idempotent producer numbers its records (KIP-98). A batch keeps its sequence numbers while it
-//! may have been written with them. If the broker expects other numbers than those of the oldest
-//! batch, earlier batches have expired or the broker has forgotten the producer. The producer then
-//! raises its epoch and renumbers all queued batches (KIP-360).
+//! may have been written with them. If the broker expects different numbers from those of the
+//! oldest batch, earlier batches have expired or the broker has forgotten the producer. The
+//! producer then bumps its epoch and renumbers all queued batches (KIP-360).
 
 use std::{
     collections::VecDeque,
@@ -22,9 +22,9 @@ use tokio::time::{Duration, Instant};
 use super::delivery::{BatchCompletion, Delivery, LastError};
 
 /// The number of recent batches per producer and partition among which a broker detects duplicates.
-/// A batch is sent only if it is among this many batches from the oldest unfinished one. After a
-/// change of the leader, the oldest one may still be at the former leader. The new leader must
-/// recognize a retry of it, however many other batches it has written.
+/// A batch is sent only if it is within this many batches of the oldest unfinished one. After a
+/// leader change, the oldest one may still be at the former leader. The new leader must recognize a
+/// retry of it, however many other batches it has written.
 const DEDUPLICATED_BATCHES: u64 = 5;
 
 /// The id and epoch of an idempotent producer.
@@ -290,9 +290,9 @@ impl PartitionQueue {
         self.not_before = self.not_before.max(Some(not_before));
     }
 
-    /// Requeues a batch for which the broker expects other sequence numbers. Returns whether it is
-    /// the oldest batch. If so, retrying earlier batches cannot help, and the partition needs new
-    /// numbers.
+    /// Requeues a batch for which the broker expects different sequence numbers. Returns whether it
+    /// is the oldest batch. If so, retrying earlier batches cannot help, and the partition needs
+    /// new numbers.
     pub(super) fn requeue_out_of_order(&mut self, batch: Batch, not_before: Instant) -> bool {
         let is_oldest = self.is_oldest(&batch);
         self.one_at_a_time = true;
@@ -300,7 +300,7 @@ impl PartitionQueue {
         is_oldest
     }
 
-    /// Whether no earlier batch than this one, which is in flight, is waiting or in flight.
+    /// Whether this in-flight batch is the oldest: no earlier batch is waiting or in flight.
     pub(super) fn is_oldest(&self, batch: &Batch) -> bool {
         self.in_flight <= 1 && self.waiting.front().is_none_or(|other| other.number > batch.number)
     }
@@ -317,8 +317,8 @@ impl PartitionQueue {
         self.waiting.iter_mut().for_each(Batch::clear_stamp);
     }
 
-    /// Resets the sequence numbers. The next batch gets an identity and begins at 0. No batch may
-    /// be unfinished.
+    /// Resets the sequence numbers. The next batch gets an identity and begins at 0. All batches
+    /// must be finished.
     pub(super) fn forget_sequence(&mut self) {
         self.sequence = None;
     }

@@ -33,7 +33,7 @@ pub(super) struct Sender {
     is_identifying: bool,
     is_adding_partitions: bool,
     metadata: MetadataRefresher,
-    /// Rotates the order of partitions, so that each request begins with another one.
+    /// Rotates the order of partitions, so that each request begins with a different one.
     turn: usize,
     events: FuturesUnordered<BoxFuture<'static, SenderEvent>>,
 }
@@ -328,7 +328,7 @@ impl Sender {
         }
     }
 
-    /// Finishes or requeues a batch according to the response of the broker.
+    /// Finishes or requeues a batch according to the broker's response.
     fn apply_result(&mut self, queue_id: QueueId, mut batch: Batch, result: Option<PartitionResult>) {
         let state = self.state.clone();
         let mut accumulator = state.accumulator();
@@ -464,7 +464,8 @@ impl Sender {
     }
 }
 
-/// Fails batches that have waited for too long, and all that wait in a transaction that aborts.
+/// Fails batches that have waited for too long, and all waiting batches of a transaction that is
+/// being aborted.
 fn fail_expired(state: &ProducerState, queue: &mut PartitionQueue, now: Instant) {
     let is_aborting = state.transaction.as_ref().is_some_and(|transaction| transaction.is_aborting());
     let deadline = if is_aborting { Some(now) } else { now.checked_sub(state.options.delivery_timeout) };
@@ -475,7 +476,7 @@ fn fail_expired(state: &ProducerState, queue: &mut PartitionQueue, now: Instant)
 }
 
 /// The identity to use after the sequence numbers of a partition with `identity` were out of order:
-/// the next epoch, unless another partition has raised it already. `None` if a new producer id is
+/// the next epoch, unless another partition has already bumped it. `None` if a new producer id is
 /// required.
 fn next_identity(
     current: Option<ProducerIdentity>,

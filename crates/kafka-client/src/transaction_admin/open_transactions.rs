@@ -1,7 +1,7 @@
 //! DescribeProducers and WriteTxnMarkers: transactions that are open in partitions.
 //!
-//! A transaction is hanging if it is open in a partition, but not according to its coordinator. It
-//! blocks `read_committed` consumers until an administrator aborts it.
+//! A transaction is hanging if it is open in a partition, but its coordinator does not consider it
+//! open. It blocks `read_committed` consumers until an administrator aborts it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -123,7 +123,7 @@ impl Cluster {
     }
 
     /// Aborts a transaction in one partition, without its coordinator. Use this only for hanging
-    /// transactions: others would lose a part of their records.
+    /// transactions: any other transaction would lose some of its records.
     ///
     /// # Errors
     /// Returns an error if the leader rejects the request or does not respond.

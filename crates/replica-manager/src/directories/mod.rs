@@ -21,9 +21,10 @@
 //! replicas leave the ISR, and `reconciler` creates them again in another directory as soon as the
 //! controllers and leaders no longer rely on them.
 //!
-//! # When data is removed Data is removed only if the deletion of exactly this topic id was
-//! **committed**. A topic's absence from the metadata is not sufficient. A broker learns about a
-//! deletion in one of two ways:
+//! # When data is removed
+//! Data is removed only if the deletion of exactly this topic id was **committed**. A topic's
+//! absence from the metadata is not sufficient. A broker learns about a deletion in one of two
+//! ways:
 //! - The `TOPIC_DELETED` event is among the deltas that it pulls.
 //! - After a long absence, it gets a full image without the topic. It then requests the history of
 //!   the topic from the controllers, and needs a `TOPIC_DELETED` event with this topic id.
@@ -34,9 +35,9 @@
 //! while the topic can be restored. If it is restored, the directory gets the name of the topic
 //! again.
 //!
-//! # Recovery of the metadata `stored_logs` lists all logs, even without metadata. The controllers
-//! then assign every replica with a log to its broker, so that a copy of the metadata that lacks a
-//! move deletes nothing.
+//! # Recovery of the metadata
+//! `stored_logs` lists all logs, even without metadata. The controllers then assign every replica
+//! with a log to its broker, so that a copy of the metadata that lacks a move deletes nothing.
 //!
 //! # Crashes
 //! A directory has no data before its `partition.metadata` is complete. A directory without this

@@ -9,7 +9,8 @@ use tokio::time::timeout;
 use super::recorder::{ENTRIES_MAX, lost_entries};
 use crate::{Authorizer, StopSignal};
 
-/// The time between two deliveries. Equal events during this time become one entry.
+/// The time between two deliveries. Identical events within this interval are merged into one
+/// entry.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The number of entries in a request.
@@ -18,7 +19,7 @@ const BATCH_ENTRIES: usize = 20;
 /// The maximum number of entries that wait while the audit log is not available.
 const WAITING_MAX: usize = 2 * ENTRIES_MAX;
 
-/// The time limit of the last delivery. During a shutdown, the audit log may be moving to another
+/// The timeout of the final delivery. During a shutdown, the audit log may be moving to another
 /// broker.
 const LAST_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -68,7 +69,7 @@ async fn send_all<F: Future<Output = bool>>(
     true
 }
 
-/// Replaces the oldest entries by their number if there are too many.
+/// If there are too many entries, replaces the oldest ones with a single entry that counts them.
 fn discard_excess(waiting: &mut VecDeque<AuditEntry>, process: &str) {
     let excess = waiting.len().saturating_sub(WAITING_MAX);
     if excess > 0 {

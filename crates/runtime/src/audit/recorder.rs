@@ -1,5 +1,5 @@
-//! [`AuditRecorder`]: merges equal events, so that a client that retries in a loop causes only one
-//! entry.
+//! [`AuditRecorder`]: merges identical events, so that a client that retries in a loop causes only
+//! one entry.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -12,15 +12,15 @@ use http_api::audit::{AuditActivity, AuditEntry};
 
 use crate::clock;
 
-/// The maximum number of entries until they are sent.
+/// The maximum number of entries that are collected between deliveries.
 pub(super) const ENTRIES_MAX: usize = 2_000;
 
-/// The maximum number of details of one client for each activity. Further events of this client are
-/// merged, so that it cannot displace those of others.
+/// The maximum number of distinct details per client and activity. Further events of this client
+/// are merged, so that it cannot displace those of others.
 const DETAILS_MAX: usize = 50;
 
-/// The maximum number of names with which one address tries to log in, although no such user
-/// exists. Further entries have no name, so that guesses cannot displace the events of others.
+/// The maximum number of unknown user names that are recorded for one address. Further entries omit
+/// the name, so that guessed names cannot displace other clients' events.
 const UNKNOWN_USERS_MAX: usize = 50;
 
 /// The detail of merged events.
@@ -36,12 +36,12 @@ pub struct AuditRecorder(Mutex<Events>);
 #[derive(Debug, Default)]
 struct Events {
     merged: BTreeMap<Event, Occurrences>,
-    /// The number of names in `merged` that do not exist, by address.
+    /// The number of unknown user names in `merged`, by address.
     unknown_users: BTreeMap<IpAddr, usize>,
     lost: u64,
 }
 
-/// The properties of an event. Equal events are merged.
+/// The properties of an event. Identical events are merged.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Event {
     activity: AuditActivity,

@@ -1,6 +1,6 @@
 //! Limits login attempts, to slow down password guessing.
 //!
-//! An attempt counts from the start of its check until the response to a failure, even if the
+//! A failed attempt counts from the start of its check until its response is sent, even if the
 //! client disconnects. A successful login does not count. Further attempts wait, so one network can
 //! try at most ten passwords per second for a user.
 
@@ -19,16 +19,16 @@ use crate::ClientSession;
 
 /// A limit for attempts.
 struct Limit {
-    /// The time that each attempt takes.
+    /// The time that each attempt is charged.
     cost: Duration,
-    /// The maximum time of all attempts that have not ended.
+    /// The maximum total time that can be charged for unfinished attempts.
     total_max: Duration,
 }
 
-/// The limit for attempts of one network to log in as one user.
+/// The limit for attempts from one network to log in as one user.
 const USER: Limit = Limit { cost: Duration::from_millis(100), total_max: Duration::from_secs(10) };
 
-/// The limit for all attempts of one network. It is higher, so that a client with an old password
+/// The limit for all attempts from one network. It is higher, so that a client with an old password
 /// does not delay other users with the same address.
 const NETWORK: Limit = Limit { cost: Duration::from_millis(10), total_max: Duration::from_secs(2) };
 
@@ -38,7 +38,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of remembered networks and users.
 const KEYS_MAX: usize = 10_000;
 
-/// A network, with the user as which it tries to log in. `None`: all users.
+/// A network, and the user that it tries to log in as. `None` means all users.
 type Key = (IpAddr, Option<PrincipalName>);
 
 /// The time at which all attempts of a network have ended.
@@ -49,12 +49,12 @@ pub(super) struct LoginAttempts(Mutex<BTreeMap<Key, Instant>>);
 #[derive(Debug)]
 pub struct LoginAttempt {
     charges: Vec<Charge>,
-    /// The time of the response if the login fails. It does not depend on the time of the check,
-    /// which could reveal whether the user exists.
+    /// When to respond if the login fails. It does not depend on the duration of the check, which
+    /// could reveal whether the user exists.
     response_at: Instant,
 }
 
-/// The time that an attempt takes.
+/// The time that is charged for an attempt.
 #[derive(Debug)]
 struct Charge {
     key: Key,

@@ -18,13 +18,13 @@ use tokio::{
 /// to this time.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The minimum time between two requests because of unknown keys. Anyone can send such tokens.
+/// The minimum time between two requests that unknown keys trigger. Anyone can send such tokens.
 const UNKNOWN_KEY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The pauses after failed requests.
+/// The back-off after failed requests.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(1), Duration::from_secs(60));
 
-/// The time limit of a request for the keys. Clients have more time for a login.
+/// The timeout of a key request. It is shorter than the time that clients have for a login.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Verifies the tokens of one issuer.
@@ -40,7 +40,7 @@ pub(super) struct TokenIssuer {
 #[derive(Debug, Clone)]
 struct IssuerKeys {
     keys: Arc<KeySet>,
-    /// Until this time, unknown keys cause no request.
+    /// Until this time, unknown keys do not trigger a request.
     next_request: Instant,
 }
 

@@ -14,10 +14,10 @@ use transport::WebConnector;
 
 use crate::blocking;
 
-/// The file with the CA of the issuer, in `security.directory`.
+/// The file in `security.directory` that contains the issuer's CA certificate.
 const CA_FILE: &str = "oidc-ca.crt";
 
-/// The path of the description of an issuer, after its URL.
+/// The path of the issuer's discovery document, relative to its URL.
 const DESCRIPTION: &str = "/.well-known/openid-configuration";
 
 /// The maximum size of a response.
@@ -30,7 +30,7 @@ pub(super) struct KeyRequest {
     pub(super) security_directory: PathBuf,
 }
 
-/// The description of an issuer (OpenID Connect Discovery 1.0).
+/// An issuer's discovery document (OpenID Connect Discovery 1.0).
 #[derive(Deserialize)]
 struct Description {
     issuer: String,

@@ -76,7 +76,7 @@ pub(super) struct PasswordChecks {
     slots: Arc<Semaphore>,
     /// A random key, so that the hashes in `valid` are useless outside of this process.
     salt: [Uuid; 2],
-    /// The users by a hash of their name and password, with the credential that accepted it.
+    /// The users, keyed by a hash of name and password, with the credential that accepted it.
     valid: Mutex<BTreeMap<Vec<u8>, (ScramCredential, Principal)>>,
 }
 
@@ -126,8 +126,8 @@ impl Authorizer {
         Some(Arc::new(identified))
     }
 
-    /// Verifies a user name with a password or an API token. Returns `None` if it is wrong. Call
-    /// [`Authorizer::begin_login`] before.
+    /// Verifies a user name with a password or an API token. Returns `None` if the credentials are
+    /// invalid. Call [`Authorizer::begin_login`] first.
     pub async fn log_in(&self, login: PlainLogin) -> Option<Login> {
         if let Some(token) = ApiToken::parse(login.password()) {
             let valid = self.log_in_with_token(&token);
@@ -217,7 +217,7 @@ impl Authorizer {
         Ok(Exchange::start(mechanism, first, credential, decoy, nonce))
     }
 
-    /// Returns the time at which the credential of a login expires, if it does.
+    /// Returns the time at which a login's credential expires, if it does.
     pub fn expires_at_ms(&self, login: &Login) -> Option<u64> {
         let digest = match &login.credential {
             Credential::Password { .. } => return None,
@@ -229,7 +229,7 @@ impl Authorizer {
         tokens.find(|token| token.secret.digest == *digest).map(|token| token.expires_at_ms)
     }
 
-    /// Checks whether the credentials of a client still exist. Otherwise its connection must end.
+    /// Checks whether a client's credentials still exist. If not, its connection must be closed.
     ///
     /// # Errors
     /// Returns the reason.
@@ -263,7 +263,7 @@ impl Authorizer {
     }
 }
 
-/// Returns a credential with which the password of a user can be compared.
+/// Returns a credential against which a user's password can be checked.
 fn password<'a>(users: &'a Users, name: &PrincipalName) -> Option<&'a ScramCredential> {
     let user = users.get(name)?;
     ScramMechanism::VALUES.into_iter().find_map(|mechanism| user.credential(mechanism))

@@ -44,7 +44,7 @@ pub struct Authorizer {
     policy: Policy,
     certificate_names: CertificateNames,
     rules: Box<dyn Fn() -> AccessRules + Send + Sync>,
-    /// Returns a number that differs after each change of the rules. `None`: unknown.
+    /// Returns a number that changes whenever the rules change, or `None` if it is unknown.
     rules_version: Box<dyn Fn() -> Option<u64> + Send + Sync>,
     /// For the mode `off`, which ignores all rules.
     no_rules: AccessRules,
@@ -112,7 +112,7 @@ impl Authorizer {
         self
     }
 
-    /// Lets connections keep their copy of the users and ACLs until `version` returns another
+    /// Lets connections keep their copy of the users and ACLs until `version` returns a different
     /// number. Otherwise, they read them for each check.
     #[must_use]
     pub fn with_rules_version(mut self, version: impl Fn() -> u64 + Send + Sync + 'static) -> Self {

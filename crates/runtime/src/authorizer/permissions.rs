@@ -35,27 +35,28 @@ struct PermissionCache {
 struct ClientRules {
     version: Option<u64>,
     acls: Acls,
-    /// The client with the roles that are stored with its user.
+    /// The client, with the roles that are stored for its user.
     subject: Subject,
 }
 
 impl Permissions {
-    /// Whether ACLs do not limit the client.
+    /// Whether the client is exempt from ACLs.
     pub fn is_unlimited(&self) -> bool {
         self.subject.name().is_none()
     }
 
-    /// The user. `None`: a client with all permissions.
+    /// The user. `None` for a client with all permissions.
     pub fn user(&self) -> Option<&PrincipalName> {
         self.subject.name()
     }
 
-    /// Whether the password or the token of the client is still valid. If not, long responses end.
+    /// Whether the client's password or token is still valid. If not, long-running responses are
+    /// ended.
     pub fn are_current(&self) -> bool {
         self.login.as_ref().is_none_or(|login| self.authorizer.is_valid(login))
     }
 
-    /// Waits until the password or the token of the client is changed, deleted or expires.
+    /// Waits until the client's password or token is changed, is deleted or expires.
     pub async fn login_end(&self) {
         if self.login.is_none() {
             std::future::pending::<()>().await;
@@ -74,7 +75,7 @@ impl Permissions {
     fn with_gate_in<T>(&self, mode: Mode, check: impl FnOnce(&mut Gate<'_>) -> T) -> T {
         let authorizer = self.authorizer.as_ref();
         if self.is_unlimited() {
-            // Nothing is denied or cached, so requests take no lock without authorization.
+            // Nothing is denied or cached, so requests take no lock if authorization is off.
             let (acls, mut cache) = (&authorizer.no_rules.acls, AllowedTopics::default());
             return check(&mut Gate::new(mode, &authorizer.policy, acls, &self.subject, &mut cache));
         }
@@ -182,20 +183,22 @@ impl Permissions {
         })
     }
 
-    /// Whether the client may create the topic `name`. The permission on the cluster is enough.
+    /// Whether the client may create the topic `name`. The corresponding cluster permission also
+    /// suffices.
     pub fn may_create_topic(&self, name: &str) -> bool {
         let topic = gate::Topic(name);
         self.is_unlimited() || self.with_gate(|gate| gate.check_or_cluster::<Create, _>(topic).is_ok())
     }
 
-    /// Whether the client may delete the topic `name`. The permission on the cluster is enough.
+    /// Whether the client may delete the topic `name`. The corresponding cluster permission also
+    /// suffices.
     pub fn may_delete_topic(&self, name: &str) -> bool {
         let topic = gate::Topic(name);
         self.is_unlimited() || self.with_gate(|gate| gate.check_or_cluster::<Delete, _>(topic).is_ok())
     }
 
-    /// Whether the client may write without duplicates: it may write to at least one topic, or has
-    /// the permission IdempotentWrite on the cluster.
+    /// Whether the client may use idempotent writes: it may write to at least one topic, or has the
+    /// permission IdempotentWrite on the cluster.
     pub fn may_write_anywhere(&self) -> bool {
         let is_allowed = |gate: &mut Gate<'_>| {
             gate.sees(Operation::IdempotentWrite, ResourceType::Cluster, CLUSTER_NAME)
@@ -217,7 +220,8 @@ impl Permissions {
         allowed.iter().fold(0, |set, operation| set | bit(operation))
     }
 
-    /// Whether a list may contain the group `id`. The permission on the cluster is enough.
+    /// Whether a list may contain the group `id`. The corresponding cluster permission also
+    /// suffices.
     pub fn sees_group(&self, id: &str) -> bool {
         self.sees(ResourceType::Cluster, CLUSTER_NAME) || self.sees(ResourceType::Group, id)
     }
@@ -228,8 +232,8 @@ impl Permissions {
         self.is_unlimited() || self.with_gate(sees)
     }
 
-    /// Removes the entries of a list whose keys the client may not see. Faster than
-    /// [`sees_key`](Self::sees_key) for each of them.
+    /// Removes the entries of a list whose keys the client may not see. Faster than calling
+    /// [`sees_key`](Self::sees_key) for each entry.
     pub fn retain_visible_keys<T>(&self, entries: &mut Vec<T>, key: impl Fn(&T) -> &str) {
         if !self.is_unlimited() {
             self.with_gate(|gate| {
@@ -253,8 +257,8 @@ impl Permissions {
 }
 
 impl Authorizer {
-    /// Returns the permissions of a client. Nodes have all permissions, even if they forward the
-    /// request of a user, because they have already checked it.
+    /// Returns the permissions of a client. Nodes have all permissions, even if they forward a
+    /// user's request, because they have already checked it.
     pub fn permissions(self: &Arc<Self>, session: &ClientSession) -> Permissions {
         let is_unlimited = self.mode == AuthorizationMode::Off || session.node().is_some();
         let subject = if is_unlimited {

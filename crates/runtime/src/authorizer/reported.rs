@@ -116,7 +116,7 @@ impl List {
 }
 
 impl Missing {
-    /// Whether the name can be in an ACL and in the output of a terminal.
+    /// Whether the name is valid in an ACL and safe to print to a terminal.
     fn is_valid(&self) -> bool {
         match self {
             Self::Acl(_, _, name) => {

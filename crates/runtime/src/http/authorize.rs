@@ -40,7 +40,7 @@ pub async fn authorize(State(authorizer): State<Arc<Authorizer>>, request: Reque
     };
     tokio::select! {
         response = next.run(Request::from_parts(parts, body)) => response,
-        // A request can wait for records after its user was deleted.
+        // A request can still be waiting for records when its user is deleted.
         () = permissions.login_end() => {
             let detail = "the password or token was changed, was deleted or expired during the request";
             refuse(Problem::new(ErrorCode::NotAuthenticated, detail))
@@ -73,8 +73,8 @@ impl Permissions {
 }
 
 impl Permissions {
-    /// Requires the permission that a new value of a group's setting needs: Write on the topic to
-    /// which brokers will write the dead letters.
+    /// Checks the permission that is required to set a group setting to this value: Write on the
+    /// topic to which brokers will write the dead letters.
     ///
     /// # Errors
     /// Returns PERMISSION_DENIED.
@@ -104,7 +104,7 @@ impl Permissions {
     /// # Errors
     /// Returns PERMISSION_DENIED, whether or not the key exists.
     pub fn require_key(&self, operation: Operation, key: &str) -> Result<(), Problem> {
-        // A mirror copies with the permissions of a broker, also after the mode `report` has ended.
+        // A mirror copies with the permissions of a broker, even after the mode `report` has ended.
         if operation == Operation::Write && key.starts_with(MIRROR_KEYS) && !self.may_change_access() {
             return Err(self.denied(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME));
         }
@@ -218,7 +218,7 @@ fn lacking_any_key(user: &str, operation: Operation) -> Problem {
     lacking(&format!("{operation} on at least one key"), &format!("a command such as `{command}`"))
 }
 
-/// Returns the problem of a user who lacks permissions on a resource, with the commands that add
+/// Returns the error for a user who lacks permissions on a resource, with the commands that grant
 /// them.
 fn denied(user: &str, operations: &[Operation], resource_type: ResourceType, name: &str) -> Problem {
     let resource = match resource_type {

@@ -53,11 +53,11 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(super) struct Service {
     pub(super) router: Router,
-    /// The names under which clients can call this server.
+    /// The host names by which clients can reach this server.
     pub(super) hosts: KnownHosts,
 }
 
-/// How long a request may still run after the certificate of the client has become invalid.
+/// How long a request may still run after the client's certificate has become invalid.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// The response to a client without TLS if TLS is required.
@@ -109,7 +109,7 @@ pub(super) async fn serve(
         respond(service.clone(), request, client.clone(), limits.body_stall_timeout, active)
     });
     let connection = http1::Builder::new()
-        // hyper reads the clock of the machine for this header.
+        // hyper reads the machine's real clock for the `Date` header.
         .auto_date_header(!simulation::is_active())
         .serve_connection(TokioIo::new(transport), service);
     let mut connection = std::pin::pin!(connection);
@@ -184,7 +184,7 @@ fn session<B>(request: &Request<B>, peer: SocketAddr, identity: ConnectionIdenti
     session
 }
 
-/// Changes the URLs of nodes in the headers for a client that uses TLS. In `services.json`, they
+/// Rewrites the URLs of nodes in the headers for a client that uses TLS. In `services.json`, they
 /// begin with `http://`.
 fn encrypt_urls(response_headers: &mut HeaderMap) {
     for name in [LOCATION, HeaderName::from_static(headers::CONTROLLER_URL)] {
@@ -240,7 +240,7 @@ struct TimeoutStream {
     limits: HttpLimits,
     activity: Arc<Activity>,
     timer: Pin<Box<Sleep>>,
-    /// The state of the reader, the number of requests when it began, and the time when it began.
+    /// The reader's state, with the request count and the time at which that state began.
     state: (ReadState, u64, Instant),
     /// The time left for the client to read. Present only while a write is pending.
     write_timeout: Option<Pin<Box<Sleep>>>,
@@ -290,8 +290,8 @@ impl TimeoutStream {
             (ReadState::Head, _, since) => (since + header_timeout, Some("request head too slow")),
             (ReadState::Idle, 0, since) => (since + header_timeout, Some("no request")),
             (ReadState::Idle, _, since) => (since + idle_timeout, Some("idle for too long")),
-            // This is not an error. But hyper keeps a read pending and may not read again after it
-            // has sent the response. The timer wakes it.
+            // This deadline is not an error. However, hyper keeps a read pending and may not read
+            // again after it has sent the response. The timer wakes it.
             (ReadState::Active, _, since) => (since + idle_timeout, None),
         }
     }

@@ -5,10 +5,10 @@ use http_api::{ErrorCode, Problem};
 
 use super::ProblemResponse;
 
-/// The maximum number of characters of a path that a response repeats.
+/// The maximum number of characters of a path that a response echoes.
 const SHOWN_CHARS_MAX: usize = 200;
 
-/// Returns the response for an unknown path. `hint` says where to continue.
+/// Returns the response for an unknown path. `hint` suggests what to try instead.
 pub fn path_not_found(uri: &Uri, hint: &str) -> ProblemResponse {
     let path = shorten(uri);
     Problem::new(ErrorCode::NotFound, format!("there is nothing at `{path}`; {hint}"))

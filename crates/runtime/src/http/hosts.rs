@@ -1,6 +1,6 @@
-//! Rejects requests that web pages of other sites make.
+//! Rejects cross-site requests from web pages.
 //!
-//! A browser sends requests of any page to any address that the machine can reach, including
+//! A browser sends requests from any page to any address that the machine can reach, including
 //! `localhost`. Two checks detect them, because a page cannot change these headers:
 //!
 //! - `Origin` and `Sec-Fetch-Site` identify the site of the page. Only pages of this server can
@@ -33,11 +33,11 @@ const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const SEC_FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 
-/// The maximum number of characters of a header that responses and log lines repeat.
+/// The maximum number of characters of a header that responses and log lines echo.
 const SHOWN_CHARS_MAX: usize = 200;
 
-/// The host names under which clients can call this server. IP addresses, `localhost` and names
-/// below `.localhost` are always allowed, because an attacker cannot control their resolution.
+/// The host names by which clients can reach this server. IP addresses, `localhost` and subdomains
+/// of `.localhost` are always allowed, because an attacker cannot control their resolution.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KnownHosts {
     patterns: Arc<BTreeSet<HostPattern>>,
@@ -45,7 +45,7 @@ pub struct KnownHosts {
     allows_links: bool,
 }
 
-/// A host name such as `dmq.example.com`, or `*.example.com` for all names below `example.com`.
+/// A host name such as `dmq.example.com`, or `*.example.com` for all subdomains of `example.com`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPattern(String);
 

@@ -14,10 +14,10 @@ use serde_path_to_error::{Path, Segment};
 
 use super::{HttpLimits, ProblemResponse};
 
-/// The maximum number of characters of an invalid value that a response repeats.
+/// The maximum number of characters of an invalid value that a response echoes.
 const SHOWN_CHARS_MAX: usize = 200;
 
-/// The fields whose values no response repeats.
+/// The fields whose values are never echoed in a response.
 const SECRET_FIELDS: [&str; 2] = ["password", SECRET_KEY];
 
 /// The maximum size of JSON bodies, in bytes. To set it for some routes, add it as a layer with
@@ -143,8 +143,8 @@ fn is_secret(path: &Path) -> bool {
     })
 }
 
-/// Returns the error for a body that is not valid JSON. If the content type is another one, the
-/// error says so, except for the type that `curl -d` sets.
+/// Returns the error for a body that is not valid JSON. If the content type is not JSON, the error
+/// says so, except for the type that `curl -d` sets.
 fn invalid_json(error: &serde_json::Error, headers: &HeaderMap) -> ProblemResponse {
     let media_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("");
     let essence = media_type.split(';').next().unwrap_or("").trim().to_ascii_lowercase();
@@ -176,7 +176,7 @@ fn value_at<'a>(whole: &'a Value, path: &Path) -> Option<&'a Value> {
     })
 }
 
-/// Returns a short value unchanged and a long value as the start of its text.
+/// Returns a short value unchanged, and truncates a long value to the start of its text.
 fn shorten(value: &Value) -> Value {
     let text = value.to_string();
     match text.char_indices().nth(SHOWN_CHARS_MAX) {

@@ -10,8 +10,8 @@ pub struct HttpLimits {
     /// Maximum size of a request body, in bytes. Larger bodies receive a 413. A route can override
     /// it with `axum::extract::DefaultBodyLimit`.
     pub body_bytes_max: usize,
-    /// Maximum time for the head of a request, from its first byte. Also the maximum time until a
-    /// new connection sends its first byte.
+    /// Maximum time to receive a request head, measured from its first byte. Also the maximum time
+    /// until a new connection sends its first byte.
     pub header_timeout: Duration,
     /// Maximum time without progress while a request body is received.
     pub body_stall_timeout: Duration,

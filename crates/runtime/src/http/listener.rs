@@ -27,7 +27,7 @@ pub enum BindError {
         host: String,
         /// The port.
         port: u16,
-        /// The error of the system.
+        /// The operating system error.
         source: io::Error,
     },
     /// Another process uses the port.
@@ -41,7 +41,7 @@ pub enum BindError {
     Refused {
         /// The address.
         address: SocketAddr,
-        /// The error of the system.
+        /// The operating system error.
         source: io::Error,
     },
 }
@@ -116,7 +116,7 @@ struct Acceptor {
 impl Acceptor {
     fn start(&self, socket: Socket, peer: SocketAddr) -> Result<(), String> {
         let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
-            // Best effort: do not wait if the buffer of the socket is full.
+            // Best effort: do not wait if the socket buffer is full.
             let _ = socket.try_write(OVERLOADED);
             return Err(format!(
                 "rejecting connections: the limit of {} open connections has been reached",

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use super::ProblemResponse;
 
-/// The maximum number of characters of an invalid value that a response repeats.
+/// The maximum number of characters of an invalid value that a response echoes.
 const SHOWN_CHARS_MAX: usize = 200;
 
 /// The path parameters, parsed as `T`.

@@ -5,7 +5,7 @@ use std::{convert::Infallible, sync::Arc};
 use axum::{extract::FromRequestParts, http::request::Parts};
 use common::{ClusterMember, NodeName};
 
-/// The node whose certificate the connection of a request has. Most clients are not nodes.
+/// The node that the certificate of the request's connection names. Most clients are not nodes.
 #[derive(Debug, Clone, Default)]
 pub struct PeerName(pub(super) Option<Arc<NodeName>>);
 

@@ -8,9 +8,9 @@ use http_api::{
 
 use crate::spans::{self, Span, TRACEPARENT, TraceContext};
 
-/// Starts the span of a request, if it has one. Requests between nodes have none. Without a trace
-/// of the client, only changes and reads of records have one, because consoles poll all other
-/// paths.
+/// Starts the span of a request, if it has one. Requests between nodes have none. If the client
+/// sends no trace context, only modifying requests and record reads get a span, because consoles
+/// poll all other paths.
 pub(super) fn start<B>(request: &Request<B>) -> Option<Span> {
     if !spans::is_enabled() {
         return None;

@@ -5,7 +5,7 @@ use std::fmt;
 /// The version of `traceparent` that is reserved as invalid.
 const INVALID_VERSION: u128 = 0xff;
 
-/// The flag of a trace that is recorded.
+/// The flag that marks a trace as sampled.
 const SAMPLED: u128 = 1;
 
 /// The ids of a span, as the header `traceparent` contains them (W3C Trace Context).

@@ -23,7 +23,7 @@ use super::{
 /// The maximum number of spans in a request.
 const BATCH_MAX: usize = 512;
 
-/// How long the first span of a request waits for others.
+/// How long the first span of a batch waits for more spans.
 const BATCH_DELAY: Duration = Duration::from_millis(500);
 
 /// The timeout of a request.
@@ -94,7 +94,7 @@ impl Exporter {
             None => error.to_string(),
         })?;
         let status = response.status();
-        // The connection can only be used again after the body has been read.
+        // The connection can only be reused after the body has been read.
         let _ = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
         if status.is_success() { Ok(()) } else { Err(format!("status {status}")) }
     }

@@ -45,7 +45,7 @@ pub fn start(name: &NodeName, tasks: &Tasks) {
     let options = match SpanOptions::from_environment() {
         Ok(Some(options)) => options,
         Ok(None) => return,
-        // The variables may be meant for other programs, so they do not prevent the start.
+        // The variables may be meant for other programs, so invalid values do not prevent startup.
         Err(problem) => {
             tracing::warn!(event = "spans.disabled", "no spans are recorded: {problem}");
             return;

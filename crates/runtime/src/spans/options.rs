@@ -5,7 +5,7 @@ use http::Uri;
 /// The base URL of the collector.
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 
-/// The share of requests that have a span.
+/// The fraction of requests that are sampled.
 const RATIO: &str = "OTEL_TRACES_SAMPLER_ARG";
 
 /// The path for spans, after the base URL (OTLP/HTTP).
@@ -16,7 +16,7 @@ const PATH: &str = "/v1/traces";
 pub(super) struct SpanOptions {
     /// The URL that receives spans.
     pub(super) url: Uri,
-    /// The share of requests that have a span, from 0 to 1.
+    /// The fraction of requests that are sampled, from 0 to 1.
     pub(super) ratio: f64,
 }
 
@@ -31,7 +31,7 @@ impl SpanOptions {
 
     fn parse(endpoint: &str, ratio: Option<&str>) -> Result<Self, String> {
         if endpoint.contains('@') {
-            // Logs must not repeat the password.
+            // Logs must not contain the password.
             return Err(format!("{ENDPOINT} contains a user name, which is not supported"));
         }
         let url = format!("{}{PATH}", endpoint.trim_end_matches('/')).parse::<Uri>().ok();

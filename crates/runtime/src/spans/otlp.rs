@@ -1,5 +1,5 @@
-//! The JSON form of spans (OTLP 1.0 over HTTP). Numbers of 64 bits are text, as in all JSON of
-//! Protocol Buffers.
+//! The JSON encoding of spans (OTLP 1.0 over HTTP). 64-bit integers are encoded as strings, as in
+//! the Protocol Buffers JSON mapping.
 
 use std::{borrow::Cow, fmt::Display};
 
@@ -18,9 +18,9 @@ const STATUS_ERROR: u8 = 2;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AttributeValue {
-    /// A text.
+    /// A string.
     StringValue(String),
-    /// A whole number.
+    /// An integer.
     IntValue(#[serde(serialize_with = "as_text")] i64),
 }
 
@@ -69,7 +69,7 @@ pub(super) struct SpanRecord {
     pub(super) trace_id: u128,
     #[serde(serialize_with = "as_span_id")]
     pub(super) span_id: u64,
-    /// 0 for the first span of a trace.
+    /// 0 for the root span of a trace.
     #[serde(serialize_with = "as_span_id", skip_serializing_if = "is_zero")]
     pub(super) parent_span_id: u64,
     pub(super) name: Cow<'static, str>,
@@ -102,7 +102,7 @@ impl Serialize for SpanKind {
     }
 }
 
-/// A moment during a span.
+/// An event within a span.
 #[derive(Debug, Serialize)]
 pub(super) struct SpanEvent {
     #[serde(rename = "timeUnixNano", serialize_with = "as_text")]

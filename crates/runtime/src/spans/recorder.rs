@@ -20,7 +20,7 @@ use super::{
 /// The maximum number of spans that wait for the exporter. They use about 5 MB.
 pub(super) const QUEUE_MAX: usize = 8_192;
 
-/// 2^64 divided by the golden ratio. Its multiples modulo 2^64 are evenly distributed, also if only
+/// 2^64 divided by the golden ratio. Its multiples modulo 2^64 are evenly distributed, even if only
 /// every second or third one is used.
 const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -28,7 +28,7 @@ const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 #[derive(Debug)]
 pub(super) struct Recorder {
     queue: mpsc::Sender<SpanRecord>,
-    /// The share of requests that have a span, from 0 to 2^64.
+    /// The fraction of requests that are sampled, scaled to the range 0 to 2^64.
     threshold: u128,
     requests: AtomicU64,
     exported: AtomicU64,
@@ -36,7 +36,7 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Returns a recorder for this share of requests, and the queue of finished spans.
+    /// Returns a recorder that samples this fraction of requests, and the queue of finished spans.
     pub(super) fn new(ratio: f64) -> (Self, mpsc::Receiver<SpanRecord>) {
         let (queue, finished) = mpsc::channel(QUEUE_MAX);
         let threshold = (ratio * 2_f64.powi(64)) as u128;

@@ -16,8 +16,7 @@ const NS_PER_US: u64 = 1_000;
 
 /// An operation that is being recorded. It ends when this is dropped.
 ///
-/// Names and attributes follow the conventions of OpenTelemetry. Do not add records, keys or
-/// secrets.
+/// Names and attributes follow the OpenTelemetry conventions. Do not add records, keys or secrets.
 #[derive(Debug)]
 pub struct Span {
     recorder: &'static Recorder,
@@ -28,7 +27,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// Starts a span. Without `parent`, it is the first one of a new trace.
+    /// Starts a span. Without `parent`, it is the root of a new trace.
     pub(super) fn start(
         recorder: &'static Recorder,
         name: &'static str,
@@ -36,7 +35,7 @@ impl Span {
         parent: Option<TraceContext>,
     ) -> Self {
         let started_ns = clock::unix_us().saturating_mul(NS_PER_US);
-        // The version in a random UUID makes the ids different from 0.
+        // The version bits of a random UUID guarantee that the ids are not 0.
         let record = SpanRecord {
             trace_id: parent.map_or_else(|| Uuid::new_v4().as_u128(), |parent| parent.trace_id),
             span_id: Uuid::new_v4().as_u64_pair().0,

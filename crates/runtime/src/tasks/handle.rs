@@ -28,8 +28,8 @@ impl StopSignal {
         self.0.cancelled().await;
     }
 
-    /// Runs `work` until it completes or the task has to end. Then `work` is dropped and the result
-    /// is `None`.
+    /// Runs `work` until it completes or the task has to end. In the latter case, `work` is dropped
+    /// and the result is `None`.
     pub async fn or<F: Future>(&self, work: F) -> Option<F::Output> {
         self.0.run_until_cancelled(work).await
     }

@@ -19,7 +19,7 @@
 /// A step begins when all tasks of the previous step have ended, so tasks outlive everything that
 /// depends on them. An aborted task is dropped at its next `await`.
 ///
-/// If the failure of a kind ends the process, its tasks must run until the shutdown.
+/// If a failure of this kind of task ends the process, the task must keep running until shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TaskKind {
     /// Optional work without a waiting caller, such as notifications and prefetches.

@@ -6,7 +6,7 @@
 //! - `registry`: [`Tasks`], which starts and stops all tasks of a process.
 //!
 //! If a critical task fails, panics or ends unexpectedly, the whole process shuts down. A server
-//! that looks alive but works only in part would be worse.
+//! that looks alive but is only partly functional would be worse.
 
 mod handle;
 mod kind;

@@ -108,7 +108,7 @@ impl Tasks {
     }
 
     /// Starts a task that returns the error message if it fails. Boxed futures have one type, so
-    /// tokio's code for tasks is compiled once instead of once per task.
+    /// tokio's task code is compiled once instead of once per task.
     fn spawn_boxed(
         &self,
         kind: TaskKind,
@@ -250,7 +250,7 @@ impl StepTasks {
     }
 }
 
-/// The registration of a running task. It ends when this is dropped, also if the runtime drops the
+/// The registration of a running task. It ends when this is dropped, even if the runtime drops the
 /// task before it completes.
 #[derive(Debug)]
 struct RunningTask {

@@ -42,8 +42,8 @@ pub(super) enum TransactionProtocol {
 }
 
 impl TransactionProtocol {
-    /// The highest version of a request that has `v2_since` as its first version for
-    /// [`V2`](Self::V2).
+    /// The highest request version that this protocol allows. `v2_since` is the request's first
+    /// version for [`V2`](Self::V2).
     pub(super) fn version_max(self, v2_since: i16) -> i16 {
         match self {
             Self::V1 => v2_since - 1,

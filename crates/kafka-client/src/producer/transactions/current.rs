@@ -9,7 +9,7 @@ use std::{
 use super::coordinator::{TransactionCoordinator, TransactionProtocol};
 use crate::{cluster::ClusterError, offsets::TopicPartition, producer::queue::ProducerIdentity};
 
-/// The first version of Produce with which the leader adds the partition to the transaction.
+/// The first version of Produce in which the leader adds the partition to the transaction.
 const PRODUCE_V2_SINCE: i16 = 12;
 
 /// The current transaction, shared by the handle and the sender.
@@ -27,7 +27,7 @@ struct TransactionState {
     protocol: TransactionProtocol,
     /// The partitions that the coordinator has added.
     partitions: BTreeSet<TopicPartition>,
-    /// Whether a broker may know the transaction. If not, it ends without a request.
+    /// Whether a broker may know about the transaction. If not, it ends without a request.
     is_started: bool,
     /// Whether batches that were not sent yet should fail.
     is_aborting: bool,
@@ -69,7 +69,8 @@ impl CurrentTransaction {
         self.protocol().version_max(PRODUCE_V2_SINCE)
     }
 
-    /// Whether batches that were not sent yet should fail, because the transaction aborts.
+    /// Whether batches that were not sent yet should fail, because the transaction is being
+    /// aborted.
     pub(in crate::producer) fn is_aborting(&self) -> bool {
         self.lock().is_aborting
     }
@@ -102,7 +103,7 @@ impl CurrentTransaction {
         Ok(())
     }
 
-    /// Records that a broker may know the transaction. Returns the identity of the producer.
+    /// Records that a broker may know about the transaction. Returns the identity of the producer.
     pub(super) fn start(&self) -> ProducerIdentity {
         let mut state = self.lock();
         state.is_started = true;
@@ -126,7 +127,7 @@ impl CurrentTransaction {
         if is_started { self.coordinator.end(producer, protocol, is_commit).await } else { Ok(None) }
     }
 
-    /// Prepares the next transaction, with another identity if there is one.
+    /// Prepares the next transaction, with a new identity if there is one.
     pub(super) fn reset(&self, next: Option<ProducerIdentity>) {
         let mut state = self.lock();
         state.number += 1;

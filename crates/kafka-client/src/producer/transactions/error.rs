@@ -4,7 +4,8 @@ use kafka_wire::ErrorCode;
 
 use crate::{cluster::ClusterError, producer::ProduceError};
 
-/// An operation of a transactional producer failed. Each variant is a way to recover (KIP-1050).
+/// An operation of a transactional producer failed. Each variant corresponds to a recovery strategy
+/// (KIP-1050).
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum TransactionError {
     /// Only this transaction has failed. Abort it and repeat its work in another one.

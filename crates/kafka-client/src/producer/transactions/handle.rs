@@ -40,8 +40,8 @@ pub struct TransactionalProducer {
 enum Phase {
     /// No transaction is open.
     Idle,
-    /// No transaction is open, and the next one needs another epoch. Brokers may have written
-    /// batches whose sequence numbers would be used again.
+    /// No transaction is open, and the next one needs a new epoch. Brokers may have written batches
+    /// whose sequence numbers would be used again.
     NeedsEpoch,
     Open,
     /// The producer has requested the end of the transaction, and the result is unknown.
@@ -159,7 +159,7 @@ impl TransactionalProducer {
             None => GroupOffsets::new(self.cluster.clone(), group.group_id.clone()),
         };
         let coordinator = self.group.insert(coordinator);
-        // Remains if the caller cancels this call.
+        // This failure stays set if the caller cancels the call.
         self.failure = Some(TransactionFailure::OffsetsCancelled);
         let committed = coordinator.commit(&self.transaction, group, offsets).await;
         self.failure = None;
@@ -220,7 +220,7 @@ impl TransactionalProducer {
         Ok(())
     }
 
-    /// Prepares the next transaction. Without another identity, the sequence numbers continue.
+    /// Prepares the next transaction. Without a new identity, the sequence numbers continue.
     fn prepare_next(&mut self, next: Option<ProducerIdentity>) {
         let state = self.producer.state();
         if next.is_some() {

@@ -19,7 +19,7 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// The first version with which the group coordinator adds the offsets to the transaction.
+/// The first version in which the group coordinator adds the offsets to the transaction.
 const COMMIT_V2_SINCE: i16 = 5;
 
 /// A connection to the coordinator of a group.

@@ -41,7 +41,7 @@ impl Partition {
     ) -> Result<(), ProducerError> {
         match self.lock().running() {
             Ok(running) => running.log.check_transaction(producer, guard),
-            // The append will report this error.
+            // The append will fail, too, and report the error.
             Err(_) => Ok(()),
         }
     }
