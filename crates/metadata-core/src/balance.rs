@@ -1,12 +1,12 @@
 //! Plans moves of replicas between brokers: to empty a broker, or to balance all of them.
 //!
-//! A plan starts from the replicas after all current moves. A new plan therefore continues where an
-//! interrupted one has stopped.
+//! A plan starts from the assignment that results from all moves in progress. A new plan therefore
+//! continues where an interrupted one stopped.
 //!
-//! The number of replicas and their bytes are compared separately. In a combined value, a broker
-//! with a few large replicas would equal one with many empty replicas.
+//! Replica counts and bytes are compared separately. A combined metric would make a broker with a
+//! few large replicas look the same as one with many empty replicas.
 //!
-//! A topic can have much traffic and little data. Among moves with a similar benefit, the planner
+//! A topic can have heavy traffic but little data. Among moves with a similar benefit, the planner
 //! therefore prefers those that spread the replicas and leaders of each topic.
 
 mod topic_counts;
@@ -32,11 +32,11 @@ const BYTES_TOLERANCE: i128 = AVERAGE_LOAD / 10;
 /// Automatic balancing starts if it reduces the difference between two brokers by at least this.
 const WORTHWHILE_DIFFERENCE: i128 = AVERAGE_LOAD / 4;
 
-/// If brokers have less data than this on average, mainly the number of replicas is balanced.
+/// If brokers hold less data than this on average, the planner mainly balances replica counts.
 const MIN_AVERAGE_BYTES: u128 = 64 << 20;
 
-/// The maximum number of similar partitions from which the planner chooses one by its topic. It
-/// limits the duration in large clusters.
+/// The maximum number of similar partitions that the planner compares by topic distribution. This
+/// bounds the planning time in large clusters.
 const CHOICES_MAX: usize = 500;
 
 /// A broker and its free space.
@@ -54,8 +54,8 @@ pub struct BrokerCapacity {
     pub replica_bytes_max: u64,
 }
 
-/// Returns the number of bytes that new replicas may use. A tenth of the free space remains for new
-/// records. If the free space is unknown, it does not limit the replicas.
+/// Returns the number of bytes that new replicas may use. A tenth of the free space is reserved for
+/// new records. Unknown free space counts as unlimited.
 pub fn usable_bytes(free_bytes: Option<u64>) -> u64 {
     free_bytes.map_or(u64::MAX, |free| free / 10 * 9)
 }
@@ -73,7 +73,7 @@ pub struct PartitionSize {
     pub bytes: u64,
 }
 
-/// A partition that gets other replicas, or another order of them.
+/// A planned change to a partition's replicas or to their order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlannedMove {
@@ -130,7 +130,7 @@ pub enum DrainError {
         partition: PartitionId,
         /// The size of the replica.
         bytes: u64,
-        /// The free space of the broker with the most free space that can take the replica.
+        /// The largest amount of free space on any broker that could take the replica.
         free_bytes: u64,
     },
 }
@@ -171,8 +171,8 @@ pub fn rebalance(brokers: &[BrokerCapacity], partitions: &[PartitionSize]) -> Ve
     planner.into_moves()
 }
 
-/// Like [`rebalance`], but returns no moves unless they make the loads clearly more equal. Small
-/// changes of the data therefore never cause moves.
+/// Like [`rebalance`], but returns no moves unless they improve the balance significantly. Small
+/// changes in data size therefore never cause moves.
 pub fn rebalance_if_unequal(brokers: &[BrokerCapacity], partitions: &[PartitionSize]) -> Vec<PlannedMove> {
     let mut planner = Planner::new(brokers, partitions);
     let before = planner.largest_difference();
@@ -303,7 +303,7 @@ impl<'a> Planner<'a> {
         difference(|load| load.replicas).max(difference(|load| load.bytes))
     }
 
-    /// The ids of the live brokers, the one with the lowest load first.
+    /// The ids of the live brokers, sorted by ascending load.
     fn live_by_load(&self) -> Vec<BrokerId> {
         let live = self.brokers.iter().filter(|(_, broker)| broker.is_live);
         let mut by_load: Vec<(i128, BrokerId)> = live.map(|(id, it)| (it.load.total(), *id)).collect();
@@ -311,7 +311,7 @@ impl<'a> Planner<'a> {
         by_load.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// Whether the rack of `broker` has a replica of the partition, without the one on `without`.
+    /// Whether the rack of `broker` has a replica of the partition, ignoring the one on `without`.
     fn shares_rack(&self, index: usize, without: BrokerId, broker: BrokerId) -> bool {
         let rack_of = |id: &BrokerId| self.brokers.get(id).and_then(|broker| broker.rack);
         let rack = rack_of(&broker);
@@ -319,7 +319,7 @@ impl<'a> Planner<'a> {
         rack.is_some() && others.map(rack_of).any(|other| other == rack)
     }
 
-    /// Whether `to` can take a replica of the partition, apart from its racks.
+    /// Whether `to` can take a replica of the partition, ignoring rack constraints.
     fn can_hold(&self, index: usize, to: BrokerId) -> bool {
         let has_space = |broker: &PlannedBroker<'_>| broker.is_live && broker.room() >= self.bytes(index);
         self.brokers.get(&to).is_some_and(has_space) && !self.replicas(index).contains(&to)
@@ -371,7 +371,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Moves replicas until no single move makes the loads more equal.
+    /// Moves replicas until no single move improves the balance.
     fn balance_load(&mut self) {
         let mut by_size = ReplicasBySize::new();
         for (index, replicas) in self.replicas.iter().enumerate() {
@@ -379,8 +379,8 @@ impl<'a> Planner<'a> {
                 by_size.entry(*id).or_default().insert((self.load_of_replica(index).bytes, index));
             }
         }
-        // A move can make others useful, also between brokers that had no useful move before.
-        // Each move reduces the sum of the squared loads, so this ends.
+        // A move can make other moves useful, even between brokers that had none before. Each move
+        // reduces the sum of the squared loads, so the loop terminates.
         while self.move_useful_replicas(&mut by_size) {}
     }
 
@@ -428,9 +428,9 @@ impl<'a> Planner<'a> {
             + replica_bytes * (from.bytes - to.bytes - replica_bytes - BYTES_TOLERANCE)
     }
 
-    /// Returns the replica whose move from `from` to `to` has the highest benefit, if one is
-    /// useful, or a similar one of a less equal topic. No partition may use fewer racks after the
-    /// move.
+    /// Returns the replica whose move from `from` to `to` has the highest benefit, or a similar
+    /// replica of a less evenly spread topic. Returns `None` if no move is useful. A move must not
+    /// reduce the number of racks that a partition spans.
     fn most_useful_replica(
         &self,
         replicas: &BTreeSet<(i128, usize)>,
@@ -449,7 +449,7 @@ impl<'a> Planner<'a> {
         let larger = replicas.range((Bound::Excluded(best), Bound::Unbounded));
         let larger = larger.take_while(is_useful).find(is_possible);
         let benefit = |(bytes, _): &(i128, usize)| self.benefit(*bytes, high, low);
-        // Of two equal benefits, the last one is returned: the smaller replica.
+        // On a tie, the last candidate wins, which is the smaller replica.
         let most_useful = larger.into_iter().chain(smaller).max_by_key(|replica| benefit(replica))?;
 
         let is_similar = |replica: &&(i128, usize)| 2 * benefit(replica) >= benefit(most_useful);
@@ -475,8 +475,8 @@ impl<'a> Planner<'a> {
                 leaders.topics.add(index, *id, 1);
             }
         }
-        // An exchange can make moves possible. It keeps the totals and makes topics more equal, so
-        // this ends.
+        // A swap can enable further moves. It preserves the totals and spreads topics more evenly,
+        // so the loop terminates.
         while self.move_leaders(&mut leaders) || self.exchange_leaders(&mut leaders) {}
     }
 
@@ -499,8 +499,8 @@ impl<'a> Planner<'a> {
         has_moved
     }
 
-    /// Exchanges the preferred leaders of partitions of two topics, if this makes the topics more
-    /// equal. Returns whether a leader was changed.
+    /// Swaps the preferred leaders of partitions of two topics, if this spreads the topics more
+    /// evenly. Returns whether a leader was changed.
     fn exchange_leaders(&mut self, leaders: &mut PreferredLeaders) -> bool {
         let mut has_changed = false;
         let mut exhausted = BTreeSet::new();

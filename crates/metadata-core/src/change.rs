@@ -99,7 +99,8 @@ impl AppliedCommand {
     }
 }
 
-/// Counts the unclean elections of one event. `wiped` has just lost data or reported a loss.
+/// Counts the unclean elections in one event. `wiped` is the broker that has just lost data or
+/// reported a loss.
 fn unclean_elections(change: &Change, wiped: Option<BrokerId>) -> usize {
     let (Event::PartitionsChanged { partitions, .. }, PreviousValue::Partitions(before)) =
         (&*change.event, &change.before)

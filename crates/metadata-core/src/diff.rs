@@ -1,4 +1,4 @@
-//! The differences between two states, for people.
+//! Human-readable differences between two states.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +9,10 @@ use crate::{Record, State};
 /// A value that differs between two states.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Difference {
-    /// The object, such as `topic:orders`, `broker:101` or `cluster`, with its name in the history.
+    /// The object, named as in the history: for example `topic:orders`, `broker:101` or `cluster`.
     pub subject: String,
-    /// The position of the value in the object, such as `configs.retention.ms`. Empty: all of it.
+    /// The path of the value within the object, such as `configs.retention.ms`. Empty for the whole
+    /// object.
     pub path: String,
     /// The earlier value. `null` if it did not exist.
     pub before: Value,
@@ -24,7 +25,7 @@ pub struct Difference {
 pub struct Differences {
     /// The first differences, sorted by object.
     pub found: Vec<Difference>,
-    /// The number of further ones.
+    /// The number of differences that were omitted.
     pub omitted: usize,
     /// The number of JSON values in `found`.
     values: usize,
@@ -67,7 +68,7 @@ fn count_values(value: &Value) -> usize {
 struct RecordKey {
     subject: String,
     path: &'static str,
-    /// Distinguishes records with the same path. They differ as a whole.
+    /// Distinguishes records with the same path. Such records are compared as a whole.
     member: Option<String>,
 }
 
@@ -160,7 +161,7 @@ fn compare_records(
 }
 
 /// Adds the differences between two values of an object. Lists without objects, such as the ids of
-/// replicas, differ as a whole.
+/// replicas, are compared as a whole.
 fn compare(subject: &str, path: &str, before: &Value, after: &Value, differences: &mut Differences) {
     let inner = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
     match (before, after) {

@@ -22,8 +22,8 @@ impl Digest {
     #[must_use]
     pub(crate) fn word(self, word: u64) -> Self {
         let product = u128::from(self.0 ^ word ^ SEED) * u128::from(FACTOR);
-        // The upper half alone would lose the upper bits of the word, and the lower half alone its
-        // lower bits.
+        // Using only the upper half would lose the word's upper bits, and using only the lower half
+        // would lose its lower bits.
         #[expect(clippy::cast_possible_truncation, reason = "takes the halves of the product")]
         let folded = (product as u64) ^ ((product >> 64) as u64);
         Self(folded.rotate_left(23).wrapping_add(word))
@@ -111,13 +111,13 @@ pub(crate) fn topic(topic: &Topic) -> u64 {
 /// The hash of a partition.
 pub(crate) fn partition(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_restoration(topic_id, partition);
-    // Older builds do not know restored topics.
+    // Older builds do not support restored topics.
     partition.restored_in.map_or(digest, |epoch| Digest::new(12).word(digest).int(epoch.0).finish())
 }
 
 fn partition_without_restoration(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_tier(topic_id, partition);
-    // Older builds do not know tiers.
+    // Older builds do not support tiers.
     let Some(tier) = partition.tier.as_deref() else { return digest };
     let (upper, lower) = tier.manifest.as_u64_pair();
     Digest::new(10)
@@ -159,13 +159,13 @@ fn partition_without_tier(topic_id: TopicId, partition: &Partition) -> u64 {
 /// The hash of a broker.
 pub(crate) fn broker(broker: &Broker) -> u64 {
     let digest = broker_without_storage(broker);
-    // Older builds do not know the object store.
+    // Older builds do not support object stores.
     if broker.remote_storage { Digest::new(11).word(digest).finish() } else { digest }
 }
 
 fn broker_without_storage(broker: &Broker) -> u64 {
     let digest = broker_without_listeners(broker);
-    // Older builds do not know listeners.
+    // Older builds do not support listeners.
     if broker.listeners.is_empty() {
         return digest;
     }
@@ -195,7 +195,7 @@ fn broker_without_listeners(broker: &Broker) -> u64 {
         .word(rack.is_some().into())
         .bytes(rack.unwrap_or_default().as_bytes())
         .word(status);
-    // Nodes of the previous version do not know stamps, and no broker has one while such nodes
+    // Nodes of the previous release do not support stamps, and no broker has one while such nodes
     // exist.
     let hash = broker.directory_stamp.map_or(hash, |stamp| hash.bytes(stamp.0.as_bytes()));
     let (directory, lost) = (broker.directory_id, broker.disk_lost_at);

@@ -22,7 +22,7 @@ pub(crate) struct ElectionRules {
     pub(crate) unclean: bool,
 }
 
-/// The brokers of an election.
+/// The candidate brokers in an election.
 #[derive(Clone, Copy)]
 pub(crate) struct ElectionCandidates<'a> {
     pub(crate) brokers: &'a Brokers,
@@ -37,7 +37,7 @@ impl ElectionRules {
         Self::new(&topic.configs, state.broker_configs.cluster_wide())
     }
 
-    /// The rules for these topic settings and these settings of all brokers.
+    /// Derives the rules from a topic's settings and the cluster-wide broker settings.
     pub(crate) fn new(topic: &BTreeMap<String, String>, cluster_wide: &BTreeMap<String, String>) -> Self {
         // Both settings have the same name for topics and for brokers.
         let effective = |name| if topic.contains_key(name) { topic } else { cluster_wide };
@@ -112,8 +112,9 @@ pub(crate) fn elect_preferred_leader(
 /// Elects an ONLINE replica even if it lacks acknowledged records. Returns `None` if no replica is
 /// ONLINE.
 ///
-/// Replicas are preferred in the order of `replicas`. Those that have lost a disk come last, the
-/// most recent loss at the end. Replicas that are being added by a reassignment cannot be elected.
+/// Replicas are preferred in the order of `replicas`. Those that have lost a disk come last,
+/// ordered from the oldest loss to the most recent. Replicas that are being added by a reassignment
+/// cannot be elected.
 pub(crate) fn elect_uncleanly(
     partition: &Partition,
     rules: ElectionRules,
@@ -122,7 +123,7 @@ pub(crate) fn elect_uncleanly(
     let settled = partition.replicas.iter().copied().take(partition.settled_replicas());
     let disk_lost_at = |id: &BrokerId| candidates.brokers.get(*id).and_then(|broker| broker.disk_lost_at);
     let leader = settled.filter(|id| (candidates.is_online)(*id)).min_by_key(disk_lost_at)?;
-    // The former eligible replicas may differ from the new leader.
+    // The logs of the former eligible replicas may diverge from the new leader's log.
     let after = Partition {
         leader: Some(leader),
         isr: vec![leader],

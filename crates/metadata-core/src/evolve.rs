@@ -108,7 +108,7 @@ impl State {
         self.topics.insert(topic);
     }
 
-    /// Removes a topic, and keeps it among the deleted ones if it can be restored.
+    /// Removes a topic, and adds it to the deleted topics if it can be restored.
     fn delete_topic(
         &mut self,
         name: &TopicName,
@@ -142,7 +142,7 @@ impl State {
         let before = topic.partitions.len();
         let mut delta = Delta::default();
         for partition in added {
-            // Partitions that already exist were added by the same event before.
+            // A partition that already exists was added when this event was applied before.
             if position(partition.id) == Some(topic.partitions.len()) {
                 delta.add(id, partition);
                 topic.partitions.push(partition.clone());

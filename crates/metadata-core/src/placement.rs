@@ -1,8 +1,8 @@
 //! Selects brokers for the replicas of new partitions: Kafka's rack-aware round robin
 //! (`AdminUtils`, KIP-36).
 //!
-//! Leaders rotate through the brokers. The distance between a leader and its followers grows by one
-//! with each round, so that the partitions of a lost broker spread over all others. With racks,
+//! Leaders rotate through the brokers. The shift between a leader and its followers increases by
+//! one with each round, so that the partitions of a lost broker spread over all others. With racks,
 //! brokers are taken from the racks in turn, and a rack gets a second replica of a partition only
 //! after each rack has one.
 //!
@@ -36,7 +36,7 @@ pub struct PlacementRequest {
     pub partitions: usize,
     /// The number of replicas of each partition. At least 1, at most the number of candidates.
     pub replication_factor: usize,
-    /// The start of the first round.
+    /// The starting position of the first round.
     pub seed: u64,
 }
 

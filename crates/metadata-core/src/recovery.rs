@@ -1,8 +1,8 @@
 //! Recovery of the metadata after most metadata nodes have lost their databases.
 //!
-//! The best copy of the metadata can be older than the logs of the brokers. So the logs decide
-//! which replicas lead, and all versions and epochs continue above those that brokers and clients
-//! may know.
+//! The best copy of the metadata can be older than the logs of the brokers. The logs therefore
+//! determine which replicas lead, and all versions and epochs resume above any that brokers and
+//! clients may have seen.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,11 +21,12 @@ use uuid::Uuid;
 
 use crate::{Event, Record, State, evolve::position};
 
-/// The distance to the highest known version. The lost metadata may have been newer than the copy:
-/// versions are log indexes, and a busy key-value store adds many entries, but fewer in a year.
+/// The margin added to the highest known version. The lost metadata may have been newer than the
+/// copy. Versions are log indexes, and even a busy key-value store adds fewer entries than this in
+/// a year.
 const VERSION_STEP: u64 = 1 << 40;
 
-/// The distance to the highest known epochs of a partition.
+/// The margin added to a partition's highest known epochs.
 const EPOCH_STEP: i32 = 100_000;
 
 /// A log on the disk of a broker.
@@ -180,7 +181,7 @@ impl State {
     }
 }
 
-/// A broker that the copy does not know yet.
+/// Creates an entry for a broker that is missing from the copy.
 fn new_broker(logs: &BrokerLogs) -> Broker {
     Broker {
         broker_id: logs.broker_id,
@@ -231,7 +232,8 @@ fn recover_partition(partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> P
         reassignment: None,
         ..partition
     };
-    // Brokers delete replicas that the metadata assigns to others, and the copy may lack a move.
+    // Brokers delete replicas that the metadata assigns to others, and the copy may predate a
+    // reassignment.
     for (broker, _) in logs {
         if !recovered.replicas.contains(broker) {
             recovered.replicas.push(*broker);

@@ -45,7 +45,7 @@ pub(crate) trait AppliedRequest: Clone + PartialEq {
 #[derive(Debug, Clone)]
 pub(crate) struct RequestTable<R> {
     by_key: CowMap<RequestKey, Arc<R>>,
-    /// The same entries, from the oldest to the newest. Their times never fall.
+    /// The same entries, from the oldest to the newest. Their times never decrease.
     by_age: CowMap<u64, Arc<R>>,
     /// The key of the next entry in `by_age`. It can differ between nodes after a restart; only the
     /// order matters.
@@ -109,7 +109,7 @@ impl<R: AppliedRequest> RequestTable<R> {
             && rebuilt.by_age.values().eq(self.by_age.values())
     }
 
-    /// The wall clock of the controllers, as far as it is known here: the time of the newest entry.
+    /// The latest known wall-clock time of the controllers: the time of the newest entry.
     fn now_ms(&self) -> u64 {
         self.by_age.last().map_or(0, |(_, entry)| entry.time_ms())
     }

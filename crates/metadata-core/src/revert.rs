@@ -1,4 +1,5 @@
-//! Undoing events, for states of the past. The history contains the previous value of each event.
+//! Undoing events to reconstruct past states. The history contains the value that each event
+//! replaced.
 
 use std::sync::Arc;
 
@@ -46,8 +47,8 @@ impl State {
     /// Undoes the latest event. `before` is the value that it replaced, and `version` the version
     /// before it.
     ///
-    /// Only for readers: the idempotency keys of requests and the settings of removed brokers are
-    /// not restored.
+    /// The result is only suitable for reading: the idempotency keys of requests and the settings
+    /// of removed brokers are not restored.
     pub fn revert(&mut self, version: MetadataVersion, event: &Event, before: PreviousValue) {
         self.version = version;
         match (event, before) {

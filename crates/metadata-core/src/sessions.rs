@@ -1,7 +1,8 @@
 //! Broker sessions, based on heartbeats.
 //!
-//! Only the current controller has them. They are not replicated, and start again after a failover.
-//! Times are arguments: the [`Duration`] since any fixed point, on a clock that never decreases.
+//! Only the current controller tracks them. They are not replicated and restart after a failover.
+//! The caller passes the time as a [`Duration`] since any fixed point, on a clock that never
+//! decreases.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -40,7 +41,7 @@ impl BrokerSessions {
         Self { session_timeout, sessions: BTreeMap::new(), deadlines: BTreeSet::new() }
     }
 
-    /// The time without a heartbeat after which a session ends.
+    /// The session timeout. A session ends if no heartbeat arrives within this time.
     pub fn session_timeout(&self) -> Duration {
         self.session_timeout
     }
@@ -98,7 +99,7 @@ impl BrokerSessions {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Keeps sessions of exactly the live brokers with their current epochs.
+    /// Updates the sessions to match the live brokers and their current epochs.
     fn sync_with_state(&mut self, now: Duration, state: &State) {
         let is_known = |id: BrokerId, epoch| {
             state.broker(id).is_some_and(|broker| is_live(broker) && broker.broker_epoch <= epoch)

@@ -135,7 +135,8 @@ pub enum Record {
 impl Record {
     /// Parses a record.
     ///
-    /// The parser is large. Crates that call this function do not compile it again.
+    /// The parser generates a lot of code. This function keeps other crates from compiling it
+    /// again.
     ///
     /// # Errors
     /// Returns an error if the JSON is invalid or is not a known record.
@@ -144,7 +145,7 @@ impl Record {
     }
 }
 
-/// Older builds do not know these counts, and have none of these records.
+/// Older builds do not support these counts and never write such records.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 fn is_zero(count: &usize) -> bool {
     *count == 0

@@ -34,16 +34,15 @@ impl TopicCounts {
         }
     }
 
-    /// The amount by which the counts of the partition's topic become more equal if the partition
-    /// moves from one broker to another. Zero if the brokers only exchange their counts, and
-    /// negative if the counts become less equal.
+    /// How much the topic's balance improves if the partition moves from one broker to another.
+    /// Zero if the two brokers merely swap their counts, and negative if the balance gets worse.
     pub(super) fn gain(&self, partition: usize, from: BrokerId, to: BrokerId) -> i64 {
         let [from, to] = self.counts(partition, [from, to]);
         from - to - 1
     }
 
-    /// [`TopicCounts::gain`] in thousandths of the topic's partitions on both brokers. Topics with
-    /// few partitions are thus balanced as soon as large ones.
+    /// [`TopicCounts::gain`] in thousandths of the topic's partitions on both brokers. This gives
+    /// small topics the same priority as large ones.
     pub(super) fn relative_gain(&self, partition: usize, from: BrokerId, to: BrokerId) -> i64 {
         let [high, low] = self.counts(partition, [from, to]);
         self.gain(partition, from, to) * 1000 / (high + low).max(1)

@@ -1,7 +1,7 @@
 //! The commands that change ACLs, users and quotas.
 //!
-//! They check the form of the values, never the permissions of the author. Rules about permissions
-//! can change between builds, and all replicas must make the same decision.
+//! They validate the values, but never check the author's permissions. Authorization rules can
+//! change between builds, and all nodes must make the same decision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use common::PrincipalName;
 use super::{Decision, check_limit, done};
 use crate::{Event, Rejection, State, command::UserChange};
 
-/// Adds and removes ACLs. One that is in both lists exists afterwards.
+/// Adds and removes ACLs. An ACL that is in both lists is added.
 pub(super) fn alter_acls(state: &State, added: &[AclBinding], removed: &[AclBinding]) -> Decision {
     let acls = state.access().acls();
     check_limit("ACLs of one command", added.len().saturating_add(removed.len()), ACLS_PER_COMMAND_MAX)?;
@@ -37,7 +37,7 @@ pub(super) fn alter_acls(state: &State, added: &[AclBinding], removed: &[AclBind
     done(is_changed.then_some(Event::AclsChanged { added, removed }).into_iter().collect())
 }
 
-/// Changes the password, the tokens or the roles of a user. The first of them creates the user.
+/// Changes a user's password, tokens or roles. The user is created with the first of these.
 pub(super) fn alter_user(state: &State, name: &PrincipalName, change: &UserChange) -> Decision {
     let users = state.access().users();
     let before = users.get(name).cloned().unwrap_or_default();

@@ -26,10 +26,10 @@ use crate::{
 /// - A new id is registered.
 /// - If the current incarnation registers again, it keeps its epoch and status, and its addresses
 ///   are updated.
-/// - Another incarnation replaces the current one, unless that is still alive. For the partitions,
-///   the old process goes and the new one comes. The broker leaves ISRs with other ONLINE members,
-///   because writes without fsync are lost. Where it remains the leader, a new leader epoch fences
-///   its previous incarnation (KAFKA-18106).
+/// - A different incarnation replaces the current one, unless the current one is still alive.
+///   Partitions treat this as the old process stopping and a new one starting. The broker leaves
+///   ISRs that have other ONLINE members, because it may have lost unsynced writes. Where it
+///   remains the leader, a new leader epoch fences its previous incarnation (KAFKA-18106).
 /// - An incarnation with another disk (KIP-858), or with an older copy of the disk, lacks
 ///   acknowledged records. It leaves every ISR, even as the last member.
 ///
@@ -93,8 +93,8 @@ fn replace(state: &State, broker: Broker, stamps: &[DirectoryStamp], previous_is
     let is_online = |other| other == id || state.brokers.is_online(other);
     let restart = |rules: ElectionRules, partition: &Partition| {
         let others = candidates(state, &is_other_online);
-        // If the broker is the last member, it returns at once, so electing a replica that
-        // may lack records would only lose data.
+        // If the broker is the last ISR member, it comes back immediately, so electing a replica
+        // that may lack records would lose data needlessly.
         let without = if disk_lost {
             let lost = remove_lost_replica(partition, rules, id);
             update_leadership(lost.as_ref().unwrap_or(partition), rules, others).or(lost)
@@ -111,8 +111,8 @@ fn replace(state: &State, broker: Broker, stamps: &[DirectoryStamp], previous_is
 /// Whether the stamps belong to a copy of the data directory that is older than the last known
 /// stamp.
 ///
-/// Processes of the previous version have no stamps. Nothing is known about the directory then, nor
-/// for the next registration.
+/// Processes of the previous release send no stamps. In that case an older copy cannot be detected,
+/// either in this registration or in the next one.
 fn is_older_copy(current: &Broker, stamps: &[DirectoryStamp]) -> bool {
     current.directory_stamp.is_some_and(|last| !stamps.is_empty() && !stamps.contains(&last))
 }
@@ -243,8 +243,8 @@ fn validate_host(broker_id: BrokerId, host: &str) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Fences brokers whose epochs are still the same. Their partitions get new leaders at once,
-/// regardless of the number of brokers.
+/// Fences brokers whose epochs have not changed. Their partitions get new leaders in a single step,
+/// however many brokers are fenced.
 pub(super) fn fence(state: &State, brokers: &[(BrokerId, BrokerEpoch)]) -> Decision {
     check_limit("brokers in one command", brokers.len(), BROKERS_MAX)?;
     let current = brokers.iter().filter_map(|(id, epoch)| state.current_broker(*id, *epoch).ok());
@@ -252,7 +252,7 @@ pub(super) fn fence(state: &State, brokers: &[(BrokerId, BrokerEpoch)]) -> Decis
     change_status(state, leaving, BrokerStatus::Offline)
 }
 
-/// Removes a broker that shuts down from leadership and ISRs, while it still follows its leaders.
+/// Removes a stopping broker from leadership and ISRs while it is still fetching from its leaders.
 pub(super) fn drain(state: &State, broker_id: BrokerId, broker_epoch: BrokerEpoch) -> Decision {
     let broker = state.current_broker(broker_id, broker_epoch)?;
     let leaving = Some(broker).filter(|broker| broker.status == BrokerStatus::Online);
@@ -276,8 +276,8 @@ fn change_status<'a>(
     done(events)
 }
 
-/// Marks a fenced broker as ONLINE. It leads the partitions that waited for it. For other
-/// partitions, it has to catch up before it joins the ISR.
+/// Marks a fenced broker as ONLINE. It becomes the leader of the partitions that were waiting for
+/// it. For other partitions, it has to catch up before it joins the ISR.
 pub(super) fn unfence(state: &State, broker_id: BrokerId, broker_epoch: BrokerEpoch) -> Decision {
     let broker = state.current_broker(broker_id, broker_epoch)?;
     if broker.status != BrokerStatus::Offline {

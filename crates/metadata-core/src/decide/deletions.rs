@@ -21,7 +21,8 @@ use crate::{
     state::DeletedTopic,
 };
 
-/// Deletes a topic. With a time, it can be restored until `deletion.retention.ms` later.
+/// Deletes a topic. If a time is given, the topic can be restored for `deletion.retention.ms` after
+/// it.
 pub(super) fn delete(state: &State, name: &TopicName, time_ms: Option<u64>) -> Decision {
     let topic = existing(state, name)?;
     check_not_internal(state, name, "deleted")?;
@@ -41,8 +42,7 @@ pub(super) fn delete(state: &State, name: &TopicName, time_ms: Option<u64>) -> D
     Ok((CommandOutcome::TopicDeleted, events))
 }
 
-/// Purges the oldest deleted topics if another one with this number of partitions would exceed a
-/// limit.
+/// Purges the oldest deleted topics if adding one with this many partitions would exceed a limit.
 fn make_room(state: &State, added_partitions: usize) -> Vec<Event> {
     let deleted = state.deleted_topics();
     let mut topics = deleted.len() + 1;
@@ -59,7 +59,7 @@ fn make_room(state: &State, added_partitions: usize) -> Vec<Event> {
     events
 }
 
-/// Restores a deleted topic, possibly with another name. Its leader epochs rise.
+/// Restores a deleted topic, optionally under a different name, and increases its leader epochs.
 pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName) -> Decision {
     let Some(deleted) = state.deleted_topics().get(topic_id) else {
         return Err(Rejection::UnknownTopic { topic_name: name.clone() });
@@ -128,8 +128,8 @@ fn purged(topic: &Topic) -> Event {
     Event::TopicPurged { topic_name: topic.topic_name.clone(), topic_id: topic.topic_id }
 }
 
-/// Rejects new settings of a protected topic that would delete records. The settings can remove the
-/// protection at the same time.
+/// Rejects setting changes that would delete records of a protected topic. The same change may
+/// remove the protection.
 pub(super) fn check_retention(
     state: &State,
     topic: &Topic,

@@ -3,8 +3,8 @@
 use super::{Decision, done};
 use crate::{Event, Rejection, State};
 
-/// Raises the feature level, up to the maximum that the controller supports. It never falls,
-/// because the log may already contain entries that require it.
+/// Raises the feature level, up to the maximum that the controller supports. The level never
+/// decreases, because the log may already contain entries that require it.
 pub(super) fn set_level(state: &State, level: u16, level_max: u16) -> Decision {
     let current = state.feature_level();
     if level < current {

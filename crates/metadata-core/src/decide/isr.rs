@@ -7,7 +7,7 @@
 //! member, and it can delete its data.
 //!
 //! A replica that lacks committed records requests an empty ISR. It leaves the ISR even as the last
-//! member. A replica outside of the ISR requests it before it starts with an empty log.
+//! member. A replica outside the ISR sends the same request before it restarts with an empty log.
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, limits::ISR_CHANGES_PER_COMMAND_MAX};
 
@@ -185,8 +185,8 @@ fn check_members(
         if !current.replicas.contains(broker_id) {
             return invalid(format!("the new ISR contains broker {broker_id}, which is not a replica"));
         }
-        // At this point, all earlier members have replicas, and replicas are few. The search for
-        // duplicates is therefore short.
+        // All earlier members are known to be replicas, and a partition has few replicas, so the
+        // search for duplicates is short.
         if new_isr.iter().take(at).any(|earlier| earlier.broker_id == *broker_id) {
             return invalid(format!("the new ISR contains broker {broker_id} twice"));
         }

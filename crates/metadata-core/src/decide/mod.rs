@@ -92,7 +92,7 @@ impl State {
         }
     }
 
-    /// Returns the broker if the sender uses its current epoch.
+    /// Returns the broker if the request carries its current epoch.
     fn current_broker(&self, broker_id: BrokerId, given: BrokerEpoch) -> Result<&Broker, Rejection> {
         let broker = self.broker(broker_id).ok_or(Rejection::UnknownBroker { broker_id })?;
         if broker.broker_epoch == given {
@@ -107,7 +107,7 @@ fn candidates<'a>(state: &'a State, is_online: &'a dyn Fn(BrokerId) -> bool) -> 
     ElectionCandidates { brokers: &state.brokers, is_online }
 }
 
-/// The decision of a command whose outcome only says whether it changed anything.
+/// The decision for a command whose outcome only reports whether anything changed.
 fn done(events: Vec<Event>) -> Decision {
     Ok((CommandOutcome::Done { changed: !events.is_empty() }, events))
 }
@@ -120,8 +120,8 @@ fn check_limit(what: &str, value: usize, max: usize) -> Result<(), Rejection> {
     Err(Rejection::LimitExceeded { what: what.to_owned(), value: value as u64, bound: max as u64 })
 }
 
-/// Rejects values that nodes of the first feature level do not accept, while there may be such
-/// nodes.
+/// Rejects values that nodes at the initial feature level do not accept, as long as the cluster may
+/// contain such nodes.
 fn check_supported_values(
     state: &State,
     configs: &Configs,

@@ -1,4 +1,4 @@
-//! Changes of leaders and ISRs when brokers change their status, and elections by command.
+//! Leader and ISR changes caused by broker status changes, and explicitly requested elections.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::{
     outcome::{Election, ElectionResult},
 };
 
-/// Raises the leader epochs of a topic. The leaders stay.
+/// Increases the leader epochs of a topic without changing its leaders.
 pub(super) fn raise_leader_epochs(state: &State, name: &TopicName, epoch: LeaderEpoch) -> Decision {
     let topic = existing(state, name)?;
     check_not_internal(state, name, "altered")?;

@@ -49,8 +49,8 @@ pub(super) fn publish(state: &State, sender: BrokerId, epoch: BrokerEpoch, chang
     done(vec![Event::PartitionsChanged { topic_name, topic_id, partitions: vec![after] }])
 }
 
-/// Whether deleted records stay deleted, and no published record gets lost. A pointer without
-/// objects starts again.
+/// Whether deleted records stay deleted and no published record is lost. A pointer without objects
+/// starts the tier over.
 fn is_successor(current: Option<&TierPointer>, next: &TierPointer) -> bool {
     let current = current.filter(|_| next.has_objects());
     let (start, end) = current.map_or((Offset(0), next.start), |current| (current.start, current.end));

@@ -170,8 +170,8 @@ fn new_partitions(
     Ok(partitions_from(state, rules, existing, replicas))
 }
 
-/// Applies new settings to the partitions of a topic at once. They can change the eligible
-/// replicas, complete a move, or allow the election of a leader.
+/// Applies new settings to a topic's partitions immediately. This can change the eligible replicas,
+/// complete a move, or allow a leader to be elected.
 pub(super) fn apply_new_rules(state: &State, rules: ElectionRules, topic: &mut Topic) -> Option<Event> {
     let is_online = |id| state.brokers.is_online(id);
     let candidates = candidates(state, &is_online);
@@ -192,7 +192,7 @@ pub(super) fn existing<'a>(state: &'a State, name: &TopicName) -> Result<&'a Arc
     state.topic(name.as_str()).ok_or_else(|| Rejection::UnknownTopic { topic_name: name.clone() })
 }
 
-/// Whether there may be nodes that do not know a setting.
+/// Whether the cluster may contain nodes that do not recognize a setting.
 fn is_later_setting(state: &State, name: &str) -> bool {
     let needed = match name {
         "deletion.protection" | "deletion.retention.ms" | "read.only" => TOPIC_RESTORE_LEVEL,
@@ -379,9 +379,9 @@ fn check_assignments(
     check_replicas(state, 0, assignments, factor)
 }
 
-/// Checks the replicas of new partitions, which start at id `first`. Each partition needs different
-/// registered brokers, as many as partition 0 has, and one of them must be ONLINE. Below
-/// [`ABSENT_BROKERS_LEVEL`], all of them must be.
+/// Checks the replicas of new partitions, which start at id `first`. Each partition must have as
+/// many replicas as partition 0, on distinct registered brokers. At least one of them must be
+/// ONLINE. Below [`ABSENT_BROKERS_LEVEL`], all of them must be.
 fn check_replicas(
     state: &State,
     first: usize,

@@ -33,7 +33,7 @@ pub struct AppliedKvCommand {
     pub changes: Vec<KeyChange>,
 }
 
-/// The effects of a command that can be performed.
+/// The effects of an accepted command.
 struct Decision {
     outcome: KvOutcome,
     /// The changed keys. `None`: the key is deleted.
@@ -252,7 +252,7 @@ impl Draft<'_> {
         self.keys.insert(key.clone(), Some(Arc::new(entry)));
     }
 
-    /// Checks whether `key` can end with a session.
+    /// Checks whether `key` can be attached to a session.
     fn add_to_session(&mut self, key: &Key, id: SessionId) -> Result<(), KvRejection> {
         let session = self.store.session_of(id, self.principal)?;
         if self.get(key).is_some_and(|entry| entry.session == Some(id)) {
@@ -268,8 +268,8 @@ impl Draft<'_> {
         Err(KvRejection::LimitExceeded { what, value: signed(value), bound: signed(SESSION_KEYS_MAX) })
     }
 
-    /// Refuses changes that make a full store larger. Smaller values and deletions are always
-    /// possible.
+    /// Rejects changes that would grow a full store. Shrinking or deleting values is always
+    /// allowed.
     fn check_size(&self) -> Result<(), KvRejection> {
         let (mut keys, mut bytes) = (self.store.len(), self.store.bytes());
         for (key, entry) in &self.keys {

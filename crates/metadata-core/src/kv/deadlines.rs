@@ -1,8 +1,8 @@
-//! [`Deadlines`]: the end of sessions and keys with a limited lifetime.
+//! [`Deadlines`]: the expiry times of sessions and of keys with a time to live.
 //!
-//! Only the current controller has them. They are not replicated: a new controller gives each
-//! session and key its full time again, so that a failover never ends a live session. Times are
-//! arguments: the [`Duration`] since any fixed point, on a clock that never decreases.
+//! Only the current controller tracks them. They are not replicated: a new controller restarts the
+//! time to live of each session and key, so that a failover never ends a live session. The caller
+//! passes the time as a [`Duration`] since any fixed point, on a clock that never decreases.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,8 +16,8 @@ use super::{Key, KeyChange, KeyEntry, KeyValueStore, KvCommand};
 /// The maximum number of keys that one command deletes. The last session can exceed it.
 const KEYS_PER_COMMAND_MAX: usize = 1_000;
 
-/// The time after which an expired key or session is proposed again, unless it was deleted. A
-/// proposal can fail.
+/// How long to wait before proposing again to delete an expired key or session. The first proposal
+/// may have failed.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
 /// A session or a key.
@@ -39,15 +39,15 @@ pub struct Deadlines {
 }
 
 impl Deadlines {
-    /// Returns the deadlines of all keys, but of no session. Each key has its full time.
+    /// Returns deadlines for all keys, but not for sessions. Each key gets its full time to live.
     pub fn of_keys(now: Duration, store: &KeyValueStore) -> Self {
         let mut deadlines = Self::default();
         deadlines.add_keys(now, store);
         deadlines
     }
 
-    /// Gives each session its full time, and replaces the deadlines of keys with `keys`. Call this
-    /// when the node becomes the controller.
+    /// Gives each session its full time to live, and replaces the deadlines of keys with `keys`.
+    /// Call this when the node becomes the controller.
     pub fn restart(&mut self, now: Duration, store: &KeyValueStore, keys: Self) {
         let ending = std::mem::take(&mut self.ending);
         *self = Self { ending, ..keys };
@@ -55,8 +55,8 @@ impl Deadlines {
         self.add_sessions(now, store);
     }
 
-    /// Restarts the time of a session. Returns its length in ms, or `None` if the session does not
-    /// exist or is about to end. After a renewal, a client relies on its locks for that time.
+    /// Renews a session. Returns its time to live in ms, or `None` if the session does not exist or
+    /// is about to end. After a renewal, the client relies on its locks for that long.
     pub fn renew(&mut self, now: Duration, id: SessionId, store: &KeyValueStore) -> Option<u64> {
         let ttl_ms = store.session(id).filter(|_| !self.ending.contains(&id))?.ttl_ms;
         self.set_session(now, id, ttl_ms);
@@ -73,7 +73,7 @@ impl Deadlines {
         }
     }
 
-    /// Adds the sessions that have started since.
+    /// Adds the sessions that are not tracked yet.
     pub fn add_sessions(&mut self, now: Duration, store: &KeyValueStore) {
         for (id, session) in store.sessions() {
             if !self.by_subject.contains_key(&Subject::Session(id)) {
@@ -82,7 +82,8 @@ impl Deadlines {
         }
     }
 
-    /// Adds all keys that have been written since. Use it if the single changes are not known.
+    /// Adds all written keys that are not tracked yet. Use this if the individual changes are not
+    /// known.
     pub fn add_keys(&mut self, now: Duration, store: &KeyValueStore) {
         for (key, entry) in store.with_prefix("").filter(|(_, entry)| entry.ttl_ms.is_some()) {
             let known = self.by_subject.get(&Subject::Key(key.clone()));

@@ -6,7 +6,7 @@ use common::Revision;
 
 use super::KeyChange;
 
-/// The memory of a change in addition to its key and value, in bytes.
+/// The memory overhead of a change, excluding its key and value, in bytes.
 const CHANGE_BYTES: usize = 160;
 
 /// A bounded buffer of recent changes. It is not replicated: each node has its own.
@@ -26,7 +26,7 @@ pub struct KeyHistory {
 pub struct RecentChanges {
     /// The changes, oldest first.
     pub changes: Vec<KeyChange>,
-    /// The revision up to which they are complete. The client continues here.
+    /// The revision up to which the changes are complete. The client resumes from this revision.
     pub revision: Revision,
 }
 
@@ -54,9 +54,9 @@ impl KeyHistory {
         }
     }
 
-    /// Returns the changes after `since` of all keys with a prefix, at most `limit`, but always all
-    /// changes of a revision. `None`: some of them were removed, and the client must read all keys
-    /// again. `newest` is the revision of the store.
+    /// Returns up to `limit` changes after `since` to keys with a prefix, but never splits a
+    /// revision. Returns `None` if some of the changes were evicted; the client must then read all
+    /// keys again. `newest` is the store's revision.
     pub fn since(
         &self,
         since: Revision,

@@ -82,8 +82,8 @@ impl fmt::Display for Key {
 
 /// A value: the text of any JSON value without white space between its parts. Cheap to clone.
 ///
-/// The text is kept as the client sent it, so numbers of any size and the order of fields survive.
-/// Two values are equal if their JSON is the same text.
+/// The text is kept as the client sent it, which preserves large numbers and field order. Two
+/// values are equal if their JSON text is identical.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct JsonText(Arc<RawValue>);
@@ -100,7 +100,7 @@ pub enum InvalidJson {
     /// The value has too many nested arrays and objects.
     #[error("the value is nested {depth} levels deep; the maximum is {VALUE_DEPTH_MAX}")]
     TooDeep {
-        /// The number of nested arrays and objects.
+        /// The nesting depth of the value.
         depth: usize,
     },
     /// Other programs cannot parse the value.
@@ -170,7 +170,7 @@ pub fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     T::deserialize(deserializer).map(Some)
 }
 
-/// Removes white space outside of strings. Also returns the number of nested arrays and objects.
+/// Removes white space outside of strings. Also returns the nesting depth.
 fn compact(text: &str) -> (String, usize) {
     let mut compact = String::with_capacity(text.len());
     let (mut depth, mut deepest) = (0_usize, 0);

@@ -7,7 +7,7 @@
 pub const KEY_BYTES_MAX: usize = 512;
 /// Maximum length of a value as compact JSON, in bytes.
 pub const VALUE_BYTES_MAX: usize = 64 * 1_024;
-/// Maximum number of nested arrays and objects in a value.
+/// Maximum nesting depth of arrays and objects in a value.
 pub const VALUE_DEPTH_MAX: usize = 64;
 /// Maximum number of conditions and operations in a batch.
 pub const BATCH_OPERATIONS_MAX: usize = 128;
@@ -19,9 +19,9 @@ pub const KEYS_MAX: usize = 1_000_000;
 pub const STORE_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 /// Maximum number of sessions.
 pub const SESSIONS_MAX: usize = 16_384;
-/// Maximum number of keys that end with one session.
+/// Maximum number of keys attached to one session.
 pub const SESSION_KEYS_MAX: usize = 1_000;
-/// Shortest and longest time without a renewal after which a session ends, in ms.
+/// Minimum and maximum time to live of a session, in ms.
 pub const SESSION_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=24 * 60 * 60 * 1_000;
 /// Shortest and longest lifetime of a key, in ms.
 pub const KEY_TTL_MS: std::ops::RangeInclusive<u64> = 100..=366 * 24 * 60 * 60 * 1_000;

@@ -1,6 +1,6 @@
 //! The key-value store for users: settings, counters, locks and leader election.
 //!
-//! It shares the Raft log with the metadata, and nothing else: it has its own state, commands,
+//! It shares the Raft log with the metadata, but nothing else: it has its own state, commands,
 //! limits and idempotency keys. Its changes are not part of the metadata change stream, so brokers
 //! never receive them.
 //!

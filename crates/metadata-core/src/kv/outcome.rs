@@ -14,7 +14,7 @@ use crate::RequestId;
 pub struct KvResult {
     /// The outcome, or the rejection.
     pub result: Result<KvOutcome, KvRejection>,
-    /// The revision of the change. Without a change, the current revision of the store.
+    /// The revision of the change. If nothing changed, the store's current revision.
     pub revision: Revision,
 }
 
@@ -84,7 +84,7 @@ pub enum KvRejection {
         /// The key.
         key: Key,
     },
-    /// The store would exceed its size.
+    /// The store would exceed its size limit.
     #[error("the store would have {value} {what}; the maximum is {bound}. Delete keys first")]
     StoreFull {
         /// The limited quantity.

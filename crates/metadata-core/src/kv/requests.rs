@@ -1,6 +1,6 @@
 //! The results of applied requests, by idempotency key. See [`crate::request_table`].
 //!
-//! Only requests that changed the store are here. Repeating any other request does no harm. The
+//! Only requests that changed the store are recorded. Repeating any other request does no harm. The
 //! store has its own table, because it receives more requests in a second than the metadata in an
 //! hour.
 

@@ -32,7 +32,7 @@ pub enum KvRecord {
         /// The user to whom it belongs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         principal: Option<PrincipalName>,
-        /// The time without a renewal after which it ends, in ms.
+        /// The session's time to live, in ms. Each renewal restarts it.
         ttl_ms: u64,
     },
     /// A key.

@@ -18,10 +18,10 @@ pub struct KeyEntry {
     pub revision: Revision,
     /// The revision at which the key was created.
     pub created_revision: Revision,
-    /// The session with which the key is deleted.
+    /// The session that owns the key. The key is deleted when the session ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionId>,
-    /// The time after the last write at which the key is deleted, in ms.
+    /// The key's time to live, in ms, counted from its last write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
 }
@@ -31,7 +31,7 @@ pub struct KeyEntry {
 pub struct Session {
     /// The user to whom the session belongs.
     pub principal: Option<PrincipalName>,
-    /// The time without a renewal after which the session ends, in ms.
+    /// The session's time to live, in ms. Each renewal restarts it.
     pub ttl_ms: u64,
     /// The keys that are deleted with the session.
     pub(super) keys: BTreeSet<Key>,
@@ -45,8 +45,8 @@ pub struct KeyValueStore {
     /// The length of all keys and values, in bytes.
     bytes: usize,
     sessions: CowMap<SessionId, Session>,
-    /// How often a session was started or has ended. It can differ between nodes after a restart;
-    /// only a change matters.
+    /// A counter of session starts and ends. It can differ between nodes after a restart; only the
+    /// fact that it changed matters.
     session_changes: u64,
     pub(super) requests: Requests,
     /// The sum of the digests of all entries and sessions.
@@ -122,7 +122,7 @@ impl KeyValueStore {
         self.session_changes
     }
 
-    /// Whether a request of this user has changed the store. A repetition then returns the stored
+    /// Whether a request of this user has changed the store. A retry then returns the stored
     /// result.
     pub fn has_applied(&self, id: RequestId, principal: Option<&PrincipalName>) -> bool {
         self.requests.get(id, principal).is_some()

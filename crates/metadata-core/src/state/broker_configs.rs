@@ -1,4 +1,4 @@
-//! The settings of brokers: of all brokers, and of single ones.
+//! Cluster-wide and per-broker settings.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,7 +16,7 @@ pub struct BrokerConfigs {
 }
 
 impl BrokerConfigs {
-    /// The settings of all brokers.
+    /// The cluster-wide broker settings.
     pub fn cluster_wide(&self) -> &Configs {
         &self.cluster_wide
     }
@@ -31,12 +31,12 @@ impl BrokerConfigs {
         self.by_broker.iter().map(|(id, configs)| (*id, configs))
     }
 
-    /// Whether neither all brokers nor single ones have settings.
+    /// Whether there are neither cluster-wide nor per-broker settings.
     pub fn is_empty(&self) -> bool {
         self.cluster_wide.is_empty() && self.by_broker.is_empty()
     }
 
-    /// The number of brokers with their own settings. The settings of all brokers count as one.
+    /// The number of brokers with their own settings. The cluster-wide settings count as one more.
     pub(crate) fn len(&self) -> usize {
         usize::from(!self.cluster_wide.is_empty()) + self.by_broker.len()
     }
@@ -64,7 +64,7 @@ impl BrokerConfigs {
         }
     }
 
-    /// The digest of all settings. It is small enough to be computed each time.
+    /// The digest of all settings. There are few enough of them to compute it on each call.
     pub(crate) fn digest(&self) -> u64 {
         let add = |hash: Digest, configs: &Configs| {
             let hash = hash.word(configs.len() as u64);

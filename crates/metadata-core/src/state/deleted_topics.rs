@@ -47,12 +47,12 @@ impl DeletedTopics {
         self.topics.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no deleted topics.
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty()
     }
 
-    /// The number of their partitions.
+    /// The total number of partitions in deleted topics.
     pub fn partition_count(&self) -> usize {
         self.iter().map(|deleted| deleted.topic.partitions.len()).sum()
     }

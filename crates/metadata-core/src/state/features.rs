@@ -5,7 +5,7 @@ use crate::command::FEATURE_LEVEL_INITIAL;
 /// The feature level of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Features {
-    /// At least [`FEATURE_LEVEL_INITIAL`]. It never falls.
+    /// At least [`FEATURE_LEVEL_INITIAL`]. It never decreases.
     pub(crate) level: u16,
 }
 

@@ -1,4 +1,4 @@
-//! The settings of single groups.
+//! Per-group settings.
 
 use common::{CowMap, limits::GROUPS_WITH_CONFIGS_MAX};
 use settings::{
@@ -17,7 +17,7 @@ pub struct GroupConfigs {
     digest: u64,
 }
 
-/// A group whose settings contradict those of all brokers.
+/// A group whose settings conflict with the cluster-wide broker settings.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("group `{group_id}`: {error}")]
 pub struct GroupConfigConflict {
@@ -48,7 +48,7 @@ impl GroupConfigs {
         self.len() == 0
     }
 
-    /// Checks the settings of every group against the settings of all brokers.
+    /// Checks the settings of every group against the cluster-wide broker settings.
     ///
     /// # Errors
     /// Returns the first group with a contradiction.

@@ -36,11 +36,11 @@ impl State {
     /// 4. The ISR and the eligible replicas are disjoint subsets of the replicas, in the same
     ///    order. No replica is eligible while the ISR is large enough for the high watermark to
     ///    advance.
-    /// 5. A partition has a leader exactly if an ISR member or an eligible replica is ONLINE. If
-    ///    the topic allows unclean elections, any other replica counts as well, unless a move is
+    /// 5. A partition has a leader if and only if an ISR member or an eligible replica is ONLINE.
+    ///    If the topic allows unclean elections, any other replica counts as well, unless a move is
     ///    adding it. The leader is in the ISR, and then all members of the ISR are ONLINE.
-    /// 6. A move leads from the original replicas, which come first, to its target. It is not
-    ///    complete.
+    /// 6. During a move, the original replicas come first, followed by the new ones. A move that is
+    ///    still recorded is not yet complete.
     /// 7. Topic names do not collide, and topic ids are unique. All settings are valid. Broker
     ///    settings belong to registered brokers. Group settings are within the limits of the broker
     ///    settings.

@@ -1,6 +1,6 @@
-//! An index of partitions across topics: the topics of each broker, the number of partitions that
-//! it leads, and the topics with partitions without a leader. It allows the failure of a broker to
-//! be handled without searching all partitions.
+//! An index of partitions across topics. It tracks each broker's topics and leader count, and the
+//! topics with leaderless partitions, so that a broker failure can be handled without scanning all
+//! partitions.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ struct BrokerReplicas {
     replicas: TopicCounts,
 }
 
-/// The difference that a change of one topic's partitions makes.
+/// The effect on the index of a change to one topic's partitions.
 #[derive(Debug, Default)]
 pub(crate) struct Delta {
     total: isize,
@@ -49,7 +49,7 @@ pub(crate) struct Delta {
     non_preferred: isize,
     moving: isize,
     under_replicated: isize,
-    /// The differences in replicas and leaderships.
+    /// The changes in each broker's replica count and leader count.
     brokers: BTreeMap<BrokerId, (isize, isize)>,
     digest: u64,
 }

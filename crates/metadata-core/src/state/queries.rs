@@ -1,4 +1,4 @@
-//! The read access to the state.
+//! Read-only queries on the state.
 
 use std::sync::Arc;
 
@@ -70,7 +70,7 @@ impl State {
         self.topics.iter()
     }
 
-    /// The topics from the name `start` on, sorted by name. Use this to read them page by page.
+    /// The topics sorted by name, beginning at `start`. Use this for pagination.
     pub fn topics_from(&self, start: &str) -> impl Iterator<Item = &Arc<Topic>> {
         self.topics.iter_from(start)
     }

@@ -59,7 +59,7 @@ impl AppliedRequest for RememberedRequest {
     fn digest(&self) -> u64 {
         let (upper, lower) = self.request_id.as_u64_pair();
         let digest = Digest::new(4).word(upper).word(lower).word(self.time_ms).word(self.fingerprint);
-        // Older builds do not know principals.
+        // Older builds do not support principals.
         let principal = self.principal.as_ref().map(|name| name.as_str().as_bytes());
         principal.into_iter().fold(digest, Digest::bytes).finish()
     }
