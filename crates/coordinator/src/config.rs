@@ -70,8 +70,8 @@ pub struct CoordinatorConfig {
     /// `group.consumer.heartbeat.interval.ms`: the maximum heartbeat interval of consumer groups
     /// that do not set their own.
     pub group_consumer_heartbeat_interval_ms: i32,
-    /// `group.consumer.min.heartbeat.interval.ms`: the minimum heartbeat interval while a group
-    /// does not change.
+    /// `group.consumer.min.heartbeat.interval.ms`: the minimum heartbeat interval while a group is
+    /// stable.
     pub group_consumer_min_heartbeat_interval_ms: i32,
     /// `group.consumer.max.size`: the maximum number of members of a consumer group.
     pub group_consumer_max_size: usize,
@@ -83,7 +83,7 @@ pub struct CoordinatorConfig {
     pub group_share_heartbeat_interval_ms: i32,
     /// `group.consumer.migration.policy`.
     pub group_consumer_migration_policy: MigrationPolicy,
-    /// The configuration of single groups.
+    /// Per-group configuration overrides.
     pub group_configs: Arc<BTreeMap<GroupId, GroupConfig>>,
 }
 
@@ -117,8 +117,8 @@ impl CoordinatorConfig {
         )
     }
 
-    /// The minimum and maximum heartbeat interval of this consumer group while it does not change,
-    /// in ms. Both are the same if the group sets its own interval.
+    /// The minimum and maximum heartbeat interval of this consumer group while it is stable, in ms.
+    /// Both are the same if the group sets its own interval.
     pub(crate) fn consumer_heartbeat_interval_ms(&self, group_id: &GroupId) -> (i32, i32) {
         match self.group_configs.get(group_id).and_then(|own| own.consumer_heartbeat_interval_ms) {
             Some(own) => (own, own),

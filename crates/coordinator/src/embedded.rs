@@ -6,7 +6,7 @@ use kafka_wire::consumer_protocol::{self, NamedPartitions};
 
 use crate::{Topics, assignment::Assignment};
 
-/// Parses the partitions of an assignment. Ignores topics that do not exist. Invalid data gives an
+/// Parses the partitions of an assignment. Ignores topics that do not exist. Invalid data yields an
 /// empty assignment.
 pub(crate) fn assigned_partitions(data: &[u8], topics: &Topics) -> Assignment {
     known_partitions(&consumer_protocol::parse_assignment(data).unwrap_or_default(), topics)

@@ -25,8 +25,8 @@ pub struct GroupStats {
     pub offsets: Option<Vec<PartitionOffset>>,
     /// The partitions that a share group has consumed. Their offsets are in `__share_group_state`.
     pub shared: Vec<SharedTopic>,
-    /// The time since which a share group has had no members and no polls, in ms since 1970.
-    /// `None` for groups in use, and for other types of groups.
+    /// The time at which a share group became idle (no members and no polls), in ms since 1970.
+    /// `None` for active groups and for other group types.
     pub unused_since_ms: Option<i64>,
 }
 

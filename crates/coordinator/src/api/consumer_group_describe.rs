@@ -21,7 +21,7 @@ pub type ConsumerGroupDescribeReply = Result<ConsumerGroupDescription, GroupErro
 pub struct ConsumerGroupDescription {
     /// The state of the group.
     pub state: GroupState,
-    /// The group epoch. It rises with each change that requires a new target assignment.
+    /// The group epoch. It increases with each change that requires a new target assignment.
     pub group_epoch: i32,
     /// The group epoch for which the target assignment was computed.
     pub assignment_epoch: i32,

@@ -43,7 +43,7 @@ pub struct ConsumerGroupHeartbeat {
     pub fresh_id: Uuid,
 }
 
-/// Decides by its name whether a regular expression may match a topic. The coordinator keeps the
+/// Decides, by topic name, which topics a regular expression may match. The coordinator keeps the
 /// filter and calls it again later, so that changes of permissions take effect.
 #[derive(Clone)]
 pub struct TopicFilter(Arc<dyn Fn(&str) -> bool + Send + Sync>);
@@ -85,7 +85,7 @@ pub struct TopicPartitions {
 /// The reply to [`ConsumerGroupHeartbeat`].
 pub type ConsumerGroupHeartbeatReply = Result<MemberUpdate, GroupError>;
 
-/// The next action of the member.
+/// The coordinator's instructions for a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberUpdate {
     /// The member id.

@@ -1,4 +1,4 @@
-//! JoinGroup (11): joins the next generation of a classic group. The reply comes when all members
+//! JoinGroup (11): joins the next generation of a classic group. The reply is sent when all members
 //! have joined.
 
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! Requests and replies of a coordinator: one file per Kafka API, and the requests that only this
-//! project has.
+//! Requests and replies of a coordinator: one file per Kafka API, and the requests that are
+//! specific to DistributedMQ.
 //!
 //! These types are not wire messages. The caller converts them and handles differences between
 //! versions. [`Call`] maps each request to its reply.

@@ -15,7 +15,7 @@ pub struct OffsetCommit {
     pub group_instance_id: Option<InstanceId>,
     /// The generation or member epoch. -1 for a client outside the group.
     pub generation_id_or_member_epoch: i32,
-    /// Whether the request version has member epochs (v9+).
+    /// Whether the request version supports member epochs (v9+).
     pub supports_member_epochs: bool,
     /// The minimum time to keep the offsets, in ms (v2 to v4). `None`: the configured retention
     /// applies.

@@ -1,4 +1,4 @@
-//! Requests of administrators: describe, list and delete groups, and collect statistics.
+//! Administrative requests: describe, list and delete groups, and collect statistics.
 
 use super::Coordinator;
 use crate::{

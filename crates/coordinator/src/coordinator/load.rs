@@ -9,8 +9,8 @@ use crate::{
     timers::Timer,
 };
 
-/// The time for which consumer groups collect changes of topics before they rebalance, in ms.
-/// Topics that are created one after the other then cause one rebalance instead of several.
+/// How long consumer groups collect topic changes before they rebalance, in ms. Creating several
+/// topics in quick succession then causes only one rebalance.
 const TOPIC_CHANGES_DELAY_MS: i64 = 1_000;
 
 impl Coordinator {
@@ -114,9 +114,8 @@ impl Coordinator {
         decision
     }
 
-    /// Updates the topics after some were created or deleted, or got more partitions. Offsets of
-    /// deleted topics are deleted at once. Consumer groups process all changes of one second
-    /// together.
+    /// Updates the topics after topics were created, deleted or expanded. Offsets of deleted topics
+    /// are deleted immediately. Consumer groups batch the changes that occur within one second.
     pub fn set_topics(&mut self, topics: Arc<Topics>, now: Now) -> Decision {
         let mut decision = Decision::default();
         let before = std::mem::replace(&mut self.topics, topics);

@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl Coordinator {
-    /// Limits the memory of its groups and offsets. All coordinators with clones of the same budget
-    /// share it. Call this before the first record is replayed.
+    /// Limits the memory used by the coordinator's groups and offsets. All coordinators with clones
+    /// of the same budget share it. Call this before the first record is replayed.
     #[must_use]
     pub fn with_memory_budget(mut self, budget: MemoryBudget) -> Self {
         self.offsets = Offsets::with_budget(&budget);
@@ -32,8 +32,9 @@ impl Coordinator {
         if has_memory { Ok(()) } else { Err(GroupError::GroupMemoryExhausted { max }) }
     }
 
-    /// Checks that there is memory for a consumer that joins by heartbeat, unless a consumer group
-    /// exists, which checks this itself. A refused heartbeat does not convert a classic group.
+    /// Checks that there is enough memory for a consumer that joins by heartbeat. An existing
+    /// consumer group performs this check itself. A rejected heartbeat does not convert a classic
+    /// group.
     pub(super) fn check_memory_for_consumer(
         &self,
         request: &ConsumerGroupHeartbeat,

@@ -62,8 +62,8 @@ impl Coordinator {
         Ok(reply)
     }
 
-    /// Lets the group check a commit. Creates a group that does not exist if the commit comes from
-    /// outside of it.
+    /// Asks the group to validate a commit. If the group does not exist and the commit does not
+    /// come from a member, creates the group.
     fn check_commit(
         &mut self,
         group_id: &GroupId,

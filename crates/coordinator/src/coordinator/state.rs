@@ -18,7 +18,7 @@ pub struct Coordinator {
     /// All groups that have members, offsets or a record.
     pub(super) groups: BTreeMap<GroupId, Group>,
     pub(super) offsets: Offsets,
-    /// The memory of `groups` and `offsets`, and that of other coordinators.
+    /// The memory budget for `groups` and `offsets`, shared with other coordinators.
     pub(super) memory: MemoryBudget,
     pub(super) timers: Timers,
     /// The last group that was searched for expired offsets, while a search is in progress.

@@ -10,7 +10,7 @@ use crate::{Decision, GroupId, Now, group::Group, timers::Timer};
 const RECORDS_PER_TICK: usize = 1_000;
 const OFFSETS_PER_TICK: usize = 20_000;
 
-/// The search for expired offsets is delayed by this time while the wall clock may be wrong, in ms.
+/// How long to postpone the search for expired offsets while the wall clock may be wrong, in ms.
 const UNCONFIRMED_CLOCK_DELAY_MS: i64 = 10_000;
 
 impl Coordinator {

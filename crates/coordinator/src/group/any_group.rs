@@ -55,18 +55,19 @@ impl Group {
         delegate!(self, group => group.measure_memory())
     }
 
-    /// Whether the group can be removed from memory, apart from its offsets.
+    /// Whether the group can be removed from memory, disregarding its offsets.
     pub(crate) fn is_removable(&self) -> bool {
         delegate!(self, group => group.is_removable())
     }
 
-    /// Whether the group has no members, no client is joining it, and it has no states of share
-    /// partitions.
+    /// Whether the group has no members, no client is joining it, and it has no share partition
+    /// state.
     pub(crate) fn is_abandoned(&self, topics: &Topics) -> bool {
         match self {
             Self::Classic(group) => group.is_abandoned(),
             Self::Consumer(group) => group.is_empty(),
-            // Only the group knows which states exist. Those of deleted topics are deleted, too.
+            // Only the group records which share partitions have state. The state for deleted
+            // topics is deleted with them.
             Self::Share(group) => {
                 let has_states = |topic: &SharedTopic| topics.has_records(topic.topic_id);
                 group.is_empty() && !group.shared_topics().iter().any(has_states)

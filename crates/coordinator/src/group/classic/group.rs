@@ -18,7 +18,7 @@ pub(crate) struct ClassicGroup {
     /// The protocol type of the members, or of the last ones if there are none. `None` if there
     /// never were any.
     pub(in crate::group) protocol_type: Option<String>,
-    /// The generation number. It rises when all members have joined. 0: no generation yet.
+    /// The generation number. It is incremented when all members have joined. 0: no generation yet.
     pub(in crate::group) generation_id: i32,
     /// The protocol of the generation. `None` while the group is empty.
     pub(in crate::group) protocol_name: Option<String>,
@@ -44,7 +44,7 @@ pub(crate) struct ClassicGroup {
     pub(in crate::group) is_stored: bool,
     /// Whether a static member received a new id since the last record was written.
     pub(in crate::group) has_unwritten_ids: bool,
-    /// The memory of the group without its members. Call `update_memory` after a change.
+    /// The memory used by the group, excluding its members. Call `update_memory` after a change.
     pub(in crate::group) memory: MemoryShare,
 }
 
@@ -131,8 +131,8 @@ impl ClassicGroup {
         self.phase == Phase::Empty
     }
 
-    /// Whether the group can be removed from memory, apart from its offsets: it has no members and
-    /// no record.
+    /// Whether the group can be removed from memory, disregarding its offsets: it has no members
+    /// and no record.
     pub(crate) fn is_removable(&self) -> bool {
         self.is_abandoned() && !self.is_stored
     }

@@ -12,8 +12,8 @@ use crate::{
     timers::Timer,
 };
 
-/// The time for which the join of a new member can wait, in ms. Its client may be gone, and it has
-/// no session that would show this.
+/// The maximum time that a new member's join can wait, in ms. Its client may be gone, and it has no
+/// session yet to detect that.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1_000;
 
 impl ClassicGroup {
@@ -35,7 +35,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Checks that the member fits into the group and into memory.
+    /// Checks that the member exceeds neither the group size limit nor the memory limit.
     fn check_room(&self, ctx: &Context<'_>, request: &JoinGroup) -> Result<(), GroupError> {
         let max = ctx.config.group_max_size;
         let returning = request.group_instance_id.as_ref().and_then(|id| self.static_members.get(id));
@@ -100,7 +100,7 @@ impl ClassicGroup {
             self.update_member(ctx, token, &member_id, request);
             self.rebalance(ctx);
         } else {
-            // The member repeats its join, because the reply was lost.
+            // The member is retrying its join because the reply was lost.
             self.restart_session(ctx, &member_id);
             let joined = self.joined(&member_id);
             ctx.reply(token, Reply::JoinGroup(Ok(joined)));
@@ -129,7 +129,8 @@ impl ClassicGroup {
         self.rebalance(ctx);
     }
 
-    /// Updates a member from its new join, and lets the join wait for the other members.
+    /// Updates a member from its latest join request, and parks the request until the other members
+    /// have joined.
     pub(super) fn update_member(
         &mut self,
         ctx: &mut Context<'_>,

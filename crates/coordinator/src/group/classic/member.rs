@@ -72,7 +72,7 @@ impl Member {
     }
 }
 
-/// Removes protocols whose name already occurred.
+/// Removes protocols with duplicate names, keeping the first of each.
 pub(in crate::group) fn distinct(protocols: Vec<Protocol>) -> Vec<Protocol> {
     // Use a set: a request may contain a very large number of names.
     let mut names = BTreeSet::new();

@@ -8,8 +8,8 @@ impl ClassicGroup {
     /// Checks a commit.
     ///
     /// A member can commit in its own generation, but not while it waits for its assignment. Other
-    /// clients can commit only while the group is empty. Transactions of old clients do not
-    /// identify a member and are accepted.
+    /// clients can commit only while the group is empty. Transactional commits from old clients do
+    /// not identify a member and are accepted.
     pub(crate) fn check_commit(&self, committer: Committer<'_>) -> Result<(), GroupError> {
         let Committer { member_id, instance_id, generation_id_or_member_epoch: generation_id, .. } =
             committer;

@@ -35,8 +35,8 @@ impl Protocols {
 }
 
 impl ClassicGroup {
-    /// Whether a member can join with this request: the group has its protocol type, and all other
-    /// members support one of its protocols.
+    /// Whether a member can join with this request: its protocol type matches the group's, and all
+    /// other members support one of its protocols.
     pub(in crate::group) fn supports(&self, request: &JoinGroup) -> bool {
         if self.members.is_empty() {
             return !request.protocol_type.is_empty() && !request.protocols.is_empty();

@@ -40,7 +40,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Rejects waiting syncs, because the generation ended before it had its assignments.
+    /// Rejects pending SyncGroup requests, because the generation ended before the assignments
+    /// arrived.
     fn reject_syncs(&mut self, ctx: &mut Context<'_>) {
         for (member_id, token) in mem::take(&mut self.parked_syncs) {
             ctx.reply(token, Reply::SyncGroup(Err(GroupError::RebalanceInProgress)));

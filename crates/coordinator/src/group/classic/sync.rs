@@ -71,7 +71,7 @@ impl ClassicGroup {
             member.update_memory();
             after += member.memory.bytes();
         }
-        // The new assignments are already counted.
+        // The new assignments are already included in the memory usage.
         let has_memory = if after > before { ctx.check_memory(0) } else { Ok(()) };
         let has_room = has_memory.and_then(|()| ctx.config.check_record(sizes::of_group(&self.to_value())));
         if let Err(error) = has_room {
@@ -86,8 +86,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Rejects assignments that are too large for a record or for the memory. As in Kafka, all
-    /// members get the error and can join again.
+    /// Rejects assignments that exceed the record size limit or the memory limit. As in Kafka, all
+    /// members receive the error and can rejoin.
     fn reject_assignment(&mut self, ctx: &mut Context<'_>, error: &GroupError) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();

@@ -152,8 +152,8 @@ impl ConsumerGroup {
         Ok(SyncedAssignment { protocol_type: "consumer".to_owned(), protocol_name, assignment })
     }
 
-    /// Handles a heartbeat. The member has to join again if the group epoch has risen, if it has to
-    /// revoke partitions, or if partitions that it waits for are free.
+    /// Handles a heartbeat. The member has to join again if the group epoch has increased, if it
+    /// has to revoke partitions, or if partitions that it waits for are free.
     pub(crate) fn classic_heartbeat(&mut self, ctx: &mut Context<'_>, request: &Heartbeat) -> HeartbeatReply {
         let member_id = &request.member_id;
         let member = self.classic_member(member_id, request.group_instance_id.as_ref())?;

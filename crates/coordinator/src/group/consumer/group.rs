@@ -18,10 +18,10 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct ConsumerGroup {
     pub(super) id: GroupId,
-    /// The group epoch. It rises with each change that requires a new target assignment. 0: no
+    /// The group epoch. It increases with each change that requires a new target assignment. 0: no
     /// member has joined yet.
     pub(in crate::group) epoch: i32,
-    /// A hash of the subscribed topics at the last rise of the epoch.
+    /// A hash of the subscribed topics at the time of the last epoch bump.
     pub(super) metadata_hash: i64,
     /// The epoch of the target assignment. It equals the group epoch, except in a log that Kafka
     /// has written.
@@ -49,7 +49,7 @@ pub(crate) struct ConsumerGroup {
     pub(super) since_unix_ms: i64,
     /// The state that `since_unix_ms` refers to.
     pub(super) known_state: GroupState,
-    /// The memory of the group without `pending_members`.
+    /// The memory used by the group, excluding `pending_members`.
     pub(super) memory: MemoryShare,
 }
 
@@ -97,7 +97,7 @@ impl ConsumerGroup {
         self.members.is_empty()
     }
 
-    /// Whether no record of the group was ever written.
+    /// Whether the group has never written a record.
     pub(crate) fn is_removable(&self) -> bool {
         self.is_empty() && self.assignment_epoch == 0
     }

@@ -112,8 +112,8 @@ impl ConsumerGroup {
         Ok(MemberUpdate { member_id, member_epoch, heartbeat_interval_ms, assignment })
     }
 
-    /// Notes which topics the regular expression of a member may match. Returns whether its matches
-    /// must be checked again.
+    /// Records which topics the regular expression of a member may match. Returns whether its
+    /// matches must be checked again.
     fn note_filter(&mut self, now: Now, member_id: &MemberId, request: &ConsumerGroupHeartbeat) -> bool {
         let metadata = self.members.get(member_id).map(|member| &member.metadata);
         let Some(expression) = metadata.and_then(|it| it.subscribed_topic_regex.as_deref()) else {
@@ -202,7 +202,7 @@ impl ConsumerGroup {
     }
 
     /// Updates the metadata of a member. Returns whether the member is new or its subscription has
-    /// changed. Both need memory, because another subscription can match more topics.
+    /// changed. Both cases require memory, because a different subscription can match more topics.
     pub(super) fn update(
         &mut self,
         ctx: &mut Context<'_>,
@@ -266,7 +266,7 @@ pub(super) fn distinct(mut names: Vec<String>) -> Vec<String> {
 }
 
 /// Fences a member with an old epoch, unless only the last response was lost. In that case the
-/// member owns no partition that it must not own.
+/// member owns only partitions that are still assigned to it.
 fn check_epoch(
     current: &CurrentAssignment,
     requested: i32,

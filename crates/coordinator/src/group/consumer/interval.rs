@@ -21,10 +21,12 @@ use crate::context::Context;
 /// The interval while a group is changing, in ms.
 const BUSY_INTERVAL_MS: i32 = 200;
 
-/// The maximum heartbeats per ms of a changing group. Members of large groups get longer intervals.
+/// The maximum number of heartbeats per ms from a rebalancing group. Members of large groups get
+/// longer intervals.
 const BUSY_HEARTBEATS_PER_MS: usize = 2;
 
-/// The maximum heartbeats per second of all members of a coordinator while nothing changes.
+/// The maximum number of heartbeats per second from all of a coordinator's members while their
+/// groups are stable.
 const CALM_HEARTBEATS_PER_S: usize = 200;
 
 impl ConsumerGroup {

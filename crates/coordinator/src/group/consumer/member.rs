@@ -32,7 +32,7 @@ pub(super) enum Delivery {
     /// This coordinator has not sent the assignment yet.
     #[default]
     NotSent,
-    /// Sent last at this time, on the monotonic clock in ms, and not confirmed yet.
+    /// Last sent at this time (monotonic clock, in ms) and not yet confirmed.
     Sent(i64),
     /// The member has reported that it owns these partitions.
     Confirmed,

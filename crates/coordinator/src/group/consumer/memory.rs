@@ -1,4 +1,4 @@
-//! The memory of a consumer group. It changes only through records, like the group itself.
+//! The memory usage of a consumer group. Like the group itself, it changes only through records.
 
 use super::{group::ConsumerGroup, member::Member};
 use crate::{

@@ -3,8 +3,8 @@
 //!
 //! There are three levels, each with an epoch:
 //!
-//! - The **group epoch** rises when a member joins, leaves or changes its subscription, and when a
-//!   topic changes.
+//! - The **group epoch** increases when a member joins, leaves or changes its subscription, and
+//!   when a topic changes.
 //! - The **target assignment** is computed by an `assignor` for each group epoch, in the same step.
 //! - The **current assignment** of each member moves towards its target with each heartbeat
 //!   (`reconcile`). The member first revokes partitions that are not in its target, then moves to

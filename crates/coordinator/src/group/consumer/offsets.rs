@@ -7,8 +7,8 @@ use crate::{GroupError, MemberId, group::Committer, offsets::RetentionStart};
 impl ConsumerGroup {
     /// Checks a commit.
     ///
-    /// A member can commit in its own epoch. Other clients can commit only while the group
-    /// is empty. Transactions of old clients do not identify a member and are accepted.
+    /// A member can commit in its own epoch. Other clients can commit only while the group is
+    /// empty. Transactional commits from old clients do not identify a member and are accepted.
     pub(crate) fn check_commit(&self, committer: Committer<'_>) -> Result<(), GroupError> {
         let Committer { member_id, instance_id, generation_id_or_member_epoch: epoch, .. } = committer;
         let says_nothing = epoch < 0 && member_id.is_empty() && instance_id.is_none();

@@ -193,9 +193,9 @@ impl ConsumerGroup {
         self.restart_session(ctx, member_id);
     }
 
-    /// Continues with the last generation of a classic group as the first epoch. The current
-    /// assignments become the target, unless partitions are unassigned, for example because the
-    /// classic group was rebalancing.
+    /// Uses the last generation of a classic group as the first epoch. The current assignments
+    /// become the target, unless partitions are unassigned, for example because the classic group
+    /// was rebalancing.
     pub(in crate::group) fn continue_from(&mut self, ctx: &mut Context<'_>, epoch: i32) {
         if self.is_empty() {
             // There is nothing to write. The first member raises the epoch.

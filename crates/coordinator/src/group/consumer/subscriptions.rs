@@ -36,7 +36,7 @@ pub(super) struct Subscriptions {
     expressions: BTreeMap<String, usize>,
     /// The topics that match each regular expression. New expressions have no entry yet.
     pub(super) resolved: BTreeMap<String, RegularExpressionValue>,
-    /// Not in the log. After a failover, the next heartbeat of a member restores it.
+    /// Not stored in the log. After a failover, the next heartbeat of a member restores it.
     visibility: BTreeMap<String, Visibility>,
 }
 
@@ -62,8 +62,9 @@ impl Subscriptions {
         }
     }
 
-    /// Notes a heartbeat of a member with this expression. Its filter replaces the known one if the
-    /// heartbeat contains the expression. Returns whether the matches must be checked again.
+    /// Records a heartbeat from a member that uses this expression. Its filter replaces the stored
+    /// one if the heartbeat contains the expression. Returns whether the matches must be checked
+    /// again.
     pub(super) fn note_filter(
         &mut self,
         expression: &str,
@@ -97,8 +98,8 @@ impl Subscriptions {
             .collect()
     }
 
-    /// Finds the topics that match new regular expressions, or all of them. Returns the expressions
-    /// that now match other topics.
+    /// Resolves the new regular expressions, or all of them, to topics. Returns the expressions
+    /// whose matches have changed.
     pub(super) fn resolve(
         &self,
         topics: &Topics,

@@ -8,7 +8,7 @@ use common::TopicId;
 
 use crate::{InstanceId, MemberId, assignment::Assignment};
 
-/// An assignor. The order is the order of preference.
+/// An assignor. The variants are listed in order of preference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::group) enum Assignor {
     /// All members get the same number of partitions.

@@ -5,8 +5,8 @@
 //! subscribers.
 //!
 //! If all members have the same subscription, they are sorted by their previous ranges, with new
-//! members at the end. A member that joins or leaves then changes the borders of the ranges, but
-//! not their order. Otherwise the members are sorted by name.
+//! members at the end. A member that joins or leaves then changes the range boundaries, but not
+//! their order. Otherwise the members are sorted by name.
 
 use super::GroupSpec;
 use crate::assignment::Assignment;

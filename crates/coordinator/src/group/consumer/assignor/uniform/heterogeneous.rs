@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::{GroupSpec, Topic};
 use crate::assignment::Assignment;
 
-/// The maximum number of rounds over all topics. The assignment is good enough after that, even if
-/// it could still improve.
+/// The maximum number of rounds over all topics. After that, the assignment is accepted even if it
+/// could still be improved.
 const ROUNDS_MAX: usize = 64;
 
 pub(super) fn assign(spec: &GroupSpec<'_>) -> Vec<Assignment> {
