@@ -83,7 +83,7 @@ string_id!(
     InstanceId
 );
 string_id!(
-    /// The id of a job, or the name of a schedule. It is unique in its queue.
+    /// The id of a job, or the name of a schedule. It is unique within its queue.
     JobId
 );
 

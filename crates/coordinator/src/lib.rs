@@ -8,7 +8,7 @@
 //! replies to send. A reply carries the [`Token`] of its request, because replies to JoinGroup and
 //! SyncGroup can be part of a later decision or of a [`tick`](Coordinator::tick).
 //!
-//! The owner of a coordinator has these duties:
+//! The owner of a coordinator must do the following:
 //!
 //! 1. Load it: call [`Coordinator::new`], [`replay`](Coordinator::replay) for each record of the
 //!    partition in order, and [`activate`](Coordinator::activate). Do not send replies before that.
@@ -18,8 +18,8 @@
 //!    the high watermark). This also applies to reads, so that OffsetFetch never returns a commit
 //!    that can still be lost.
 //! 4. If an append fails or leadership is lost, drop the coordinator and return NOT_COORDINATOR for
-//!    all tokens that still wait. Uncommitted decisions are lost with it, so nothing has to be
-//!    undone.
+//!    all tokens that are still waiting. Uncommitted decisions are lost with it, so nothing has to
+//!    be undone.
 //! 5. Call [`set_topics`](Coordinator::set_topics) when a topic is created or deleted, or gets more
 //!    partitions.
 //! 6. Call [`tick`](Coordinator::tick) when [`next_deadline`](Coordinator::next_deadline) has

@@ -3,8 +3,8 @@
 /// The current time, on two clocks.
 ///
 /// Timeouts use the monotonic clock, so that setting the wall clock forward does not end a session.
-/// The caller stops it while the process is paused, because heartbeats do not arrive then.
-/// Timestamps that are stored use the wall clock.
+/// The caller stops it while the process is paused, because no heartbeats can be received during a
+/// pause. Timestamps that are stored use the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
     /// The monotonic clock, in ms since any fixed point in time of this process.

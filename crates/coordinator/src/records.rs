@@ -228,9 +228,9 @@ pub struct CurrentMemberAssignmentValue {
 pub struct RegularExpressionValue {
     /// The matching topics, in ascending order.
     pub topics: Vec<String>,
-    /// In Kafka, the version of the metadata in which they were found. This coordinator writes -1
-    /// if it has omitted the topics that a client may not see, and otherwise 0.
+    /// In Kafka, the metadata version at which the expression was resolved. This coordinator writes
+    /// -1 if it has omitted topics that a client may not see, and 0 otherwise.
     pub version: i64,
-    /// The time at which they were found, in ms since 1970.
+    /// The time at which the expression was resolved, in ms since 1970.
     pub timestamp_ms: i64,
 }

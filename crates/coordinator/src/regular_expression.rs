@@ -1,4 +1,4 @@
-//! Regular expressions of clients, with limits for their size.
+//! Client-supplied regular expressions, with size limits.
 
 use regex::{Regex, RegexBuilder};
 use thiserror::Error;

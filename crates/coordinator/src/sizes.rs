@@ -1,7 +1,8 @@
 //! Estimates of record sizes.
 //!
 //! A request is rejected before it changes anything if its record would be too large for the log. A
-//! decision that cannot be appended would cost all uncommitted decisions of the coordinator.
+//! decision that cannot be appended would make the coordinator lose all of its uncommitted
+//! decisions.
 //!
 //! The estimates cover only records whose size depends on clients. They are upper bounds, because
 //! this crate does not know how records are encoded.
@@ -65,7 +66,7 @@ pub(crate) fn of_classic_consumer(request: &JoinGroup) -> usize {
 pub(crate) fn of_protocols(protocols: &[Protocol]) -> usize {
     let each =
         protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len() + 2 * FIELD_BYTES);
-    // Each topic name has a length of two bytes in the metadata and eight bytes here.
+    // The length prefix of a topic name takes two bytes in the metadata and counts as eight here.
     let topics = protocols.first().map_or(0, |protocol| 4 * protocol.metadata.len());
     RECORD_BYTES + each.sum::<usize>() + topics
 }

@@ -11,13 +11,13 @@ pub(crate) enum Timer {
     Retention,
     /// Process changes of topics in consumer groups.
     Topics,
-    /// End of the time in which members of a classic group must join.
+    /// The deadline for the members of a classic group to join.
     Join(GroupId),
-    /// End of the time in which members of a classic group must fetch their assignment.
+    /// The deadline for the members of a classic group to fetch their assignments.
     Sync(GroupId),
-    /// End of a member's session.
+    /// The expiry of a member's session.
     Session(GroupId, MemberId),
-    /// End of the time in which a consumer group member must revoke partitions, join, or fetch its
+    /// The deadline for a consumer group member to revoke partitions, join, or fetch its
     /// assignment.
     Step(GroupId, MemberId),
 }
@@ -62,7 +62,7 @@ impl<T: Ord + Clone> Timers<T> {
         self.deadlines.contains_key(timer)
     }
 
-    /// Whether a timer is set and its time has come.
+    /// Whether a timer is set and has reached its deadline.
     pub(crate) fn is_due(&self, timer: &T, now_ms: i64) -> bool {
         self.deadlines.get(timer).is_some_and(|deadline_ms| *deadline_ms <= now_ms)
     }

@@ -38,8 +38,8 @@ impl Topics {
         }
     }
 
-    /// Adds a deleted topic that can be restored. Does nothing if another topic has its name. Of
-    /// several deleted topics with this name, the last one counts.
+    /// Adds a deleted topic that can be restored. Does nothing if another topic has its name. If
+    /// several deleted topics have this name, the last one wins.
     pub fn insert_restorable(&mut self, name: TopicName, id: TopicId) {
         if !self.by_name.contains_key(&name) {
             self.restorable.insert(name, id);

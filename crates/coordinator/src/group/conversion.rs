@@ -3,8 +3,8 @@
 //!
 //! A classic group becomes a consumer group when the first consumer joins by heartbeat. The other
 //! members keep their assignments and continue with the classic protocol. When the last member that
-//! sends heartbeats leaves, the group becomes a classic group again. Epochs continue from
-//! generations and vice versa, so that the numbers only rise.
+//! sends heartbeats leaves, the group becomes a classic group again. Epochs and generations
+//! continue the same sequence, so the numbers only increase.
 
 use std::{collections::BTreeSet, mem};
 
@@ -26,8 +26,9 @@ use crate::{
     timers::Timer,
 };
 
-/// Whether a consumer can join a classic group by heartbeat. Not if the members' assignor stores
-/// user data in the assignments, as Kafka Streams does: the broker's assignors would lose it.
+/// Whether a consumer can join a classic group by heartbeat. It cannot if the members' assignor
+/// stores user data in the assignments, as Kafka Streams does: the broker's assignors would lose
+/// it.
 pub(crate) fn can_upgrade(group: &ClassicGroup, config: &CoordinatorConfig) -> bool {
     use MigrationPolicy::{Bidirectional, Upgrade};
     let policy = config.group_consumer_migration_policy;
@@ -160,7 +161,7 @@ pub(crate) fn downgrade(ctx: &mut Context<'_>, mut group: ConsumerGroup) -> Clas
     classic.update_subscriptions();
     classic.enter(Phase::Stable, ctx.now);
     if !(is_reconciled && members_know_protocol(&classic)) {
-        // A group without a leader has to rebalance, also after a failover. No member owns the
+        // A group without a leader has to rebalance, even after a failover. No member owns the
         // partitions of the member that left, and the others would not request them.
         classic.leader = None;
     }
@@ -170,7 +171,7 @@ pub(crate) fn downgrade(ctx: &mut Context<'_>, mut group: ConsumerGroup) -> Clas
 }
 
 /// Whether all members know the protocol of the group. As members of a consumer group, each used
-/// its own first one.
+/// its own preferred protocol.
 fn members_know_protocol(classic: &ClassicGroup) -> bool {
     let name = classic.protocol_name.as_deref();
     classic.members.values().all(|member| member.protocols.first().map(|first| first.name.as_str()) == name)

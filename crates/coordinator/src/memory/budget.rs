@@ -1,4 +1,4 @@
-//! The memory budget of a process, and the shares of it.
+//! The memory budget of a process, and the shares allocated from it.
 
 use std::sync::{
     Arc,
@@ -12,8 +12,8 @@ use crate::shared_total::{Share, SharedTotal};
 /// existing ones, so that they continue to work if a client creates new ones without limit.
 const RESERVED_FRACTION: usize = 10;
 
-/// Counts the memory of the groups, offsets and transactional ids of all coordinators that share
-/// it. Clones count together. The maximum is
+/// Tracks the memory used by the groups, offsets and transactional ids of all coordinators that
+/// share it. Clones share one count. The maximum is
 /// [`memory_bytes_max`](crate::CoordinatorConfig::memory_bytes_max).
 #[derive(Debug, Clone, Default)]
 pub struct MemoryBudget {
@@ -27,7 +27,7 @@ impl MemoryBudget {
         self.used.get()
     }
 
-    /// The number of times that more memory was refused.
+    /// The number of refused requests for more memory.
     pub fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }
@@ -50,8 +50,8 @@ impl MemoryBudget {
 
     /// Whether `more` bytes fit below `max`. Counts a refusal if they do not.
     ///
-    /// Nothing is reserved. Coordinators that ask at the same time can exceed the maximum by one
-    /// request each.
+    /// This does not reserve the memory. Coordinators that check concurrently can exceed the
+    /// maximum by one request each.
     pub(crate) fn has_room(&self, more: usize, max: usize) -> bool {
         let has_room = self.used().saturating_add(more) <= max;
         if !has_room {

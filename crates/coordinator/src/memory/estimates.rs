@@ -1,7 +1,7 @@
 //! Estimates of the memory that parts of the state use, in bytes.
 //!
-//! They include the maps around the data. The node of a map has room for eleven entries, so a map
-//! with a single entry is much larger than the entry.
+//! The estimates include the overhead of the maps that hold the data. A map node has room for
+//! eleven entries, so a map with a single entry is much larger than the entry.
 
 use crate::{
     InstanceId,
@@ -20,8 +20,8 @@ pub(crate) const CONSUMER_GROUP_BYTES: usize = 2_048;
 /// A member without its data.
 const MEMBER_BYTES: usize = 1_024;
 
-/// The data of a member counts as at least this much. The metadata and the assignment of ordinary
-/// members can then change while the budget is exhausted.
+/// The minimum size charged for a member's data. It lets typical members change their metadata and
+/// assignment even while the budget is exhausted.
 const MEMBER_DATA_BYTES_MIN: usize = 1_024;
 
 /// A member that has received an id and has not joined with it.
@@ -33,7 +33,7 @@ pub(crate) const OFFSET_TOPIC_BYTES: usize = 1_536;
 /// A committed offset without its metadata.
 const OFFSET_BYTES: usize = 128;
 
-/// The metadata of an offset counts as at least this much, for the same reason as that of members.
+/// The minimum size charged for an offset's metadata, for the same reason as for members.
 const OFFSET_METADATA_BYTES_MIN: usize = 64;
 
 /// A string, a topic or a protocol in a collection, without its text.
@@ -48,8 +48,8 @@ const TRANSACTIONAL_ID_BYTES: usize = 512;
 /// A partition of a transaction.
 const TRANSACTION_PARTITION_BYTES: usize = 96;
 
-/// The partitions of a transaction count as at least this much. Ordinary transactions can then
-/// begin while the budget is exhausted.
+/// The minimum size charged for a transaction's partitions. It lets typical transactions begin even
+/// while the budget is exhausted.
 const TRANSACTION_BYTES_MIN: usize = 1_024;
 
 /// Names in a collection.

@@ -1,6 +1,6 @@
 //! The memory that groups, offsets and transactional ids use, and its limit.
 //!
-//! All coordinators of a process count in one [`MemoryBudget`]. Each part of their state holds a
+//! All coordinators of a process share one [`MemoryBudget`]. Each part of their state holds a
 //! [`MemoryShare`], which is released with it. The sizes are [estimates](estimates).
 //!
 //! Only requests that need more memory are refused: new groups and transactional ids first, then

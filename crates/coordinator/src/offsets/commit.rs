@@ -59,8 +59,8 @@ impl Offsets {
         results
     }
 
-    /// Checks that there is memory for an offset. One that replaces another of the same size needs
-    /// none, unless the other one stays until a transaction ends.
+    /// Checks that there is enough memory for an offset. Replacing an offset of the same size
+    /// requires none, unless the old offset must be kept until a transaction ends.
     fn check_memory(
         &self,
         ctx: &Context<'_>,

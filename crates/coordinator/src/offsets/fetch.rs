@@ -64,8 +64,8 @@ impl Offsets {
         (!is_former).then(|| value.clone())
     }
 
-    /// All partitions with an offset. With `require_stable`, also those for which only an open
-    /// transaction has one.
+    /// All partitions with an offset. With `require_stable`, this includes partitions whose only
+    /// offset is in an open transaction.
     fn all_partitions(&self, group_id: &GroupId, require_stable: bool) -> Vec<OffsetFetchTopic> {
         let mut all = std::collections::BTreeMap::<TopicName, std::collections::BTreeSet<i32>>::new();
         for (topic, partitions) in self.groups.get(group_id).into_iter().flatten() {

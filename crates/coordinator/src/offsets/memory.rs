@@ -21,7 +21,7 @@ impl Entry {
 }
 
 impl Offsets {
-    /// Creates a collection without offsets that counts its memory in this budget.
+    /// Creates an empty collection that charges its memory to this budget.
     pub(crate) fn with_budget(budget: &MemoryBudget) -> Self {
         Self {
             groups: BTreeMap::new(),

@@ -1,6 +1,6 @@
-//! Aborts a transaction for an administrator. Kafka has no such request: its tools fence the
-//! producer with InitProducerId, or write a marker to a partition whose coordinator does not know
-//! the transaction.
+//! Aborts a transaction at an administrator's request. Kafka has no such request: its tools fence
+//! the producer with InitProducerId, or write a marker to a partition whose coordinator does not
+//! know the transaction.
 
 use super::{TransactionDecision, TransactionError, Transactions, Verdict, transactional::State};
 use crate::{Now, TransactionalId};
@@ -13,8 +13,8 @@ pub struct AbortTransaction {
     pub transactional_id: TransactionalId,
 }
 
-/// The reply to [`AbortTransaction`]. INVALID_TXN_STATE: the id has no open transaction, or it
-/// already commits.
+/// The reply to [`AbortTransaction`]. INVALID_TXN_STATE: the id has no open transaction, or the
+/// transaction is already committing.
 pub type AbortTransactionReply = Result<(), TransactionError>;
 
 impl Transactions {

@@ -1,7 +1,7 @@
-//! AddPartitionsToTxn (24): adds partitions to a transaction, or verifies that it has them.
+//! AddPartitionsToTxn (24): adds partitions to a transaction, or verifies that they are part of it.
 //!
-//! The record of a transaction contains a partition before the partition contains records of the
-//! transaction. Otherwise the partition would not get a marker.
+//! A partition must be added to the transaction's record before the transaction writes to it.
+//! Otherwise the partition would not get a marker.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ const TOPIC_BYTES: usize = 16;
 /// The size of a partition in a record, in bytes.
 const PARTITION_BYTES: usize = 4;
 
-/// A partition of a transaction. Markers go to the topic that has the name when they are written:
-/// if it was deleted and created again, the new one can also have records of the transaction.
+/// A partition in a transaction. Markers go to the topic that has this name at the time they are
+/// written, because a re-created topic can also contain records of the transaction.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TransactionPartition {
     /// The topic.
@@ -37,7 +37,7 @@ pub struct TransactionPartition {
 ///
 /// AddPartitionsToTxn below v4 comes from clients. From v4, it comes from the leader of a
 /// partition, and each transaction in it becomes one request. AddOffsetsToTxn adds the partition of
-/// `__consumer_offsets` that has the group.
+/// `__consumer_offsets` that stores the group.
 ///
 /// The caller has checked that the partitions exist. If one of them does not, it sends no request
 /// and returns OPERATION_NOT_ATTEMPTED for the others.

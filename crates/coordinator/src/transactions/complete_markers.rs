@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{Now, TransactionalId};
 
-/// A marker for one partition. Writing it twice is a success.
+/// A marker for one partition. Writing it a second time also succeeds.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Marker {
     /// The transactional id.
@@ -18,7 +18,8 @@ pub struct Marker {
     pub verdict: Verdict,
     /// The partition.
     pub partition: TransactionPartition,
-    /// The leader epoch of the coordinator. Partitions reject lower epochs than they have seen.
+    /// The leader epoch of the coordinator. A partition rejects epochs lower than the highest that
+    /// it has seen.
     pub coordinator_epoch: LeaderEpoch,
     /// `TransactionVersion` of WriteTxnMarkers v2. With 2, the epoch of the marker belongs to this
     /// transaction only. A partition then rejects the marker if a transaction with this epoch is

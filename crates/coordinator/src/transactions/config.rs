@@ -1,6 +1,7 @@
 //! The configuration of transactions, with the names and defaults of Kafka.
 
-/// The highest epoch that a producer gets. One more remains for the markers of its transaction.
+/// The highest epoch that a producer gets. The epoch above it is reserved for the markers of its
+/// transaction.
 const PRODUCER_EPOCH_MAX: i16 = i16::MAX - 1;
 
 /// The configuration of transactions.
@@ -15,8 +16,8 @@ pub struct TransactionConfig {
     /// `group.coordinator.memory.max.bytes`: the maximum memory of all coordinators that share a
     /// [`MemoryBudget`](crate::MemoryBudget).
     pub memory_bytes_max: usize,
-    /// The highest epoch of a producer id. The next transaction gets another producer id. Tests use
-    /// a low value; it must be 1 to 32766.
+    /// The highest epoch of a producer id. When it is reached, the next transaction gets a new
+    /// producer id. Must be between 1 and 32766; tests use a low value.
     pub producer_epoch_max: i16,
 }
 

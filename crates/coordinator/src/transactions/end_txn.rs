@@ -15,8 +15,8 @@ pub struct EndTxn {
     pub producer: ProducerIdentity,
     /// The decision of the client.
     pub verdict: Verdict,
-    /// Whether the client gets another identity for its next transaction (v5+, KIP-890). A client
-    /// can end a transaction with a lower version than it began it.
+    /// Whether the client gets a new identity for its next transaction (v5+, KIP-890). A client can
+    /// end a transaction with a lower protocol version than it used to begin it.
     pub raises_epoch: bool,
 }
 
@@ -27,7 +27,7 @@ pub type EndTxnReply = Result<ProducerIdentity, TransactionError>;
 enum Step {
     /// The transaction ends, or only the epoch is raised.
     End,
-    /// The client repeats a request that has already taken effect.
+    /// The client is retrying a request that has already taken effect.
     Repeat,
 }
 
@@ -48,8 +48,8 @@ impl Transactions {
     }
 
     /// Ends the transaction of an id, if there is one, and returns the identity for the next one.
-    /// All ways to end a transaction use this function. With `raises_epoch`, the markers and the
-    /// next transaction have a higher epoch than this transaction.
+    /// Every path that ends a transaction goes through this function. With `raises_epoch`, the
+    /// markers and the next transaction have a higher epoch than this transaction.
     ///
     /// # Errors
     /// Returns [`TransactionError::ConcurrentTransactions`] without a spare producer id.
@@ -105,9 +105,9 @@ impl Transactional {
         }
     }
 
-    /// Checks a request below v5. The identity of the client does not change when a transaction
-    /// ends, so a repeated request has the current one. It has the previous one if the first
-    /// request had a higher version: Flink commits again from another process.
+    /// Checks a request below v5. The client's identity does not change when a transaction ends, so
+    /// a retry carries the current identity. It carries the previous one if the first request used
+    /// a higher version, as when Flink retries a commit from another process.
     fn check_end_v4(&self, request: &EndTxn) -> Result<Step, TransactionError> {
         let is_repeated_commit =
             self.previous == Some(request.producer) && request.verdict == Verdict::Commit;

@@ -25,7 +25,7 @@ pub enum TransactionError {
         /// `transaction.max.timeout.ms`.
         max: i32,
     },
-    /// INVALID_PRODUCER_ID_MAPPING (49): the id has expired or has another producer id.
+    /// INVALID_PRODUCER_ID_MAPPING (49): the id has expired or has a different producer id.
     #[error("this producer id is not currently assigned to the transactional id")]
     InvalidProducerIdMapping,
     /// PRODUCER_FENCED (90). Older versions get INVALID_PRODUCER_EPOCH (47): InitProducerId below

@@ -1,5 +1,5 @@
-//! InitProducerId (22): gives an identity to a producer and fences earlier producers with the same
-//! transactional id.
+//! InitProducerId (22): assigns an identity to a producer and fences earlier producers with the
+//! same transactional id.
 
 use super::{
     ProducerIdentity, TransactionDecision, TransactionError, Transactions, Verdict,

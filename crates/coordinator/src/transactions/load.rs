@@ -30,7 +30,8 @@ impl Transactions {
         let expiration_ms = self.config.transactional_id_expiration_ms;
         for (id, entry) in &mut self.ids {
             if let State::Ongoing { deadline_ms, .. } = &mut entry.state {
-                // A wrong wall clock cannot keep the transaction open for longer than its timeout.
+                // Even if the wall clock is wrong, the transaction must not stay open for longer
+                // than its timeout.
                 let timeout_ms = i64::from(entry.timeout_ms.max(0));
                 let started_ms = entry.started_ms.unwrap_or(now.unix_ms);
                 let left = started_ms.saturating_add(timeout_ms).saturating_sub(now.unix_ms);

@@ -31,7 +31,7 @@ impl Transactions {
 }
 
 impl Transactional {
-    /// Counts the current number of partitions.
+    /// Updates the memory usage for the current number of partitions.
     pub(super) fn update_memory(&mut self, id: &TransactionalId) {
         self.memory.resize(self.measure_memory(id));
     }

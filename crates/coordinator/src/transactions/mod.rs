@@ -9,8 +9,8 @@
 //! Two generations of the protocol use the same state. Clients of KIP-98 keep their epoch from one
 //! transaction to the next. With KIP-890, each transaction has its own epoch.
 //!
-//! - `transactional.rs` has the state of one transactional id, and `transactions.rs` that of the
-//!   partition.
+//! - `transactional.rs` holds the state of one transactional id, and `transactions.rs` the state of
+//!   the whole partition.
 //! - Each request has a file with its types and its rules.
 //! - The transcripts `testdata/txn_*.txt` show the response in each state.
 

@@ -1,4 +1,4 @@
-//! Spare producer ids. An identity gets another producer id when its epochs are exhausted.
+//! Spare producer ids. An identity gets a new producer id when its epochs are exhausted.
 
 use super::{Action, ProducerIdentity, TransactionDecision, TransactionError, Transactions};
 use crate::ProducerId;
@@ -6,7 +6,7 @@ use crate::ProducerId;
 /// The maximum number of spare ids.
 const SPARE_IDS_MAX: usize = 16;
 
-/// Adds spare producer ids, which no other producer has or had.
+/// Adds spare producer ids that have never been assigned to a producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddProducerIds {
     /// The ids.

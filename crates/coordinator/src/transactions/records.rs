@@ -23,11 +23,11 @@ pub struct TransactionValue {
     /// `ProducerId` and `ProducerEpoch`. While markers are being written, their identity.
     pub producer: ProducerIdentity,
     /// `PreviousProducerId`: the producer id before the last change of the identity, if the client
-    /// may not know the change yet. If the id is the same, the epoch was raised by one. Otherwise,
-    /// the epochs of the previous id were exhausted.
+    /// may not have seen the change yet. If the id is the same, the epoch was raised by one.
+    /// Otherwise, the epochs of the previous id were exhausted.
     pub previous_producer_id: Option<ProducerId>,
-    /// `NextProducerId` and `NextProducerEpoch`: the identity of the client, if it has another
-    /// producer id than the markers.
+    /// `NextProducerId` and `NextProducerEpoch`: the client's identity, if its producer id differs
+    /// from the one in the markers.
     pub next: Option<ProducerIdentity>,
     /// The transaction timeout, in ms.
     pub timeout_ms: i32,

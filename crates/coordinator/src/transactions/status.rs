@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The end of a transaction.
+/// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Verdict {
     /// Its records become readable.
@@ -19,9 +19,9 @@ pub enum TransactionStatus {
     Empty,
     /// The transaction has partitions.
     Ongoing,
-    /// The transaction commits. Its partitions need markers.
+    /// The transaction is committing. Markers must still be written to its partitions.
     PrepareCommit,
-    /// The transaction aborts. Its partitions need markers.
+    /// The transaction is aborting. Markers must still be written to its partitions.
     PrepareAbort,
     /// The transaction has committed, and all markers are written.
     CompleteCommit,

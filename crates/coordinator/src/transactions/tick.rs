@@ -1,4 +1,4 @@
-//! Work that is due at a certain time.
+//! Timer-driven work: timeouts and expiry.
 
 use super::{
     TransactionDecision, TransactionRecord, Transactions, Verdict,

@@ -16,8 +16,8 @@ pub(super) const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
 /// The maximum number of parked requests of an id.
 const PARKED_MAX: usize = 8;
 
-/// The time after which an id that seems to have expired is checked again while the wall clock is
-/// not confirmed, in ms.
+/// How long to wait before rechecking an apparently expired id while the wall clock is unconfirmed,
+/// in ms.
 const UNCONFIRMED_CLOCK_PAUSE_MS: i64 = 60_000;
 
 /// Partitions, sorted by topic.
@@ -26,9 +26,9 @@ pub(super) type Partitions = BTreeSet<TransactionPartition>;
 /// A transactional id.
 #[derive(Debug)]
 pub(super) struct Transactional {
-    /// The identity that the next request of the client must have.
+    /// The identity that the client's next request must carry.
     pub(super) client: ProducerIdentity,
-    /// The identity before the last change, if the client may not know the change yet.
+    /// The identity before the last change, if the client may not have seen the change yet.
     pub(super) previous: Option<ProducerIdentity>,
     pub(super) timeout_ms: i32,
     /// The start of the last transaction on the wall clock. `None` if there has been none since the
@@ -67,7 +67,7 @@ pub(super) enum State {
 pub(super) struct ParkedRequest {
     pub(super) token: Token,
     pub(super) request: Request,
-    /// The time on the monotonic clock at which it gets CONCURRENT_TRANSACTIONS.
+    /// The time on the monotonic clock at which the request fails with CONCURRENT_TRANSACTIONS.
     pub(super) deadline_ms: i64,
 }
 
@@ -215,7 +215,7 @@ impl Transactional {
         matches!(self.state, State::Ending { .. }) && self.parked.len() < PARKED_MAX
     }
 
-    /// The time of the next work on the monotonic clock.
+    /// The time on the monotonic clock at which the next work is due.
     pub(super) fn deadline(&self, expiration_ms: i64, now: Now) -> Option<i64> {
         match &self.state {
             State::Ongoing { deadline_ms, .. } => Some(*deadline_ms),
@@ -233,7 +233,7 @@ impl Transactional {
         matches!(self.state, State::Empty | State::Ended(_))
     }
 
-    /// Whether the id was not used for the expiration time.
+    /// Whether the id has been unused for the whole expiration period.
     pub(super) fn has_expired(&self, expiration_ms: i64, now: Now) -> bool {
         self.is_idle() && now.is_confirmed && now.unix_ms.saturating_sub(self.updated_ms) >= expiration_ms
     }

@@ -30,7 +30,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Starts the group after loading. Members get their full timeouts again.
+    /// Starts the group after loading and restarts the timeouts of all members.
     pub(crate) fn activate(&mut self, ctx: &mut Context<'_>) {
         for (member_id, member) in &self.members {
             self.restart_session(ctx, member_id);
@@ -50,8 +50,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Stores the time at which the state changed. Administrators see it, and the retention of
-    /// offsets starts when the group becomes empty.
+    /// Records the time of a state change. It is shown to administrators, and offset retention
+    /// starts when the group becomes empty.
     pub(crate) fn track_state(&mut self, now_unix_ms: i64) {
         let state = self.state();
         if state != self.known_state {
