@@ -18,7 +18,7 @@ pub struct CoordinatorMemory {
     warned_ms: Arc<AtomicI64>,
 }
 
-/// The use of [`CoordinatorMemory`].
+/// The current usage of [`CoordinatorMemory`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryUsage {
     /// The memory in use, in bytes.
@@ -40,7 +40,7 @@ impl CoordinatorMemory {
         &self.budget
     }
 
-    /// Returns the use of the memory if the maximum is `max_bytes`.
+    /// Returns the memory usage, given a maximum of `max_bytes`.
     pub(crate) fn usage(&self, max_bytes: usize) -> MemoryUsage {
         let refuses_groups = self.budget.refuses_groups(max_bytes);
         MemoryUsage { used_bytes: self.budget.used(), max_bytes, refuses_groups }

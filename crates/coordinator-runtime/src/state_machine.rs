@@ -1,10 +1,10 @@
 //! The interface between a replicated state machine and its host.
 //!
-//! A state machine decides in memory and at once. The [host](crate::host) appends the records of
-//! each transition to the partition. After the commit, it sends the replies and starts the actions.
-//! After a failure, it discards the state machine and replays the committed records into a new one.
-//! Time, ids and everything else from outside are arguments, so the same records always lead to the
-//! same state.
+//! A state machine makes its decisions synchronously, in memory. The [host](crate::host) appends
+//! the records of each transition to the partition. After the commit, it sends the replies and
+//! starts the actions. After a failure, it discards the state machine and replays the committed
+//! records into a new one. Time, ids and everything else from outside are arguments, so the same
+//! records always lead to the same state.
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -35,7 +35,7 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// Limits that all state machines of this kind on a broker share.
     type Budget: Clone + Send + Sync + 'static;
 
-    /// Creates a state machine without state.
+    /// Creates an empty state machine.
     fn new(config: Self::Config, budget: Self::Budget) -> Self;
 
     /// Applies a committed record. `transaction` is its producer if it belongs to a transaction.
@@ -55,7 +55,7 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// Starts to serve requests as the leader in `epoch`, after all records were replayed.
     fn activate(&mut self, context: Self::Context, epoch: LeaderEpoch, now: Now) -> Decided<Self>;
 
-    /// Handles a request. A later transition may have the reply.
+    /// Handles a request. The reply may be part of a later transition.
     fn handle(&mut self, token: Token, request: Self::Request, now: Now) -> Decided<Self>;
 
     /// Applies new settings.
@@ -86,7 +86,7 @@ pub(crate) type Decided<M> = Result<Transition<M>, EncodeError>;
 /// Records to append, and their consequences once they are committed.
 #[derive(Debug)]
 pub(crate) struct Transition<M: StateMachine> {
-    /// The records, in this order. A batch never ends between them unless they are too large.
+    /// The records, in order. They share one batch unless they are too large.
     pub(crate) records: Vec<EncodedRecord>,
     /// Replies to this request and to earlier ones. Without records, they wait for earlier batches.
     pub(crate) replies: Vec<(Token, M::Reply)>,
@@ -94,7 +94,7 @@ pub(crate) struct Transition<M: StateMachine> {
     pub(crate) actions: Vec<M::Action>,
 }
 
-/// Takes actions whose records are committed, with the partition and the leader epoch. Does not
+/// Receives actions whose records are committed, with the partition and the leader epoch. Does not
 /// block. After a failure, the state machine returns all unfinished actions again.
 pub(crate) type ActionSink<M> =
     Arc<dyn Fn(PartitionId, LeaderEpoch, Vec<<M as StateMachine>::Action>) + Send + Sync>;

@@ -1,6 +1,6 @@
 //! The internal topics in which coordinators store their state. Each one is created when a client
-//! first searches for a coordinator. An administrator can create it earlier with other numbers of
-//! partitions and replicas.
+//! first looks up a coordinator. An administrator can create it in advance with a different
+//! partition count or replication factor.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -39,9 +39,9 @@ pub struct TopicOptions {
     pub name: &'static str,
     /// The number of partitions.
     pub partitions: i32,
-    /// The replication factor. It is limited to the number of brokers.
+    /// The replication factor. It is capped at the number of brokers.
     pub replication_factor: i16,
-    /// `min.insync.replicas`. It is limited to the replication factor. `None`: the default for
+    /// `min.insync.replicas`. It is capped at the replication factor. `None`: the default for
     /// topics applies.
     pub min_insync_replicas: Option<i16>,
     /// The number of brokers in `services.json`.
@@ -124,7 +124,7 @@ pub enum CoordinatorTopicError {
     /// This broker is not registered yet.
     #[error("this broker is not registered with a controller yet")]
     NotRegistered,
-    /// The controllers refused, usually because too few brokers are registered.
+    /// The controller rejected the request, usually because too few brokers are registered.
     #[error("cannot create the internal topic: {0}")]
     Refused(#[from] CallError),
     /// The topic is not ready yet.
@@ -258,8 +258,8 @@ impl CoordinatorTopic {
     ) -> Result<TopicInfo, CoordinatorTopicError> {
         let Shared { creator, options, .. } = &*self.shared;
         let min_insync_replicas = options.min_insync_replicas.map(|min| min.min(replication_factor));
-        // Without its decision, a transaction could commit in some partitions and abort in others.
-        // A finished job could come back.
+        // If its decision were lost, a transaction could commit in some partitions and abort in
+        // others. Likewise, a finished job could reappear.
         let is_clean = matches!(options.name, TRANSACTION_STATE_TOPIC | JOBS_TOPIC);
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),

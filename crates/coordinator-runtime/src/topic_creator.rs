@@ -16,7 +16,7 @@ pub(crate) struct TopicCreator {
 }
 
 impl TopicCreator {
-    /// Creates a topic with these settings. A setting without a value has its default.
+    /// Creates a topic with these settings. Settings without a value keep their defaults.
     ///
     /// # Errors
     /// Returns [`CoordinatorTopicError`], also if the topic exists.

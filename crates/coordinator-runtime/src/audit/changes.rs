@@ -1,4 +1,4 @@
-//! Reads the changes of the metadata from the metadata nodes, with their authors.
+//! Reads metadata changes and their authors from the metadata nodes.
 
 use common::MetadataVersion;
 use http_api::{HistoryEntry, query::HistoryQuery};
@@ -19,8 +19,8 @@ pub(super) struct ChangeHistory {
 }
 
 impl ChangeHistory {
-    /// Returns the first changes after `since`, with all changes of each version. `None` if there
-    /// may be some, but no node returns them now.
+    /// Returns the first changes after `since`, never splitting a version. Returns `None` if there
+    /// may be changes but no node can currently return them.
     pub(super) async fn after(&self, since: MetadataVersion) -> Option<Vec<HistoryEntry>> {
         let query = HistoryQuery { since: Some(since), limit: Some(CHANGES_MAX), ..HistoryQuery::default() };
         let call = api::history(&query);
@@ -41,7 +41,7 @@ impl ChangeHistory {
             }
         }
         match incomplete {
-            // The log shows the gap.
+            // The audit log records the gap.
             Some(changes) => Some(whole_versions(changes)),
             None if has_failed => None,
             None => Some(Vec::new()),

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The leader of the partition is the only writer. The key of each record is the metadata version
-//! up to which all changes are in the log. A new leader reads the position to continue from in the
-//! last record.
+//! up to which all changes are in the log. A new leader reads the last record to find out where to
+//! resume.
 //!
 //! - [`log`]: [`AuditLog`] passes entries to the writer.
 //! - [`writer`]: the task that appends them.

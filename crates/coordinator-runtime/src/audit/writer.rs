@@ -23,10 +23,10 @@ use super::{
 };
 use crate::topic_creator::TopicCreator;
 
-/// How often the writer searches for new changes.
+/// How often the writer polls for new changes.
 const CHANGES_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The pauses after failures, for example while too few replicas are in sync.
+/// The back-off after failures, for example while too few replicas are in sync.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(200), Duration::from_secs(10));
 
 /// The reason why the writer must start again.
@@ -51,12 +51,12 @@ pub struct AuditWriter {
     process: String,
 }
 
-/// The changes that are in the log.
+/// How far the metadata changes have been copied to the log.
 #[derive(Debug, Clone, Copy)]
 struct Progress {
     /// All changes up to this version are in the log.
     version: MetadataVersion,
-    /// Nothing else has changed up to this version.
+    /// No further changes exist up to this version.
     checked: MetadataVersion,
     /// Older changes are not copied. Their entries would be deleted immediately.
     since_ms: u64,
@@ -138,8 +138,8 @@ impl AuditWriter {
         loop {
             tokio::select! {
                 Some(AppendRequest { entries, written }) = self.requests.recv() => {
-                    // After a timeout, the sender repeats the entries, so they are not written
-                    // here.
+                    // If the sender has timed out, it will resend the entries, so they are not
+                    // written here.
                     if !written.is_closed() {
                         append(partition, epoch, &entries, progress.version).await?;
                         let _ = written.send(());
@@ -203,7 +203,7 @@ async fn append(
     }
     let produced = partition.append_for_coordinator(batch.build(Offset(0))?.into(), epoch, None)?;
     if let Some(ack) = produced.ack {
-        // Without a result, the replica was removed.
+        // If no result arrives, the replica was removed.
         ack.await.unwrap_or(Err(PartitionError::Unknown))?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The metrics of group coordinators, computed for each request of `/metrics`. The name is the same
+//! The metrics of group coordinators, computed on each request to `/metrics`. The name is the same
 //! as in Kafka's JMX exporter.
 
 use std::fmt;

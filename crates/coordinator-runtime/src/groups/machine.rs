@@ -120,7 +120,7 @@ fn encode(decision: Decision) -> Decided<GroupMachine> {
     Ok(Transition { records, replies, actions: Vec::new() })
 }
 
-/// Logs the new generation of a group. The page of the group in the console shows these lines.
+/// Logs the new generation of a group. The group's page in the console shows these lines.
 fn log_generation(record: &Record) {
     let (group_id, generation, members) = match record {
         Record::GroupMetadata { group_id, value: Some(value) } => {

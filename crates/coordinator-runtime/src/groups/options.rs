@@ -11,7 +11,7 @@ use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 
 use crate::topic::record_bytes_max;
 
-/// The maximum size of the metadata of a committed offset. Its record has 16 bits for the length.
+/// The maximum size of the metadata of a committed offset. The record stores the length in 16 bits.
 const OFFSET_METADATA_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Returns the current settings of the coordinators.

@@ -69,8 +69,7 @@ impl Groups {
         Self { shared: Arc::new(Shared { config, host, memory }) }
     }
 
-    /// Returns the time after which a commit that is not durable fails
-    /// (`offsets.commit.timeout.ms`).
+    /// Returns the timeout for a commit to become durable (`offsets.commit.timeout.ms`).
     pub fn commit_timeout(&self) -> Duration {
         self.shared.config.get(broker_config::OFFSETS_COMMIT_TIMEOUT_MS)
     }
@@ -89,8 +88,7 @@ impl Groups {
         self.submit(group_id, request).await?.reply().await
     }
 
-    /// Puts a request into the queue of the owner of a group. [`PendingReply::reply`] waits for the
-    /// reply.
+    /// Queues a request for the group's owner. [`PendingReply::reply`] waits for the reply.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`].
@@ -152,7 +150,7 @@ impl Groups {
         self.shared.host.end_transaction(partition, marker).await
     }
 
-    /// Sends a request to all owners of this broker and waits for their replies.
+    /// Sends a request to all owners on this broker and waits for their replies.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`] if an owner cannot respond. An owner that just stopped has no
@@ -269,7 +267,7 @@ impl<C: Call> PendingReply<C> {
     /// Returns [`CoordinatorError`]. If it is [`CoordinatorError::InDoubt`], the request may have
     /// been carried out.
     pub async fn reply(self) -> Result<C::Reply, CoordinatorError> {
-        // An owner that has stopped dropped the sender of the reply.
+        // If the owner has stopped, it has dropped the reply sender.
         let reply = self.reply.await.map_err(|_| CoordinatorError::InDoubt)??;
         C::reply(reply).ok_or(CoordinatorError::NotCoordinator)
     }

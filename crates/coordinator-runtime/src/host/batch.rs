@@ -1,8 +1,8 @@
 //! Collects the records that an owner appends.
 //!
-//! The records of one decision share a batch, unless they are too many to be fetched and loaded
-//! together. Several decisions share a batch up to a limit. Many commits then cost one append, one
-//! sync and one round of replication.
+//! The records of one decision share a batch, unless there are too many to fetch and load together.
+//! Several decisions share a batch, up to a size limit. Many commits therefore cost only one
+//! append, one sync and one round of replication.
 //!
 //! The records of a transaction get their own batch, which contains the producer.
 
@@ -18,7 +18,7 @@ const FULL_BYTES: usize = 512 * 1024;
 /// The records of one decision are split at this size.
 const SPLIT_BYTES: usize = 16 << 20;
 
-/// The approximate size of a record in addition to its key and value.
+/// The approximate overhead of a record, excluding its key and value.
 const RECORD_OVERHEAD_BYTES: usize = 16;
 
 /// Replies with the tokens of their requests.

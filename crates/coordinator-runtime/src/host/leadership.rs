@@ -64,7 +64,8 @@ impl<M: StateMachine> Host<M> {
             tokio::select! {
                 () = stop.requested() => return,
                 led = changed => {
-                    // A new owner has at least the metadata that made this broker the leader.
+                    // A new owner must see metadata at least as new as the version that made this
+                    // broker the leader.
                     self.refresh(&inputs);
                     self.lead(led);
                 }

@@ -1,8 +1,8 @@
 //! Loads the state machine of a partition by replaying its committed records in order.
 //!
 //! A new leader does not know the high watermark at first. All records in its log will be
-//! committed, because the followers copy it. It therefore reads up to the end that its log had when
-//! it was elected, and is ready when the high watermark has reached that offset.
+//! committed, because the followers copy it. It therefore reads up to the log end offset at the
+//! time of its election, and is ready when the high watermark has reached that offset.
 
 use std::{ops::Range, sync::Arc};
 
@@ -53,7 +53,7 @@ struct Progress<M> {
     machine: M,
     /// The next offset to read.
     next: Offset,
-    /// The high watermark at the last read.
+    /// The high watermark at the time of the previous read.
     high_watermark: Offset,
     records: u64,
 }
@@ -79,7 +79,7 @@ pub(super) async fn load<M: StateMachine>(
     Ok((progress.machine, progress.records))
 }
 
-/// Replays all records that are committed by now. Blocks.
+/// Replays all records that have been committed so far. This call blocks.
 fn read_committed<M: StateMachine>(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,

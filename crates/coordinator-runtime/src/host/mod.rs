@@ -5,7 +5,7 @@
 //!   it when another broker does.
 //! - [`owner`] is the task of one partition. It [loads](load) the state, then [serves](serve)
 //!   requests. [`batch`] collects the records that it appends, [`actions`] the work that starts
-//!   after their commit, and [`stage`] is its stage for other tasks.
+//!   after their commit, and [`stage`] exposes its stage to other tasks.
 //! - [`routing`] passes requests and markers to owners.
 
 mod actions;
@@ -49,11 +49,11 @@ pub enum CoordinatorError {
     /// Another broker is the coordinator (NOT_COORDINATOR).
     #[error("this broker is not the coordinator")]
     NotCoordinator,
-    /// The coordinator lost its state while it had the request. The request may have taken effect
-    /// (NOT_COORDINATOR).
+    /// The coordinator lost its state while it was processing the request. The request may have
+    /// taken effect (NOT_COORDINATOR).
     #[error("the coordinator failed during the request, which may have taken effect")]
     InDoubt,
-    /// The producer cannot write for its transaction now, or ever.
+    /// The producer cannot write to its transaction, either temporarily or permanently.
     #[error(transparent)]
     Producer(#[from] ProducerError),
 }
@@ -118,7 +118,7 @@ impl<M: StateMachine> Host<M> {
         &self.topic
     }
 
-    /// Returns the partitions that have an owner here.
+    /// Returns the partitions that have an owner on this broker.
     pub(crate) fn partitions(&self) -> Vec<PartitionId> {
         self.read(|owners| owners.keys().copied().collect())
     }

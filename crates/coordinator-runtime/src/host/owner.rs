@@ -16,13 +16,14 @@ use tokio::{
 use super::{CoordinatorError, load::load, serve::Serving, stage::Stage};
 use crate::state_machine::{ActionSink, StateMachine};
 
-/// The maximum number of requests in the queue of an owner. Further requests wait for room.
+/// The maximum number of requests in the queue of an owner. Further requests wait until the queue
+/// has space.
 pub(super) const QUEUE_LENGTH: usize = 1024;
 
-/// The pauses after failures.
+/// The back-off after failures.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(50), Duration::from_secs(5));
 
-/// After this time without a failure, the pauses start again with the shortest one.
+/// The back-off is reset after this time without a failure.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// A command for an owner, with the sender for the reply.

@@ -23,8 +23,8 @@ impl<M: StateMachine> Host<M> {
         self.topic.partition_of(id).ok_or(CoordinatorError::NotCoordinator)
     }
 
-    /// Puts a request into the queue of an owner, and waits until the queue has room. `guard` is
-    /// needed if the request begins a transaction in the partition.
+    /// Queues a request for an owner, waiting if the queue is full. `guard` is needed if the
+    /// request begins a transaction in the partition.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`]. It is [`CoordinatorError::Loading`] until this broker has
@@ -61,11 +61,11 @@ impl<M: StateMachine> Host<M> {
         request: M::Request,
     ) -> Result<M::Reply, CoordinatorError> {
         let reply = self.submit(partition, request, None).await?;
-        // An owner that has stopped dropped the sender of the reply.
+        // If the owner has stopped, it has dropped the reply sender.
         reply.await.map_err(|_| CoordinatorError::InDoubt)?
     }
 
-    /// Sends a request to the owners of all partitions that are here, one after the other, and
+    /// Sends a request to the owners of all partitions on this broker, one after the other, and
     /// waits for their replies. Skips owners that have just stopped.
     ///
     /// # Errors
@@ -116,7 +116,7 @@ impl<M: StateMachine> Host<M> {
         reply.await.unwrap_or(Err(PartitionError::NotLeader))
     }
 
-    /// Returns a partition that has an owner here.
+    /// Returns a partition that has an owner on this broker.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`].

@@ -38,16 +38,17 @@ use crate::state_machine::{StateMachine, Transition};
 /// The maximum number of requests that are decided together.
 const REQUESTS_PER_TURN: usize = 256;
 
-/// The maximum number of batches that are being committed. No request is processed beyond it.
+/// The maximum number of uncommitted batches in flight. No requests are processed while this limit
+/// is reached.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// The time between two checks whether the partition accepts records again.
+/// The interval at which to check whether the partition accepts records again.
 const SUSPENSION_CHECK: Duration = Duration::from_millis(100);
 
 /// The reason why a decision could not be stored.
 #[derive(Debug, Error)]
 pub(super) enum StoreError {
-    /// The partition refused a batch, or does not know whether it is durable.
+    /// The partition refused a batch, or it is unknown whether the batch is durable.
     #[error(transparent)]
     Partition(#[from] PartitionError),
     /// The records do not fit into a batch.
@@ -63,7 +64,7 @@ pub(super) enum StoreError {
 struct InFlight<R> {
     ack: PendingAck,
     replies: Replies<R>,
-    /// The sender of the marker that was appended, if it is one.
+    /// The reply sender for the marker, if this batch is a marker.
     marker: Option<MarkerSender>,
 }
 
@@ -83,10 +84,10 @@ pub(super) struct Serving<'a, M: StateMachine> {
     suspended_ms: i64,
 }
 
-/// The time during which the partition accepts no records.
+/// A period during which the partition does not accept records.
 #[derive(Debug)]
 struct Suspension {
-    /// The start on the clock of the owner, in ms.
+    /// The start time on the owner's clock, in ms.
     since_ms: i64,
     reason: PartitionError,
 }
@@ -175,8 +176,8 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         self.append()
     }
 
-    /// Does the work that no request causes. This happens in every turn, so that sessions expire
-    /// even if there are always more requests. Work that needs records waits until the partition
+    /// Runs the work that is not triggered by requests. This happens in every turn, so that
+    /// sessions expire even under constant load. Work that needs records waits until the partition
     /// accepts them.
     fn run_due_work(&mut self) -> Result<(), StoreError> {
         let Owner { config, context, .. } = &mut *self.owner;

@@ -19,18 +19,18 @@ struct Shared {
 }
 
 impl Stage {
-    /// The owner serves requests from now on.
+    /// Records that the owner is serving requests.
     pub(super) fn serve(&self) {
         self.set_load_error(None);
         self.shared.serves.store(true, Ordering::Release);
     }
 
-    /// The owner loads the state again.
+    /// Records that the owner is reloading the state.
     pub(super) fn load(&self) {
         self.shared.serves.store(false, Ordering::Release);
     }
 
-    /// The state cannot be loaded now.
+    /// Records that the state could not be loaded.
     pub(super) fn fail(&self, error: String) {
         self.set_load_error(Some(error));
     }
@@ -45,7 +45,7 @@ impl Stage {
         self.shared.load_error.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The state as a label of metrics.
+    /// The state as a metric label.
     pub(crate) fn label(&self) -> &'static str {
         match self.load_error() {
             _ if self.serves() => "active",

@@ -16,7 +16,7 @@ pub struct PendingAction {
     pub action: Action,
 }
 
-/// The actions that the sender has not taken yet. Their number is limited by that of the open
+/// The actions that the sender has not taken yet. Their number is bounded by the number of open
 /// transactions.
 #[derive(Debug, Default)]
 pub(super) struct ActionQueue {

@@ -1,4 +1,4 @@
-//! Connections to other brokers. A connection is used again after its response.
+//! Connections to other brokers. A connection is reused once its response has arrived.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -19,16 +19,16 @@ use thiserror::Error;
 
 use crate::state_machine::{EncodedRecord, ReplayError};
 
-/// The version in which values are written. Version 0 does not have all producer ids.
+/// The version in which values are written. Version 0 cannot store all of the producer ids.
 const VALUE_VERSION: i16 = 1;
 
-/// Means that a producer id is absent.
+/// The value that represents a missing producer id.
 const NO_ID: i64 = -1;
 
-/// Means that an epoch is absent.
+/// The value that represents a missing epoch.
 const NO_EPOCH: i16 = -1;
 
-/// Means that a time is absent.
+/// The value that represents a missing time.
 const NO_TIME: i64 = -1;
 
 /// The reason why a record cannot be decoded.
@@ -37,7 +37,7 @@ pub(super) enum RecordError {
     /// The record type is unknown. A newer broker may have written it.
     #[error("record type {0:?} is unknown")]
     Type(Option<i16>),
-    /// The record is malformed, or has a version of a newer broker.
+    /// The record is malformed, or its version is newer than this broker supports.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
     /// The state of the transaction is unknown. The record cannot be skipped, because the

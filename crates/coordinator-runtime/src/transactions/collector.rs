@@ -1,4 +1,4 @@
-//! The metrics of transaction coordinators, computed for each request of `/metrics`.
+//! The metrics of transaction coordinators, computed on each request to `/metrics`.
 
 use std::fmt;
 

@@ -18,9 +18,9 @@ pub(super) struct Hold {
 /// The state of the marker sender.
 #[derive(Debug, Clone, Copy, Default)]
 struct Progress {
-    /// The last hold that the sender knows.
+    /// The latest hold that the sender has seen.
     hold: u64,
-    /// The number of markers that are not written yet, without the delayed ones.
+    /// The number of markers that are not written yet, excluding the delayed ones.
     pending: usize,
 }
 
@@ -32,9 +32,9 @@ pub(super) struct MarkerHold {
 }
 
 impl MarkerHold {
-    /// Begins a hold, and waits until all earlier markers are written. Returns whether they are.
-    /// Without a `limit`, ends the hold, and returns whether it has lasted until now: another
-    /// backup can have ended it.
+    /// Begins a hold, and waits until all earlier markers are written. Returns whether they are. If
+    /// `limit` is zero, ends the hold and returns whether it was still in effect; another backup
+    /// may have ended it.
     pub(super) async fn begin(&self, limit: Duration) -> bool {
         let now = Instant::now();
         let until = now + limit;
@@ -59,7 +59,7 @@ impl MarkerHold {
         self.hold.subscribe()
     }
 
-    /// Reports the state of the sender, which knows `hold`.
+    /// Reports the sender's state. `hold` is the latest hold that the sender has seen.
     pub(super) fn report(&self, hold: Hold, pending: usize) {
         self.progress.send_if_modified(|progress| {
             let is_new = progress.hold != hold.number || progress.pending != pending;

@@ -53,7 +53,7 @@ pub struct MarkerSender {
     events: FuturesUnordered<BoxFuture<'static, SenderEvent>>,
 }
 
-/// The end of an operation of the sender.
+/// The completion of one of the sender's operations.
 enum SenderEvent {
     Sent(Box<SentMarkers>),
     /// The coordinator has stored that these markers are written.
@@ -117,8 +117,9 @@ impl MarkerSender {
                 }
             };
             tokio::select! {
-                // A coordinator that was loaded again returns markers that are being reported. They
-                // must be ignored, so they are accepted before the end of the report.
+                // A reloaded coordinator re-emits markers whose reports are still in progress.
+                // These duplicates must be ignored, so they are received before completed reports
+                // are handled.
                 biased;
                 actions = self.transactions.next_actions() => self.accept(actions),
                 Some(event) = self.events.next() => match event {
@@ -269,8 +270,8 @@ impl MarkerSender {
     }
 }
 
-/// Reports a result to a coordinator. Repeats this while the coordinator is suspended or loaded
-/// again, until another broker replaces it. The coordinator ignores duplicate results.
+/// Reports a result to a coordinator. Retries while the coordinator is suspended or reloading,
+/// until another broker replaces it. The coordinator ignores duplicate results.
 async fn report<C: Call<Reply = ()> + Clone>(
     transactions: &Transactions,
     coordinator: PartitionId,

@@ -6,7 +6,7 @@
 //! - [`actions`]: the markers that other brokers have to write. [`marker_sender`] sends them, in
 //!   the order of [`marker_queue`].
 //! - [`verifier`] sends requests to the coordinators on other brokers.
-//! - [`broker_connections`] has the connections of both.
+//! - [`broker_connections`] manages the connections for both.
 //! - [`collector`] exposes the metrics.
 //!
 //! # The interface of the marker sender
@@ -24,9 +24,9 @@
 //! - Retry each marker until it is written. Only TRANSACTION_COORDINATOR_FENCED ends the retries,
 //!   because another broker is the coordinator.
 //! - Before a retry, drop the marker if [`Transactions::is_coordinator`] is false.
-//! - After a failure, the coordinator returns unfinished markers again. Ignore a marker that equals
-//!   one in progress. With transaction version 0, never have two copies of a marker in flight: the
-//!   second one could end the next transaction.
+//! - After a failure, the coordinator returns unfinished markers again. Ignore a marker that is
+//!   already in progress. With transaction version 0, never have two copies of a marker in flight:
+//!   the second one could end the next transaction.
 //! - If the topic was deleted, or does not have the partition, the marker is complete. If the topic
 //!   is restored later, the leader of the partition aborts the transaction.
 //! - Retry a report after any error while [`Transactions::has_coordinator`]. The coordinator may be

@@ -105,12 +105,12 @@ impl Transactions {
         C::reply(reply).ok_or(CoordinatorError::NotCoordinator)
     }
 
-    /// Whether this broker still is the coordinator of a partition in this epoch.
+    /// Whether this broker is still the coordinator of a partition in this epoch.
     pub fn is_coordinator(&self, partition: PartitionId, epoch: LeaderEpoch) -> bool {
         self.shared.host.leads(partition, epoch)
     }
 
-    /// Whether this broker has a coordinator for a partition. It can be suspended.
+    /// Whether this broker has a coordinator for a partition. The coordinator may be suspended.
     pub fn has_coordinator(&self, partition: PartitionId) -> bool {
         self.shared.host.partitions().contains(&partition)
     }
@@ -128,7 +128,8 @@ impl Transactions {
     /// their responses as usual. Returns whether all earlier markers are written. Zero ends the
     /// delay.
     ///
-    /// Backups use this: while it lasts, each transaction has all of its markers, or none.
+    /// Backups rely on this: during the delay, each transaction has either all of its markers or
+    /// none.
     pub async fn hold_markers(&self, limit: Duration) -> bool {
         self.shared.markers.begin(limit).await
     }

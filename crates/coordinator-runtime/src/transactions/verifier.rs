@@ -46,8 +46,8 @@ pub struct TransactionCheck {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Whether the coordinator adds the partition to the transaction. Otherwise, the client has
-    /// done this.
+    /// Whether the coordinator adds the partition to the transaction. If not, the client has
+    /// already added it.
     pub adds: bool,
 }
 
@@ -70,7 +70,7 @@ struct Destination {
     in_flight: usize,
 }
 
-/// A request that is complete, with its connection if it can be used again.
+/// A completed request, with its connection if it can be reused.
 struct SentChecks {
     broker: BrokerId,
     checks: Vec<PendingCheck>,
@@ -189,7 +189,7 @@ impl VerifierTask {
             };
             let _ = reply_to.send(match code.unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
                 ErrorCode::NONE => Ok(()),
-                // The metadata of the coordinator is older than that of the partition's leader.
+                // The coordinator's metadata is older than the partition leader's.
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::OPERATION_NOT_ATTEMPTED => {
                     Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)
                 }

@@ -40,7 +40,7 @@ pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>,
             let (key, value) = read::<core::ConsumerGroupMetadataValue>(key, value)?;
             Record::ConsumerGroupMetadata { group_id: key.group_id.into(), value }
         }
-        // Written by Kafka before 4.1. A hash in the record of the group replaced it.
+        // Written by Kafka before 4.1. Later versions store a hash in the group's record instead.
         wire::ConsumerGroupPartitionMetadataKey::TYPE => return Ok(None),
         wire::ConsumerGroupTargetAssignmentMetadataKey::TYPE => {
             let (key, assignment_epoch) = read::<i32>(key, value)?;

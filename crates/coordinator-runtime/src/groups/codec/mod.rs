@@ -21,7 +21,7 @@ pub(super) enum RecordError {
     /// The record type is unknown. A newer broker may have written it.
     #[error("record type {0} is unknown")]
     Unknown(i16),
-    /// The record is malformed, or has a version of a newer broker.
+    /// The record is malformed, or its version is newer than this broker supports.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
     /// The record has no key.
@@ -43,7 +43,7 @@ impl RecordError {
     }
 }
 
-/// A value with a representation in Kafka.
+/// A value that has a representation in Kafka's record format.
 trait Value: Sized {
     /// The type of its key.
     type Key: CoordinatorRecordKey;
@@ -53,10 +53,10 @@ trait Value: Sized {
         0
     }
 
-    /// Converts the value to the format of Kafka.
+    /// Converts the value to Kafka's format.
     fn into_wire(self) -> WireValue<Self>;
 
-    /// Converts the value from the format of Kafka.
+    /// Converts the value from Kafka's format.
     fn from_wire(value: WireValue<Self>) -> Self;
 }
 

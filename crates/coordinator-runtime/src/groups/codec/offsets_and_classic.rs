@@ -7,13 +7,13 @@ use uuid::Uuid;
 
 use super::{Value, WireValue};
 
-/// The version in which Kafka writes classic groups. Later versions have no more data.
+/// The version in which Kafka writes classic groups. Later versions add no data.
 const GROUP_METADATA_VERSION: i16 = 3;
 
-/// Means that a time is absent.
+/// The value that represents a missing time.
 const NO_TIME: i64 = -1;
 
-/// An offset in the format of Kafka 0.8, which is only read.
+/// An offset in the Kafka 0.8 format, which is read but never written.
 pub(super) struct Legacy(pub(super) OffsetCommitValue);
 
 impl Value for Legacy {
