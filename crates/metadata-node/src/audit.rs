@@ -1,4 +1,4 @@
-//! Sends the logins and the refused requests of this node to the audit log, which brokers keep.
+//! Sends this node's logins and refused requests to the audit log, which is stored on the brokers.
 
 use std::sync::Arc;
 

@@ -6,7 +6,8 @@
 //! - [`store`]: the log, the vote, snapshots and the SQL projection, on SQLite or Postgres.
 //! - `http`: the REST API and the RPCs between nodes.
 //! - `leadership`: the tasks of the controller: broker sessions, failure detection and pushes.
-//! - `kv`: the key-value store for users: routing of writes, proven reads, expiry.
+//! - `kv`: the key-value store for users: write forwarding, reads with freshness guarantees, and
+//!   expiry.
 //! - `simulation` (only with this feature): runs a node on a simulated host.
 //! - `audit`: sends the events of this node to the audit log.
 //! - `metrics`: the Prometheus metrics.

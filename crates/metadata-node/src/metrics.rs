@@ -1,6 +1,6 @@
-//! The Prometheus metrics of a metadata node. Where Kafka's exporters have a metric, its name is
-//! the same, so that dashboards for Kafka work. Other names start with `dmq_`. Units are seconds
-//! and bytes.
+//! The Prometheus metrics of a metadata node. Metrics that Kafka's exporters also provide keep
+//! their names, so that Kafka dashboards work. Other names start with `dmq_`. Units are seconds and
+//! bytes.
 
 use std::{
     fmt,
@@ -31,14 +31,14 @@ use crate::{
     store::{Store, StoreObserver},
 };
 
-/// The upper bounds of the buckets of request times, in seconds.
+/// The bucket upper bounds for request latency, in seconds.
 const REQUEST_SECONDS: [f64; 12] =
     [0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 1.0, 5.0];
 
-/// The upper bounds of the buckets of commit times, in seconds.
+/// The bucket upper bounds for commit latency, in seconds.
 const COMMIT_SECONDS: [f64; 11] = [0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.1, 0.5, 2.0];
 
-/// The upper bounds of the buckets of rows per commit.
+/// The bucket upper bounds for rows per commit.
 const COMMIT_ROWS: [f64; 8] = [1.0, 2.0, 5.0, 10.0, 50.0, 100.0, 500.0, 2_000.0];
 
 /// All metrics of a node.
@@ -166,7 +166,7 @@ pub(crate) struct ControllerMetrics {
     pub(crate) fenced_silent: Counter,
     /// Brokers that were fenced because their process had ended.
     pub(crate) fenced_gone: Counter,
-    /// How often this node became the controller.
+    /// The number of times that this node has become the controller.
     pub(crate) terms_led: Counter,
     /// Successful pushes.
     pub(crate) pushes: Counter,

@@ -39,7 +39,7 @@ use crate::{
     store::{self, OpenError, OpenedDatabase, Store, StoreConfig, StoreObserver, StoreWriter},
 };
 
-/// How long tasks may take to end.
+/// The grace period for tasks to finish during shutdown.
 const DRAIN_GRACE: Duration = Duration::from_secs(5);
 
 /// The pause between attempts to start on a full disk.
@@ -114,9 +114,9 @@ struct NodeConfig {
     /// All metadata nodes in `services.json` with their URLs, including this one.
     founders: BTreeMap<NodeId, String>,
     timings: Timings,
-    /// A broker without a heartbeat for this time is fenced.
+    /// A broker is fenced if it sends no heartbeat for this long.
     session_timeout: Duration,
-    /// How often partitions return to their preferred leaders. Zero disables this.
+    /// How often leadership is moved back to the preferred leaders. Zero disables this.
     leader_rebalance: Duration,
     /// The brokers in `services.json`.
     brokers: Vec<BrokerEntry>,
@@ -184,7 +184,7 @@ fn with_data_dir(database: DatabaseUrl, data_dir: Option<&Path>) -> DatabaseUrl 
     }
 }
 
-/// Runs the node until it receives SIGTERM or SIGINT, or until its Raft core stops by itself.
+/// Runs the node until it receives SIGTERM or SIGINT, or until its Raft core stops unexpectedly.
 ///
 /// The future is boxed, so that the node is compiled in this crate and not in the program.
 pub fn run(options: Options) -> BoxFuture<'static, Result<(), StartError>> {
@@ -212,7 +212,7 @@ async fn run_node(options: Options) -> Result<(), StartError> {
     node.serve(&tasks).await
 }
 
-/// Gives the database of a stopped node a Raft term from which elections are possible again. Use it
+/// Resets the Raft term in a stopped node's database, so that elections are possible again. Use it
 /// after a forged term was stored. All nodes must be stopped.
 pub fn reset_term(options: &Options, term: Option<u64>) -> BoxFuture<'_, Result<TermChange, StartError>> {
     Box::pin(reset_term_of_stopped_node(options, term))

@@ -36,7 +36,8 @@ pub(crate) struct Api {
     quotas: QuotaLimiter,
 }
 
-/// Creates the object that identifies users and checks their permissions in the applied state.
+/// Creates the authorizer, which identifies users and checks their permissions against the applied
+/// state.
 ///
 /// # Errors
 /// Returns [`StartError::Configuration`] if a security setting is invalid.
@@ -101,7 +102,7 @@ impl Api {
         }
     }
 
-    /// Returns the object that limits users to their quotas.
+    /// Returns the limiter that enforces user quotas.
     pub(super) fn quotas(&self) -> &QuotaLimiter {
         self.quotas.update(&self.consensus.read(|state| state.access().quotas().clone()));
         &self.quotas

@@ -17,7 +17,7 @@ use super::{api::Api, problem_response::ProblemResponse, sender_proof::SenderPro
 pub(crate) enum Author {
     /// A user, either directly or through a broker.
     User(Arc<ClientSession>),
-    /// A broker, for its own work.
+    /// A broker acting on its own behalf.
     Broker(BrokerId),
 }
 
@@ -31,7 +31,7 @@ impl FromRequestParts<Arc<Api>> for Author {
         if !parts.headers.contains_key(headers::ON_BEHALF_OF) {
             return Ok(Self::User(session));
         }
-        // Any client can send the header, so it counts only in requests of a broker.
+        // Any client can send the header, so it is trusted only in requests from a broker.
         let sender = SenderProof::from_request_parts(parts, api).await?;
         let Some(broker) = sender.identify_broker(api) else { return Ok(Self::User(session)) };
         let user = forwarded_user(parts)?;
@@ -39,7 +39,7 @@ impl FromRequestParts<Arc<Api>> for Author {
     }
 }
 
-/// Parses the user in a request of a broker.
+/// Parses the user that a broker has forwarded with a request.
 fn forwarded_user(parts: &Parts) -> Result<ForwardedUser, ProblemResponse> {
     let mut values = parts.headers.get_all(headers::ON_BEHALF_OF).iter().map(HeaderValue::as_bytes);
     let user = match (values.next(), values.next()) {

@@ -172,8 +172,8 @@ pub(super) async fn get(
     Ok(Json(broker))
 }
 
-/// Counts only the partitions of visible topics if the user lacks the permission Describe on the
-/// cluster. The totals would show whether there are others.
+/// Counts only the partitions of visible topics if the user lacks the Describe permission on the
+/// cluster. The totals would reveal that other topics exist.
 fn count_visible_partitions(api: &Api, permissions: &Permissions, brokers: &mut [BrokerInfo]) {
     if permissions.sees(ResourceType::Cluster, CLUSTER_NAME) {
         return;

@@ -24,8 +24,8 @@ use super::{
     sender_proof::SenderProof,
 };
 
-/// A client that has missed more changes receives the full image, which is then not larger than the
-/// changes.
+/// A client that has missed more changes than this receives the full image, which is then no larger
+/// than the changes.
 const DELTAS_MAX: usize = 10_000;
 
 /// Get the metadata of the cluster

@@ -1,4 +1,4 @@
-//! `GET /api/v1/metadata/diff`: the differences between the metadata at two moments.
+//! `GET /api/v1/metadata/diff`: the differences between the metadata at two points in time.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::store::HistoryQuery;
 
-/// The default distance between the two moments, in ms.
+/// The default interval between the two points in time, in ms.
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
 /// Number of events that are read at once.
@@ -108,7 +108,7 @@ async fn authors(
         let mut events = api.consensus.history(query).await?;
         let is_last = events.len() < limit;
         if !is_last {
-            // The newest command of the page may have further events.
+            // The newest command may have more events than fit on this page.
             let newest = events.last().map(|event| event.version);
             events.retain(|event| Some(event.version) != newest);
             if events.is_empty() {

@@ -92,7 +92,7 @@ pub(super) async fn current(api: &Arc<Api>, is_broker: bool) -> ApiResult<(Bytes
     Ok((json, version))
 }
 
-/// Returns the image of a state of the past, without the controller and the members of that time.
+/// Returns the image of a past state. It omits the controller and the quorum members.
 pub(super) async fn past(state: State) -> Bytes {
     let write = |state: &State| {
         image_json(state, AccessImage::from(state.access()).without_secrets(), None, Vec::new(), 0)

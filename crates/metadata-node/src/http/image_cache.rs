@@ -11,8 +11,8 @@ pub(super) struct ImageCache {
     pub(super) public: NewestImage,
     /// The image with the secrets of users, for brokers.
     pub(super) for_brokers: NewestImage,
-    /// Locked while a request uses a state of the past. There is only one at a time, because it can
-    /// be large and take seconds.
+    /// Locked while a request uses a past state. Only one is built at a time, because it can be
+    /// large and take seconds to compute.
     pub(super) past: tokio::sync::Mutex<()>,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct CachedImage {
     pub(super) json: Bytes,
 }
 
-/// Identifies an image: another version, controller or membership needs another image.
+/// Identifies an image. A change of version, controller or membership requires a new image.
 #[derive(PartialEq, Eq)]
 pub(super) struct ImageKey {
     pub(super) version: MetadataVersion,

@@ -1,5 +1,5 @@
-//! States of the past. They are computed backwards from the current state, because the history
-//! contains the value that each event replaced.
+//! Past states. They are computed backwards from the current state, because the history contains
+//! the value that each event replaced.
 
 use common::MetadataVersion;
 use http_api::{ErrorCode, Problem, query::ClusterQuery};
@@ -16,7 +16,8 @@ use crate::store::{HistoryEntry, HistoryQuery};
 /// Number of events that are read at once.
 const PAGE_EVENTS: usize = 1_000;
 
-/// A state that is more events ago is not restored, because this would take too long.
+/// States that lie more than this many events in the past are not reconstructed, because that would
+/// take too long.
 const EVENTS_MAX: usize = 50_000;
 
 /// A moment of the past.
@@ -52,7 +53,7 @@ impl Moment {
     }
 }
 
-/// Returns the state at a moment. A moment in the future has the current state. `_turn` locks
+/// Returns the state at a moment. A moment in the future yields the current state. `_turn` locks
 /// `api.images.past`. Hold it while you use the state, which can be large.
 pub(super) async fn state_at(api: &Api, _turn: &MutexGuard<'_, ()>, moment: Moment) -> ApiResult<State> {
     let mut state = api.consensus.read(Clone::clone);
@@ -64,7 +65,7 @@ pub(super) async fn state_at(api: &Api, _turn: &MutexGuard<'_, ()>, moment: Mome
         // The version before the events of this page.
         let mut rest = MetadataVersion(0);
         if events.len() >= limit {
-            // The oldest command of the page may have further events.
+            // The oldest command may have more events than fit on this page.
             rest = events.last().map_or(rest, |event| event.version);
             events.truncate(events.partition_point(|event| event.version > rest));
             if events.is_empty() {

@@ -1,4 +1,4 @@
-//! [`ProblemResponse`]: all responses except successful ones.
+//! [`ProblemResponse`]: all non-success responses.
 
 use axum::{
     body::Body,
@@ -116,8 +116,8 @@ impl ProblemResponse {
         self
     }
 
-    /// Returns the current revision of the key if a request to the key-value store required another
-    /// one.
+    /// Returns the current revision of the key if a request to the key-value store failed because
+    /// it expected a different one.
     pub(crate) fn revision_mismatch(&self) -> Option<Revision> {
         let problem = &self.0.problem;
         let revision = problem.fields.get("revision").filter(|_| problem.code == ErrorCode::RevisionMismatch);

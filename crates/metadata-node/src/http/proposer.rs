@@ -87,8 +87,8 @@ impl Proposer {
         self
     }
 
-    /// Subtracts partitions that the request creates or deletes from the quota of the user. Brokers
-    /// do this themselves for the requests that they forward.
+    /// Charges the partitions that the request creates or deletes to the user's quota. Brokers do
+    /// this themselves for the requests that they forward.
     pub(crate) fn charge_partitions(&self, partitions: usize) -> ApiResult<()> {
         let (quotas, key) = (self.api.quotas(), QuotaKey::ControllerMutationRate);
         match &self.author {
@@ -140,7 +140,7 @@ impl Proposer {
     }
 }
 
-/// A command has the outcome of another command. This is a bug.
+/// A command returned the outcome of a different command type. This is a bug.
 pub(crate) fn unexpected_outcome(outcome: &CommandOutcome) -> ProblemResponse {
     ProblemResponse::from_code(
         ErrorCode::Internal,

@@ -93,7 +93,7 @@ pub(super) async fn terms(
     Ok(Json(terms))
 }
 
-/// Removes a command for the key-value store, because reading keys needs another permission.
+/// Removes a command for the key-value store, because reading keys requires a separate permission.
 fn without_keys(mut payload: Value) -> Value {
     if let Some(command) = payload.get_mut("kv") {
         *command = Value::Null;

@@ -42,7 +42,7 @@ use super::{
 };
 use crate::metrics::{Metrics, RouteMetrics};
 
-/// The maximum size of JSON bodies from users and brokers. A full batch of ISR changes has about 2
+/// The maximum size of JSON bodies from users and brokers. A full batch of ISR changes is about 2
 /// MB.
 pub(super) const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
 
@@ -104,7 +104,7 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
     let large = LargeBodies::new(BODY_BYTES_MAX, None);
     let openapi = get(move || async move { ([(header::CONTENT_TYPE, "application/json")], document) });
     let authorized = from_fn_with_state(Arc::clone(&api.authorizer), authorize);
-    // With a call for each layer, axum would allocate more for each request.
+    // Adding each layer separately would make axum allocate more per request.
     let layers = (
         authorized.clone(),
         from_fn_with_state(large, large_bodies::limit),
@@ -198,8 +198,8 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
     router
 }
 
-/// Adds the requests for a single key. The document names their path `{key}`. The router needs
-/// another form for keys with slashes.
+/// Adds the requests for a single key. The OpenAPI document uses `{key}` in their path, but the
+/// router needs a different pattern to match keys with slashes.
 fn with_keys(router: OpenApiRouter<Arc<Api>>, routes: Routes) -> OpenApiRouter<Arc<Api>> {
     let (schemas, described, handlers) = routes;
     let mut router = router.route(paths::KV_KEY_ROUTE, handlers);

@@ -94,9 +94,9 @@ impl SenderProof {
     /// registration is `holder`. Returns the key of the new registration.
     ///
     /// - The owner of the current key may register.
-    /// - A process with another data directory has another key. It may register if it responds at a
-    ///   known address of the broker: the one in the current registration, or the one in
-    ///   `services.json`.
+    /// - A process with a different data directory has a different key. It may register if it
+    ///   responds at a known address of the broker: the one in the current registration, or the one
+    ///   in `services.json`.
     /// - If the current registration has no key, any process may register. The registered process
     ///   itself can add its key later.
     pub(crate) async fn authorize_registration(

@@ -15,7 +15,7 @@ use super::{
     responses::WriteProblems,
 };
 
-/// The maximum length of the strings of a report in the log.
+/// The maximum logged length of each string in a report.
 const REASON_CHARS_MAX: usize = 200;
 
 /// Report a broker that may be dead
@@ -37,7 +37,7 @@ pub(super) async fn post(
     JsonBody(request): JsonBody<SuspicionRequest>,
 ) -> ApiResult<(StatusCode, Json<SuspicionResponse>)> {
     let id = request.suspect;
-    // Any client can send reports, so the logged strings are limited.
+    // Any client can send reports, so the logged strings are truncated.
     let reason: String = request.reason.chars().take(REASON_CHARS_MAX).collect();
     let reporter: String = match &request.reporter {
         Reporter::Broker(id) => id.to_string(),

@@ -237,7 +237,7 @@ pub(super) async fn leader(
     })
 }
 
-/// Returns a new or changed topic. The client sees its settings only with the permission.
+/// Returns a new or changed topic. Its settings are included only if the client may see them.
 pub(super) fn topic_response(
     outcome: CommandOutcome,
     status: StatusCode,
@@ -284,8 +284,9 @@ fn missing(field: &str) -> ProblemResponse {
     Problem::new(ErrorCode::InvalidRequest, detail).with("field", field).into()
 }
 
-/// Checks the range of the type. The limits of the cluster are checked when the command is applied.
-/// In a command, -1 means that the assignments determine the number, so it is not allowed here.
+/// Checks that the number fits the command's integer type. The limits of the cluster are checked
+/// when the command is applied. In a command, -1 means that the assignments determine the number,
+/// so it is not allowed here.
 pub(super) fn num_partitions(number: i64) -> ApiResult<i32> {
     i32::try_from(number).ok().filter(|number| *number > 0).ok_or_else(|| {
         let bound = common::limits::PARTITIONS_PER_TOPIC_MAX;
@@ -306,8 +307,8 @@ fn out_of_bounds(code: ErrorCode, detail: String, field: &str, value: i64, bound
     Problem::new(code, detail).with("field", field).with("value", value).with("bound", bound).into()
 }
 
-/// Draws the seed of the replica placement. It is part of the command, so all nodes place the
-/// replicas alike.
+/// Generates the seed for replica placement. It is part of the command, so all nodes place the
+/// replicas identically.
 pub(super) fn placement_seed() -> u64 {
     Uuid::new_v4().as_u64_pair().0
 }

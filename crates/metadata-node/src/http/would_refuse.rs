@@ -1,4 +1,4 @@
-//! The requests that the mode `enforce` would refuse.
+//! The requests that would be refused in `enforce` mode.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! The end of sessions and of keys with a limited lifetime. Only the controller works here.
+//! Expiry of sessions and of keys with a time to live. This runs only on the controller.
 //!
-//! Renewals stay in the memory of the controller, as the heartbeats of brokers do. Only the start
-//! and the end of a session are log entries. A new controller gives each session its full time.
-//! Pauses of the controller do not count, because it receives no renewals then.
+//! Renewals are kept only in the controller's memory, like broker heartbeats. Only the start and
+//! the end of a session are written to the log. A new controller restarts the time to live of each
+//! session. Time during which the controller is paused does not count, because it cannot receive
+//! renewals.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -21,7 +22,7 @@ use crate::raft::Consensus;
 /// necessary while the store changes.
 const UPDATE_PAUSE: Duration = Duration::from_millis(20);
 
-/// The time between two updates without changes and deadlines.
+/// The interval between updates when there are no changes and no deadlines.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The deadlines on this node. Cheap to clone; clones share them.
@@ -41,8 +42,8 @@ impl Expiry {
         expiry
     }
 
-    /// Renews a session of `principal`. Returns its time in ms, or `None` if it does not exist.
-    /// This node must be the controller.
+    /// Renews a session of `principal`. Returns its time to live in ms, or `None` if it does not
+    /// exist. This node must be the controller.
     pub(super) fn renew(
         &self,
         consensus: &Consensus,
@@ -132,7 +133,7 @@ struct Position {
 }
 
 impl Position {
-    /// Gives all sessions and keys their full time.
+    /// Restarts the time to live of all sessions and keys.
     fn restart(consensus: &Consensus, expiry: &Expiry) -> Self {
         // The copy shares its data with the store. Neither the store nor the deadlines are locked
         // while all keys are read: a renewal blocks writes while it waits for the deadlines.

@@ -1,4 +1,4 @@
-//! Commands on their way to the controller, and the repetition of commands during a failover.
+//! Forwarding commands to the controller, and retrying them during a failover.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use super::KvService;
 use crate::raft::{LeaderAddress, LeaderHint, ProposeError};
 
-/// The longest pause before a command is repeated. A new leader ends the pause.
+/// The longest pause before a command is retried. The election of a new leader cuts it short.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// A command that only the controller can process.
@@ -76,8 +76,8 @@ impl From<Result<KvResult, ProposeError>> for ForwardedResult {
 }
 
 impl ForwardedResult {
-    /// Whether the client can get this result. If an earlier attempt may have taken effect, a
-    /// refusal only describes the last one.
+    /// Whether this result can be returned to the client. If an earlier attempt may have taken
+    /// effect, a refusal only describes the last one.
     fn is_final(&self, may_have_effect: bool) -> bool {
         match self {
             Self::Decided(_) | Self::Renewed(_) => true,
@@ -105,7 +105,7 @@ impl ForwardedCommand {
 }
 
 impl KvService {
-    /// Sends a command to the controller, wherever it is. Repeats it during a failover if that is
+    /// Sends a command to the controller, wherever it is. Retries it during a failover if that is
     /// safe.
     pub(super) async fn route(&self, mut command: ForwardedCommand) -> Result<ForwardedResult, ProposeError> {
         let started = Instant::now();
@@ -135,7 +135,7 @@ impl KvService {
                     ProposeError::NotController(self.consensus().leader())
                 });
             }
-            // The next attempt follows in any case.
+            // Retry whether or not the leader has changed.
             let _ = timeout(RETRY_PAUSE, hints.changed()).await;
         }
     }

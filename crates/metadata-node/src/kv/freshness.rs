@@ -25,7 +25,7 @@ use crate::raft::{Consensus, LeaderHint, ReadError};
 
 /// The time between two ReadIndexes while clients read.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(100);
-/// The time between two ReadIndexes otherwise, if the store is in use.
+/// The interval between ReadIndexes while the store is in use but no client is reading.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum number of ReadIndexes for a read with a maximum age. If each one takes longer than

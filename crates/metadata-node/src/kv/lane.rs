@@ -1,11 +1,11 @@
-//! The lane for proposals of the key-value store. Metadata proposals do not use it.
+//! The proposal lane for the key-value store. Metadata proposals bypass it.
 //!
 //! openraft appends all proposals in the order in which it receives them. The lane gives it only a
-//! small batch of commands at a time, however many clients write. All others wait here, before they
-//! are serialized, where a change of the metadata passes them. So it waits for at most one batch,
-//! and few requests compete with it for the processors.
+//! small batch of commands at a time, however many clients write. The remaining commands wait here,
+//! not yet serialized, and a metadata change can overtake them. A metadata change therefore waits
+//! for at most one batch, and few requests compete with it for CPU time.
 //!
-//! If a client disconnects, the lane still waits for the end of its command. Otherwise, clients
+//! If a client disconnects, the lane still waits for its command to complete. Otherwise, clients
 //! that cancel their requests could exceed the limits.
 
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
@@ -19,7 +19,8 @@ use tokio::{
 use super::window::Window;
 use crate::raft::{Consensus, KvWrite, ProposeError};
 
-/// The maximum size of the commands in the Raft core, in bytes. One AppendEntries has up to 1 MiB.
+/// The maximum size of the commands in the Raft core, in bytes. One AppendEntries carries up to 1
+/// MiB.
 const BYTES_MAX: usize = BATCH_BYTES_MAX;
 
 /// The maximum number of commands that wait for the lane.
@@ -64,7 +65,7 @@ impl Lane {
             mpsc::error::TrySendError::Full(_) => ProposeError::Overloaded { waiting: QUEUE_MAX },
             mpsc::error::TrySendError::Closed(_) => ProposeError::ShuttingDown,
         })?;
-        // The lane ends only with the node. It may have proposed the command before.
+        // The lane stops only when the node does, and may already have proposed the command.
         let unknown = |_| Err(ProposeError::OutcomeUnknown { waited_ms: clock::as_ms(started.elapsed()) });
         result.await.unwrap_or_else(unknown)
     }
@@ -83,7 +84,7 @@ struct LaneTask<P> {
     /// The first waiting command.
     next: Option<WaitingWrite>,
     propose: P,
-    /// The batches in the Raft core. Each one returns its load and its start.
+    /// The batches in the Raft core. Each one returns its load and its start time.
     batches: FuturesUnordered<BoxFuture<'static, (Load, Instant)>>,
     /// The total load of these batches.
     load: Load,
@@ -159,7 +160,8 @@ impl<P: Fn(Vec<KvWrite>) -> BoxFuture<'static, ()>> LaneTask<P> {
         }));
     }
 
-    /// Whether a command of this size can be added to `batch`. A large command is alone.
+    /// Whether a command of this size can be added to `batch`. A large command gets a batch of its
+    /// own.
     fn has_space(&self, batch: Load, bytes: usize) -> bool {
         let commands = self.load.commands + batch.commands;
         let total = self.load.bytes + batch.bytes + bytes;

@@ -9,8 +9,8 @@
 //! | `expiry` | ends sessions and keys, on the controller |
 //! | `key_queues` | the order of requests that wait for the same key |
 //!
-//! Every node takes every request. Reads are served from the applied state of the node. Writes go
-//! to the controller.
+//! Any node accepts any request. Reads are served from the applied state of the node. Writes go to
+//! the controller.
 
 mod expiry;
 mod forward;

@@ -44,7 +44,7 @@ struct Shared {
     shutdown: Shutdown,
 }
 
-/// How current the state must be that answers a read.
+/// The freshness requirements for the state that serves a read.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ReadRequirements {
     pub(crate) consistency: Consistency,
@@ -54,7 +54,7 @@ pub(crate) struct ReadRequirements {
     pub(crate) min_revision: Option<Revision>,
 }
 
-/// Why the state of this node does not answer a read.
+/// The reason why this node's state cannot serve a read.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum StateError {
     #[error(transparent)]
@@ -93,7 +93,7 @@ impl KvService {
         }
     }
 
-    /// Renews a session. Returns its time in ms, or `None` if it does not exist.
+    /// Renews a session. Returns its time to live in ms, or `None` if it does not exist.
     pub(crate) async fn renew(
         &self,
         session: SessionId,

@@ -1,26 +1,27 @@
-//! [`Window`]: the number of commands that the Raft core may have at the same time.
+//! [`Window`]: the number of commands that may be in flight in the Raft core.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The smallest window. With fewer commands, the costs of each batch reduce the throughput.
+/// The smallest window. With fewer commands, the per-batch overhead reduces throughput.
 const COMMANDS_MIN: usize = 32;
 
-/// The largest window. One AppendEntries has up to 300 entries.
+/// The largest window. One AppendEntries carries up to 300 entries.
 const COMMANDS_MAX: usize = 256;
 
 /// The number of batches between two changes of the window. Single batches vary too much.
 const ROUND_BATCHES: u32 = 8;
 
-/// The time after which the window begins with its smallest size again.
+/// The interval at which the window is reset to its smallest size.
 const RESTART_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A change of the metadata waits for the commands in the Raft core. If the processors are busy,
-/// this time grows with their number, and more of them do not increase the throughput. If the disk
-/// or the network is slow, the time hardly depends on their number.
+/// A metadata change waits behind the commands in the Raft core. If the CPU is the bottleneck, the
+/// wait grows with the number of commands, and more commands do not increase throughput. If the
+/// disk or the network is the bottleneck, the wait hardly depends on their number.
 ///
-/// So the window grows only while its batches take at most a quarter longer than the smallest ones.
+/// The window therefore grows only while its batches take at most 25% longer than with the smallest
+/// window.
 #[derive(Debug)]
 pub(super) struct Window {
     commands: usize,

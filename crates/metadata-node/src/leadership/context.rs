@@ -24,9 +24,9 @@ const PROBE_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 /// The configuration of the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ControllerConfig {
-    /// A broker without a heartbeat for this time is fenced.
+    /// A broker is fenced if it sends no heartbeat for this long.
     pub(crate) session_timeout: Duration,
-    /// How often partitions return to their preferred leaders. Zero disables this.
+    /// How often leadership is moved back to the preferred leaders. Zero disables this.
     pub(crate) leader_rebalance: Duration,
     /// The brokers in `services.json`. A new cluster contains them even before they register.
     pub(crate) configured_brokers: Vec<BrokerEntry>,
@@ -64,7 +64,7 @@ impl LeaderContext {
         }
     }
 
-    /// Asks the address of `broker` whether the process of this registration still runs.
+    /// Probes the address of `broker` to check whether the registered process is still running.
     pub(super) async fn probe(&self, broker: &Broker) -> ProbeResult {
         let timeout = PROBE_TIMEOUT_MAX.min(self.config.session_timeout / 2);
         probe(&self.http, broker, timeout).await
@@ -77,7 +77,7 @@ impl LeaderContext {
         response.json().ok()
     }
 
-    /// Proposes a command of the controller itself. Returns whether it has an outcome.
+    /// Proposes a command on the controller's own behalf. Returns whether its outcome is known.
     pub(super) async fn propose(&self, command: Command) -> bool {
         let proposal = Proposal {
             time_ms: clock::unix_ms(),

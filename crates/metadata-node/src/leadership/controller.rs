@@ -24,7 +24,7 @@ use crate::{metrics::Metrics, raft::Consensus};
 /// detects a failed broker in any case.
 const REQUESTS_MAX: usize = 4_096;
 
-/// The minimum time between two checks of one broker that reports cause.
+/// The minimum interval between two report-triggered checks of the same broker.
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
 
 /// Access to the tasks of the controller. Cheap to clone; all clones share one state. On other
@@ -33,12 +33,12 @@ const CHECK_PAUSE: Duration = Duration::from_millis(200);
 pub(crate) struct Controller {
     context: Arc<LeaderContext>,
     requests: mpsc::Sender<LeaderRequest>,
-    /// The time of each broker's last check that a report has caused.
+    /// The time of the last report-triggered check of each broker.
     recent_checks: Arc<Mutex<BTreeMap<BrokerId, Instant>>>,
 }
 
 impl Controller {
-    /// Starts the task that works while this node leads.
+    /// Starts the task that does the controller's work whenever this node leads.
     pub(crate) fn start(
         consensus: Consensus,
         metrics: Arc<Metrics>,
@@ -74,7 +74,7 @@ impl Controller {
         self.context.sessions.last_heartbeat(broker).filter(|_| leads)
     }
 
-    /// Requests that an OFFLINE broker, which sends heartbeats again, is unfenced.
+    /// Requests the unfencing of an OFFLINE broker that has resumed sending heartbeats.
     pub(crate) fn request_unfence(&self, broker: BrokerId, epoch: BrokerEpoch) {
         // If the queue is full, the next heartbeat repeats the request.
         let _ = self.requests.try_send(LeaderRequest::Unfence(broker, epoch));
@@ -145,7 +145,7 @@ async fn run(context: Arc<LeaderContext>, requests: &mut mpsc::Receiver<LeaderRe
     let mut hints = context.consensus.watch_leader();
     while !stop.is_requested() {
         let hint = hints.borrow_and_update().clone();
-        // Requests from an earlier term are void.
+        // Discard requests from an earlier term.
         while requests.try_recv().is_ok() {}
         let ended = hint.ended(&mut hints);
         if hint.is_self {

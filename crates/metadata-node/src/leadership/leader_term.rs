@@ -33,7 +33,7 @@ use crate::raft::{Consensus, LeaderHint};
 /// The minimum time between two refreshes. Metadata changes in between are processed together.
 const REFRESH_PAUSE: Duration = Duration::from_millis(20);
 
-/// The pause before a proposal without an outcome is repeated.
+/// The pause before retrying a proposal whose outcome is unknown.
 const PROPOSE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The time between two searches for deleted topics that can no longer be restored.
@@ -42,10 +42,10 @@ const PURGE_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of partitions in one rebalance command. The next command follows immediately.
 const REBALANCE_PARTITIONS_MAX: usize = 1_000;
 
-/// A registration of a broker. Each registration has another epoch.
+/// A registration of a broker. Each registration has a different epoch.
 type Registration = (BrokerId, BrokerEpoch);
 
-/// A request of a REST handler.
+/// A request from a REST handler.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum LeaderRequest {
     /// Unfence an OFFLINE broker that sends heartbeats again.
@@ -93,8 +93,7 @@ struct WatchedBroker {
     _watch: DropGuard,
 }
 
-/// The result of a proposal of the controller itself. `done` is false if the proposal has no
-/// outcome.
+/// The result of one of the controller's own proposals. `done` is false if the outcome is unknown.
 enum ProposalResult {
     Fenced { done: bool },
     Unfenced { registration: Registration },
@@ -130,7 +129,7 @@ impl LeaderTerm {
         }
     }
 
-    /// Works until it is dropped.
+    /// Runs until the future is dropped.
     pub(super) async fn run(mut self, requests: &mut mpsc::Receiver<LeaderRequest>) {
         let mut versions = self.context.consensus.watch_version();
         let confirmation = confirm(Arc::clone(&self.context), self.term);
@@ -186,7 +185,7 @@ impl LeaderTerm {
         let next_push = if self.confirmed { self.pushes.start_due(&self.context) } else { None };
         let next_refresh = self.needs_refresh.then_some(self.next_refresh);
         let next_deadline = self.context.sessions.next_deadline();
-        // Early enough to notice that this node was paused.
+        // Wake up early enough to detect that this node was paused.
         let idle = now + session_timeout / 4;
         [next_push, next_refresh, next_deadline, self.next_rebalance, Some(self.next_purge)]
             .into_iter()
@@ -274,7 +273,7 @@ impl LeaderTerm {
         }));
     }
 
-    /// Returns partitions to their preferred leaders that are online and in sync again. Otherwise a
+    /// Moves leadership back to preferred leaders that are online and in sync again. Otherwise a
     /// broker would stay idle after a restart.
     fn rebalance_leaders(&mut self, now: Instant) {
         let partitions = self

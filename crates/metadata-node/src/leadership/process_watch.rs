@@ -21,16 +21,15 @@ const LEAVING_PAUSE: Duration = Duration::from_millis(20);
 /// meantime.
 const UNKNOWN_PAUSE: Duration = Duration::from_millis(500);
 
-/// If an address has never responded, a refused connection is a proof only after this fraction of a
-/// session without a heartbeat.
+/// If an address has never responded, a refused connection counts as proof only after this fraction
+/// of a session has passed without a heartbeat.
 const SILENT_FRACTION: u32 = 3;
 
 /// Whether the process of a registration has responded at its address during this term.
 ///
 /// Only then does a refused connection prove that the process has ended. An address that never
-/// responded may be unreachable from this node, for example because of another network, a broker
-/// that starts to listen late, or a broker that was registered manually. Its heartbeats still
-/// count.
+/// responded may be unreachable from this node, for example if the broker is on a different
+/// network, starts listening late, or was registered manually. Its heartbeats still count.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SeenAlive(Arc<AtomicBool>);
 

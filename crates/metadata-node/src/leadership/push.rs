@@ -1,5 +1,5 @@
-//! Pushes to brokers. They only save time: a broker that misses one receives the same information
-//! with its next heartbeat.
+//! Pushes to brokers. They only reduce latency: a broker that misses one receives the same
+//! information with its next heartbeat.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -46,8 +46,8 @@ pub(crate) struct HeartbeatRecord {
 }
 
 impl HeartbeatRecord {
-    /// Creates the record that follows `last`. As in Kafka, a broker that now has the newest
-    /// version of its last heartbeat was caught up at that time.
+    /// Creates the record that follows `last`. As in Kafka, if a broker has reached the version
+    /// that was newest at its previous heartbeat, it counts as caught up as of that heartbeat.
     fn after(
         last: Option<Self>,
         at_ms: u64,
@@ -109,8 +109,8 @@ impl SessionTracker {
         inner.heartbeats.insert(broker, heartbeat);
     }
 
-    /// Returns the time since the last heartbeat of `broker` or the start of its session, without
-    /// pauses of this node. `None` if it has no session.
+    /// Returns the time since the last heartbeat of `broker` or the start of its session, excluding
+    /// time during which this node was paused. `None` if it has no session.
     pub(super) fn silence_of(&self, broker: BrokerId) -> Option<Duration> {
         let last = self.lock().sessions.last_heartbeat(broker)?;
         Some(self.clock.now().saturating_sub(last))

@@ -1,7 +1,7 @@
 //! Admission: whether and how a node participates after its start.
 //!
-//! An empty database can have three reasons: the cluster is new, this node is new, or this node has
-//! lost its disk. In the last case, the node has lost its votes and acknowledged entries. If it
+//! A database can be empty for three reasons: the cluster is new, this node is new, or this node
+//! has lost its disk. In the last case, the node has lost its votes and acknowledged entries. If it
 //! participated under its old id, writes that the cluster has acknowledged could be lost
 //! (openraft's FAQ, etcd's "data-dir" rule). So a node with an empty database first asks the other
 //! nodes. Until it knows the reason, it responds to no RPCs of Raft:
@@ -18,10 +18,11 @@
 //!   only needs the same log id and the same content everywhere. Founders with different
 //!   `services.json` files refuse to form a cluster.
 //!
-//! A database with a history can be an older copy of itself, from a restored volume or a snapshot
-//! of a virtual machine. It also lacks votes and acknowledged entries. So the node asks the other
-//! nodes for facts that only grow ([`DatabaseFacts`]), and does not participate if its database is
-//! behind them. An older copy is not detected if no other node responds or knows such facts.
+//! A non-empty database can be an older copy, for example from a restored volume or a virtual
+//! machine snapshot. Such a copy also lacks votes and acknowledged entries. The node therefore asks
+//! the other nodes for monotonically increasing values ([`DatabaseFacts`]), and does not
+//! participate if its database is behind them. An older copy is not detected if no other node
+//! responds or knows such facts.
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
@@ -41,9 +42,9 @@ use super::{
 };
 use crate::store::OpenedDatabase;
 
-/// Timeout of the first request to another node.
+/// The timeout for the first request to another node.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
-/// Timeout of requesting the facts that other nodes know about this database.
+/// The timeout for asking other nodes what they know about this database.
 const AGE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two rounds of requests.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -53,7 +54,7 @@ const SLOW_AFTER: Duration = Duration::from_secs(2);
 const SLOW_RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How long the other founders wait for the first one to form the cluster.
 const FORM_TIMEOUT: Duration = Duration::from_millis(300);
-/// How often they check whether it has.
+/// How often the other founders check whether the cluster has been formed.
 const FORM_PAUSE: Duration = Duration::from_millis(5);
 /// How often a wait is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -71,7 +72,7 @@ pub(crate) enum AdmissionError {
     )]
     LostDisk {
         id: NodeId,
-        /// The node that has recorded another database.
+        /// The node that has recorded a different database.
         reporter: NodeId,
         /// The recorded database.
         known: Uuid,
@@ -121,7 +122,7 @@ pub(crate) enum AdmissionError {
 /// The age of a database when it was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct DatabaseAge {
-    /// How often the database was opened, including this time.
+    /// The number of times that the database has been opened, including this time.
     pub(super) starts: u64,
     term: u64,
     last_index: u64,
@@ -246,7 +247,7 @@ impl Consensus {
 }
 
 impl ConsensusInner {
-    /// From now on, this node responds to RPCs and stands for election.
+    /// Lets this node respond to RPCs and stand for election from now on.
     fn participate(&self) {
         self.admitted.send_replace(true);
         self.raft.runtime_config().elect(!self.store.is_full());
@@ -332,7 +333,7 @@ impl ConsensusInner {
     /// then requests votes at once. So the first founder writes it as soon as enough others
     /// participate, and the others only if it does not.
     async fn form_cluster(&self) -> Result<(), AdmissionError> {
-        // The first election follows at once and must not wait for proofs.
+        // The first election follows immediately and must not wait for proofs.
         self.fetch_cards(HELLO_TIMEOUT).await;
         self.participate();
         let is_first = self.founders.keys().next() == Some(&self.identity.node_id());
@@ -366,9 +367,9 @@ impl ConsensusInner {
         }
     }
 
-    /// Waits until this node has applied everything that it may have shown before its restart:
-    /// until the cluster has committed the log that was found at start, and this node has applied
-    /// it.
+    /// Waits until this node has caught up with everything that it may have served before its
+    /// restart. This is the case once the cluster has committed the log found at startup, and this
+    /// node has applied it.
     pub(super) async fn wait_for_recovery(&self) {
         let mut metrics = self.raft.metrics();
         let last_found = metrics.borrow_watched().last_log_index;

@@ -1,14 +1,14 @@
 //! Limits for the numbers that other nodes send.
 //!
-//! Raft stores each accepted term and index, and they only grow. A value near the maximum would
-//! leave no higher ones, and the quorum could never elect a leader again. So a node accepts a term
-//! only if elections can reach it from the terms that the node knows.
+//! Raft stores each accepted term and index, and they only increase. A value near the maximum would
+//! leave no room for higher ones, and the quorum could never elect a leader again. So a node
+//! accepts a term only if elections can reach it from the terms that the node knows.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::wire::{AppendEntries, VoteRequest, WireLogId, WireVote};
 
-/// The highest usable term. A node with a higher one does not start, see `dmq raft reset-term`.
+/// The highest usable term. A node with a higher one refuses to start; see `dmq raft reset-term`.
 pub(crate) const TERM_MAX: u64 = 1 << 62;
 /// The highest log index.
 const INDEX_MAX: u64 = 1 << 62;
@@ -16,7 +16,7 @@ const INDEX_MAX: u64 = 1 << 62;
 /// least 200 ms, so a node would have to miss days of continuous elections to be further behind.
 const TERM_JUMP_MAX: u64 = 1_000_000;
 
-/// A request or a response contains a number that no correct node sends.
+/// A request or response contains a number that a correct node would never send.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum OutOfBounds {
     #[error(

@@ -26,7 +26,7 @@ pub(crate) const WAITING_PROPOSALS_MAX: usize = 16 * 1024;
 /// The number of entries between two snapshots. They take about 10 MB of log and are applied in 0.1
 /// s at a restart. Under full load (20,000 commits a second), snapshots are still seconds apart.
 const SNAPSHOT_EVERY_ENTRIES: u64 = 50_000;
-/// The number of entries that are kept before a snapshot. A node that was away for a moment catches
+/// The number of entries that are kept before a snapshot. A node that was briefly offline catches
 /// up from them.
 const ENTRIES_KEPT: u64 = 5_000;
 
@@ -46,8 +46,7 @@ pub(crate) struct Timings {
 }
 
 impl Timings {
-    /// The timeout of an AppendEntries: twice the longest stall that does not already depose a
-    /// leader.
+    /// The timeout for an AppendEntries: twice the longest stall that a leader can survive.
     pub(super) fn append_timeout(&self) -> Duration {
         (self.election_max * 2).max(Duration::from_secs(1))
     }
@@ -82,8 +81,8 @@ impl Timings {
             enable_leader_restore: Some(Mutant::RestoreLeader.is_active()),
             // A node that was paused or cut off does not depose a working leader when it returns.
             enable_pre_vote: Some(true),
-            // A leader without a quorum steps down and probes, so a partial partition ends
-            // (openraft #2089).
+            // A leader without a quorum steps down and probes, so that the cluster recovers from a
+            // partial network partition (openraft #2089).
             quorum_loss_probe_interval: Some(2 * clock::as_ms(self.election_max)),
             install_snapshot_timeout: 60_000,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
@@ -91,8 +90,8 @@ impl Timings {
             purge_batch_size: 256,
             max_payload_entries: APPEND_ENTRIES_MAX,
             replication_lag_threshold: 2 * self.snapshot_entries,
-            // Reconnecting to a peer that refused is cheap. A long back-off would slow down a
-            // restart.
+            // Reconnecting to a peer that refused the connection is cheap. A long back-off would
+            // slow down a restart.
             backoff: "50ms".to_owned(),
             ..Config::default()
         };

@@ -69,7 +69,7 @@ pub(super) struct ConsensusInner {
     pub(super) hint: watch::Receiver<LeaderHint>,
     /// Whether this node may participate: its database is known to be the right one.
     pub(super) admitted: watch::Sender<bool>,
-    /// Whether this node has applied again everything that it may have shown before its restart.
+    /// Whether this node has reapplied everything that it may have served before its restart.
     pub(super) recovered: watch::Sender<bool>,
     /// The number of proposals that wait for their outcome.
     pub(super) waiting_proposals: AtomicUsize,
@@ -168,15 +168,15 @@ impl Consensus {
         self.inner.has_formed_cluster.load(Ordering::Relaxed)
     }
 
-    /// Whether this node has applied again everything that it may have shown before its last
-    /// restart. Until then, its state may be older than what a client has already seen, so it
-    /// serves no reads. etcd and openraft have both had this bug.
+    /// Whether this node has reapplied everything that it may have served before its last restart.
+    /// Until then, its state may be older than what a client has already seen, so it serves no
+    /// reads. etcd and openraft have both had this bug.
     pub(crate) fn is_recovered(&self) -> bool {
         *self.inner.recovered.borrow()
     }
 
-    /// Whether the Raft core is running. It stops for good if its database fails; the node then
-    /// ends.
+    /// Whether the Raft core is running. It stops permanently if its database fails, and the node
+    /// then exits.
     pub(crate) fn is_running(&self) -> bool {
         self.inner.raft.metrics().borrow_watched().running_state.is_ok()
     }
@@ -237,13 +237,14 @@ impl Consensus {
             .read(|applied| (applied.last_applied.map_or(0, |last| last.index), applied.state.digest()))
     }
 
-    /// Why this node cannot work at present. `None`: it can.
+    /// The reason why this node is currently not operational, if any.
     fn problem(&self) -> Option<String> {
         let reason = self.inner.store.watch_full().borrow().clone()?;
         Some(format!("{STORAGE_FULL} ({reason})"))
     }
 
-    /// On the leader: the time of the last response from each member. This node's own time is now.
+    /// On the leader: the time of the last response from each member. This node's own entry is the
+    /// current time.
     fn contacts(&self) -> BTreeMap<NodeId, MemberContact> {
         let progress = super::leader::member_progress(&self.inner.raft, &self.inner.progress).into_iter();
         let contact = |(id, (member, last_caught_up)): (NodeId, (MemberProgress, _))| {

@@ -1,5 +1,5 @@
-//! [`ElectionLog`]: the last elections, as seen by this node. An election takes milliseconds, so
-//! people can only see it afterwards.
+//! [`ElectionLog`]: the recent elections, as seen by this node. An election takes only
+//! milliseconds, so operators can only inspect it afterwards.
 
 use std::{
     collections::VecDeque,
@@ -21,7 +21,7 @@ const EVENTS_MAX: usize = 2_000;
 /// The maximum number of events in the span of an election.
 const SPAN_EVENTS_MAX: usize = 100;
 
-/// The last events. Each one is the observation of this node.
+/// The most recent events, as observed by this node.
 #[derive(Debug)]
 pub(crate) struct ElectionLog {
     node_id: NodeId,

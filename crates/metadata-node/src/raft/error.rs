@@ -5,7 +5,7 @@ use common::NodeId;
 
 use super::LeaderHint;
 
-/// Describes a node with a full disk to users.
+/// The user-facing description of a node with a full disk.
 pub(crate) const STORAGE_FULL: &str = "this node's database disk is full: the node accepts no changes \
     and does not take part in elections. It resumes automatically when space is available";
 
@@ -19,7 +19,7 @@ pub(crate) enum ProposeError {
     /// responded in time.
     #[error("the outcome is unknown after {waited_ms} ms: the entry may or may not commit")]
     OutcomeUnknown { waited_ms: u64 },
-    /// The command is larger than a log entry may be; nothing was proposed.
+    /// The command exceeds the maximum size of a log entry; nothing was proposed.
     #[error("the command is {bytes} bytes long; the maximum for a log entry is {bound}")]
     TooLarge { bytes: usize, bound: usize },
     /// The disk of this node's database is full; nothing was proposed.

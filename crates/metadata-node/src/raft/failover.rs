@@ -34,9 +34,9 @@ const ELECTION_STAGGER: Duration = Duration::from_millis(60);
 const ELECTION_RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// The number of attempts. After that, the ordinary timeouts apply.
 const ELECTION_ATTEMPTS_MAX: u32 = 12;
-/// The pause before watching a leader again that could not be watched.
+/// The pause before retrying a failed attempt to watch the leader.
 const WATCH_RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// The same for a leader that has announced its shutdown.
+/// The retry pause for a leader that has announced its shutdown.
 const LEAVING_RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// Watches the leader until the node stops.

@@ -18,7 +18,7 @@ use super::consensus::Consensus;
 
 /// How often a leader with a full disk looks for a successor.
 const RETRY: Duration = Duration::from_secs(1);
-/// Timeout of asking the other voters whether they can write.
+/// The timeout for asking the other voters whether they can write.
 const CARD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Watches whether the disk is full until the node stops.
@@ -49,7 +49,7 @@ pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
 }
 
 impl Consensus {
-    /// If this node leads, transfers leadership to the most complete voter that can write.
+    /// If this node leads, transfers leadership to the most up-to-date voter that can write.
     async fn step_down(&self) {
         if !self.leader().is_self {
             return;

@@ -32,8 +32,8 @@ impl LeaderHint {
         self.leader.as_ref().is_some_and(|leader| leader.id == id)
     }
 
-    /// Waits until the term ends, or until this node starts or stops to lead. `hints` has returned
-    /// this hint. If the node stops, this never completes.
+    /// Waits until the term ends, or until this node gains or loses leadership. This hint must have
+    /// come from `hints`. If the node stops, this never completes.
     pub(crate) async fn ended(&self, hints: &mut watch::Receiver<Self>) {
         while hints.changed().await.is_ok() {
             let now = hints.borrow_and_update();

@@ -26,7 +26,7 @@ use super::{
 /// Why an RPC did not reach Raft.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RpcRefusal {
-    /// It is for another node.
+    /// The request is addressed to a different node.
     #[error(transparent)]
     Misdirected(#[from] MisdirectedRequest),
     /// Its sender was removed from the quorum, and its id cannot become a member again.
@@ -44,14 +44,14 @@ pub(crate) enum RpcRefusal {
         /// The database in the request.
         found: Uuid,
     },
-    /// Nothing at its sender's address confirms it.
+    /// The process at the sender's address does not confirm the request.
     #[error(
         "the request names node {0} as its sender, but does not come from the process at that node's \
          address. If the node has moved, or was added while this node was away, set its address in this \
          node's services.json"
     )]
     UnverifiedSender(NodeId),
-    /// It contains a number that no correct node sends.
+    /// The request contains a number that a correct node would never send.
     #[error(transparent)]
     OutOfBounds(#[from] OutOfBounds),
     /// This node cannot store anything at present.
@@ -80,7 +80,7 @@ impl Consensus {
         self.inner.identity.storage_id()
     }
 
-    /// How often this node has opened its database. `None` until it participates.
+    /// The number of times that this node has opened its database. `None` until it participates.
     pub(crate) fn starts(&self) -> Option<u64> {
         self.inner.admitted.borrow().then_some(self.inner.age.starts)
     }
@@ -114,8 +114,8 @@ impl Consensus {
         })
     }
 
-    /// Returns the state of this node, and its knowledge of the node that asks. Works also before
-    /// this node participates.
+    /// Returns this node's state and what it knows about the requesting node. This works even
+    /// before this node participates.
     pub(crate) fn hello(&self, header: &Header) -> Result<Hello, RpcRefusal> {
         self.inner.identity.check(header)?;
         let metrics = self.inner.raft.metrics();
@@ -304,7 +304,7 @@ impl ConsensusInner {
     }
 
     /// Checks whether the sender can be a member. An unknown node is accepted, because this node
-    /// may not have the entry yet that added it, and would otherwise never receive it (Raft thesis
+    /// may not yet have the entry that added it, and would otherwise never receive it (Raft thesis
     /// 4.1). A node that was removed by a committed entry is refused, and so is one with another
     /// database.
     fn check_membership(&self, header: &Header) -> Result<(), RpcRefusal> {

@@ -130,8 +130,7 @@ pub(super) fn member_progress(
 /// Returns how long this leader has had no contact with a majority (Check Quorum, Raft thesis 6.2).
 ///
 /// openraft lets such a leader keep its role. It must not act as the controller, because it
-/// receives no heartbeats and would fence live brokers. The only voter of a quorum is its own
-/// majority.
+/// receives no heartbeats and would fence live brokers. A sole voter is a majority on its own.
 pub(super) fn time_since_quorum_contact(raft: &openraft::Raft<TypeConfig, StateMachine>) -> Duration {
     let is_only_voter =
         raft.server_metrics().borrow_watched().membership_config.membership().voter_ids().nth(1).is_none();

@@ -5,7 +5,7 @@
 //! restarted node never resumes leadership in its old term (`enable_leader_restore` is off).
 //! Otherwise it could reuse the index of an entry that it had sent but not stored.
 //!
-//! Appends, votes, truncations and purges go through the one queue of the store, in openraft's
+//! Appends, votes, truncations and purges all go through the store's single queue, in openraft's
 //! order.
 
 use std::{
@@ -299,9 +299,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             cached.tail.purge_to(log_id.index);
         }
-        // Do not wait: openraft's core waits here, and heartbeats with it, while tens of thousands
-        // of rows are deleted. If the node crashes before that, the rows are still there, which
-        // does no harm.
+        // Do not wait: it would block openraft's core, and therefore heartbeats, while tens of
+        // thousands of rows are deleted. If the node crashes before that, the rows are still there,
+        // which does no harm.
         self.store.enqueue(WriteOp::Purge(position(log_id), Completion::new(drop))).await?;
         Ok(())
     }

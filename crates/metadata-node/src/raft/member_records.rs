@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::{consensus::Consensus, net::PeerReport, types::Member};
 
-/// The time to collect reports about several members, so that one entry records all of them.
+/// How long to collect reports, so that one entry can record several members.
 const COLLECT_TIME: Duration = Duration::from_millis(30);
 
 /// Records the reports of peers until the node stops.
@@ -38,7 +38,7 @@ pub(super) async fn run(consensus: Consensus, mut reports: mpsc::Receiver<PeerRe
             reported.insert(id, (storage_id, starts));
         }
         let _one_by_one = consensus.inner.membership_lock.lock().await;
-        // This change must not add a member again that was removed in the meantime.
+        // This change must not re-add a member that was removed in the meantime.
         let based_on = *consensus.inner.raft.server_metrics().borrow_watched().membership_config.log_id();
         let members = unrecorded(&consensus, &reported);
         if members.is_empty() {
@@ -62,7 +62,7 @@ pub(super) async fn run(consensus: Consensus, mut reports: mpsc::Receiver<PeerRe
     }
 }
 
-/// On the leader: the members with newer reports than the membership has.
+/// On the leader: the members whose reports are newer than their membership records.
 fn unrecorded(
     consensus: &Consensus,
     reported: &BTreeMap<NodeId, (Uuid, Option<u64>)>,

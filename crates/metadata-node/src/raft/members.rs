@@ -21,7 +21,7 @@ use super::{
     wire::MemberStatus,
 };
 
-/// Timeout of the first request to a new node.
+/// The timeout for the first request to a new node.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a new node may take to catch up. After that, the request fails and the node stays a
 /// learner.
@@ -42,7 +42,7 @@ impl Consensus {
         let member = known.borrow_watched().membership_config.membership().get_node(&id).cloned();
         let is_voter = known.borrow_watched().membership_config.voter_ids().any(|voter| voter == id);
         match member {
-            // A learner becomes a voter, or an earlier attempt is repeated.
+            // Either a learner is being promoted to voter, or an earlier attempt is being retried.
             Some(member) if member.url == url && voter && !is_voter => {}
             Some(_) => return Err(MembershipError::AlreadyMember(id)),
             None => {

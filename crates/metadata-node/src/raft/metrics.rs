@@ -53,7 +53,7 @@ counters! {
     proposals_unknown: add_proposals_unknown, proposals_unknown;
     /// The total time from proposal to outcome, in microseconds.
     commit_micros: add_commit_micros, commit_micros;
-    /// How often the leader or its term changed.
+    /// The number of times that the leader or its term has changed.
     leader_changes: add_leader_changes, leader_changes;
     /// Elections that this node started because the leader's process had ended.
     early_elections: add_early_elections, early_elections;
@@ -61,8 +61,7 @@ counters! {
     rpcs_refused: add_rpcs_refused, rpcs_refused;
     /// Snapshots from a leader that replaced this node's state.
     snapshots_installed: add_snapshots_installed, snapshots_installed;
-    /// Partition leaders that may lack acknowledged records, and that this node's proposals
-    /// elected.
+    /// Unclean partition leader elections that resulted from this node's proposals.
     unclean_elections: add_unclean_elections, unclean_elections;
 }
 

@@ -1,4 +1,4 @@
-//! The times at which the members last had the whole log, for the REST API.
+//! The time at which each member was last caught up, for the REST API.
 //!
 //! Kafka's leader knows these times from the fetches of its followers (DescribeQuorum, KIP-836).
 //! Here the leader sends the entries, so it records the end of its log from time to time. A member
@@ -55,8 +55,8 @@ impl ProgressTracker {
                     tracked.caught_up_ms.max(Some(tracked.log_end.0).filter(|at| *at < now_ms));
                 tracked.log_end = log_end;
             }
-            // A member that is down seems to have the whole log until something is written, so its
-            // last response is the upper limit.
+            // A member that is down appears caught up until something is written, so the result is
+            // capped at the time of its last response.
             Some((*id, tracked.caught_up_ms?.min(member.answered_ms)))
         });
         caught_up.collect()

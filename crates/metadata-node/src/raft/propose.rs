@@ -26,7 +26,7 @@ pub(super) enum ProposeAttempt {
     TooEarly,
 }
 
-/// Counts a waiting proposal until it is dropped, also if the caller is canceled.
+/// Counts a waiting proposal until it is dropped, even if the caller is canceled.
 struct WaitingProposal<'a>(&'a ConsensusInner);
 
 impl Drop for WaitingProposal<'_> {
@@ -123,7 +123,7 @@ impl ConsensusInner {
         let mut hint = self.hint.clone();
         let confirmed = Instant::now() + self.timings.election_max;
         let established = hint.wait_for(|hint| hint.is_self || hint.leader.is_some());
-        // The second attempt follows in any case.
+        // The second attempt is made even if this times out.
         let _ = timeout_at(confirmed.min(deadline), established).await;
     }
 

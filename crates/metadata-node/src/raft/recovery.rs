@@ -21,11 +21,12 @@ use super::{
 };
 use crate::store::{OpenError, OpenedDatabase, Store, StoreConfig, StoreError, VoteRecord, WriteOp};
 
-/// The distance to the highest known term. The previous quorum may have had higher ones.
+/// The margin added to the highest known term. The previous quorum may have reached higher terms.
 const TERM_STEP: u64 = 1_000_000;
 
-/// The distance to the highest known log index. The previous quorum may have had higher ones: a
-/// busy key-value store adds fewer in a year. JSON numbers stay exact for thousands of recoveries.
+/// The margin added to the highest known log index. The previous quorum may have reached higher
+/// indexes, but even a busy key-value store adds fewer entries than this in a year. JSON numbers
+/// stay exact for thousands of recoveries.
 const INDEX_STEP: u64 = 1 << 40;
 
 /// The maximum id of the first node. All lower ids are stored as removed.
@@ -118,13 +119,13 @@ async fn write(
     if opened.projected.is_some() || opened.last_log.is_some() {
         return Err(RecoveryError::NotEmpty(node_id));
     }
-    // With a vote, the node does not try to form a new cluster if this is interrupted.
+    // Storing a vote keeps the node from forming a new cluster if the recovery is interrupted.
     let vote = VoteRecord { term, node: node_id, committed: false };
     store.execute(|done| WriteOp::Vote(vote, done)).await?;
     let index = state.version().0.max(keys.revision().0).saturating_add(INDEX_STEP);
     if keys.record_count() > 0 || state.feature_level() >= KEY_VALUE_LEVEL {
-        // Clients may know changes that are lost now. All of their revisions are lower, so they
-        // read all keys again.
+        // Clients may have seen changes that are now lost. Their revisions are all lower than this
+        // one, so they read all keys again.
         keys.raise_revision(Revision(index));
     }
     let last = LogId::new_term_index(term, index);

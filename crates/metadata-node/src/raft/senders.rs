@@ -45,7 +45,7 @@ use super::{
 const REFRESH: Duration = Duration::from_secs(5);
 /// Timeout of one request for a card.
 const CARD_TIMEOUT: Duration = Duration::from_millis(500);
-/// The minimum time between two requests about one sender that unknown proofs cause.
+/// The minimum interval between two card requests that unknown proofs from one sender trigger.
 const CARD_PAUSE: Duration = Duration::from_millis(50);
 /// The minimum time between two rounds of requests about unknown senders.
 const REFERRAL_PAUSE: Duration = Duration::from_millis(200);
@@ -73,7 +73,7 @@ impl PublishedProof {
 #[derive(Debug, Default)]
 struct KnownSender {
     published: Mutex<Option<PublishedProof>>,
-    /// The highest term in which the node requested a vote of this node, or led.
+    /// The highest term in which the node requested this node's vote or was the leader.
     term: AtomicU64,
     /// The time of the last request about the node. The lock is held during such a request.
     last_request: tokio::sync::Mutex<Option<Instant>>,
@@ -95,7 +95,7 @@ impl KnownSender {
     }
 }
 
-/// Addresses of nodes that this node does not know. The members that it knows have reported them.
+/// The addresses of nodes that this node does not know, as reported by known members.
 #[derive(Debug, Default)]
 struct ReferredAddresses {
     last_request: Option<Instant>,
@@ -139,7 +139,7 @@ impl Senders {
         })
     }
 
-    /// Returns the highest term in which `id` requested a vote of this node, or led.
+    /// Returns the highest term in which `id` requested this node's vote or was the leader.
     pub(super) fn term_of(&self, id: NodeId) -> u64 {
         self.get(id).map_or(0, |sender| sender.term.load(Ordering::Relaxed))
     }

@@ -195,12 +195,13 @@ impl Consensus {
         });
     }
 
-    /// Waits until the Raft core stops by itself, and returns the reason. It does not restart,
+    /// Waits until the Raft core stops unexpectedly, and returns the reason. It does not restart,
     /// because a database error is final. The node must end then: without Raft it would still
     /// respond to HTTP requests and look alive.
     async fn core_stopped(&self) -> CoreStopped {
         let mut server = self.inner.raft.server_metrics();
-        // This channel closes with the core. It changes rarely, unlike the one with the reason.
+        // This channel closes with the core. It changes rarely, unlike the channel that carries the
+        // reason.
         while server.changed().await.is_ok() {}
         match &self.inner.raft.metrics().borrow_watched().running_state {
             Ok(()) => CoreStopped("no reason was given".to_owned()),

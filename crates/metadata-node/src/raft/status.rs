@@ -12,7 +12,7 @@ pub(crate) enum Role {
     Leader,
     Follower,
     Candidate,
-    /// Follows without a vote.
+    /// Replicates the log but does not vote.
     Learner,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct RaftStatus {
     pub(crate) contacts: BTreeMap<NodeId, MemberContact>,
     /// `sqlite` or `postgres`.
     pub(crate) storage: &'static str,
-    /// Why the node cannot work at present. `None`: it can.
+    /// The reason why the node is currently not operational, if any.
     pub(crate) problem: Option<String>,
     /// The digest of the applied state and its index, to compare nodes.
     pub(crate) state_digest: (u64, u64),

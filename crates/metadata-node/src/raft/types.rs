@@ -53,8 +53,9 @@ pub(crate) struct Member {
     /// its old id. `None` until the leader has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) storage_id: Option<Uuid>,
-    /// How often the node had opened that database when it last participated. A lower count at a
-    /// start means that the database is an older copy. `None` until the leader has recorded it.
+    /// The number of times that the node had opened that database when it last participated. A
+    /// lower count at a start means that the database is an older copy. `None` until the leader has
+    /// recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) starts: Option<u64>,
 }
@@ -83,7 +84,8 @@ impl LogProposal {
         struct Kind {
             kv: Option<IgnoredAny>,
         }
-        // Most commands are for the store. For any other, this ends at its first unknown field.
+        // Most commands are for the key-value store. For other commands, this attempt fails early,
+        // at the first unknown field.
         let key_value_error = match serde_json::from_str(json) {
             Ok(proposal) => return Ok(Self::KeyValue(proposal)),
             Err(error) => error,

@@ -1,5 +1,5 @@
 //! The JSON format of the RPCs between nodes. openraft's types are converted here and never
-//! serialized, so this format changes only on purpose. Every request has a [`Header`].
+//! serialized, so this format changes only deliberately. Every request has a [`Header`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -119,7 +119,7 @@ impl TryFrom<WireMembership> for Membership {
     }
 }
 
-/// A membership with the log id of its entry, as the head of a snapshot has it.
+/// A membership with the log id of its entry, as stored in the head of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct WireStoredMembership {

@@ -31,7 +31,7 @@ pub(crate) async fn batch(
 ) -> ApiResult<Json<BatchResult>> {
     let batch = KvBatch::try_from(request)?;
     if batch.conditions.is_empty() && batch.operations.is_empty() && batch.otherwise.is_empty() {
-        // It names no key, but becomes an entry of the Raft log.
+        // Even a batch that names no key becomes an entry in the Raft log.
         client.permissions().require_any_key(Operation::Write)?;
     }
     for condition in &batch.conditions {

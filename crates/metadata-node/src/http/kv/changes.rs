@@ -16,7 +16,7 @@ use crate::{
     kv::{ReadRequirements, StateError},
 };
 
-/// The pause after a change that does not concern a client. Thousands of clients can wait while the
+/// The pause after a change that is irrelevant to a client. Thousands of clients can wait while the
 /// store changes thousands of times in a second.
 pub(super) const QUIET_PAUSE: Duration = Duration::from_millis(10);
 
@@ -60,7 +60,7 @@ pub(crate) async fn changes(
         since = recent.revision;
         sleep(QUIET_PAUSE).await;
         if since >= newest {
-            // Without a change, the list is empty.
+            // If nothing changes before the deadline, the list is empty.
             let _ = timeout_at(deadline, revisions.changed()).await;
         }
     }

@@ -47,9 +47,9 @@ impl FromRequestParts<Arc<Api>> for KvClient {
         let request_id = idempotency_key(parts)?;
         let author = Author::from_request_parts(parts, api).await?;
         let permissions = match &author {
-            // The broker may do everything, but its user may not.
+            // The broker has all permissions, but the user that it acts for may not.
             Author::User(session) if session.via().is_some() => Some(api.authorizer.permissions(session)),
-            // The user must not get the permissions of the certificate instead.
+            // The user must not inherit the certificate's permissions.
             Author::User(session)
                 if session.node().is_some() && parts.headers.contains_key(headers::ON_BEHALF_OF) =>
             {
@@ -78,13 +78,13 @@ impl KvClient {
         self.author.principal().cloned()
     }
 
-    /// Requires the permission for an operation on a key. For requests of a broker, only this check
-    /// concerns the user.
+    /// Requires the permission for an operation on a key. For requests that a broker forwards, this
+    /// is the only check against the user's permissions.
     pub(super) fn require(&self, operation: Operation, key: &str) -> Result<(), Problem> {
         self.permissions.require_key(operation, key)
     }
 
-    /// Reserves one of the requests that can wait for changes at the same time.
+    /// Reserves one of the limited slots for requests that wait for changes.
     pub(super) fn reserve_watch(&self) -> ApiResult<OwnedSemaphorePermit> {
         let overloaded = || {
             let detail = "too many requests are waiting for changes on this node; retry on another node";
@@ -123,7 +123,7 @@ impl KvClient {
         self.request_id.is_some_and(has_applied)
     }
 
-    /// Renews a session. Returns its time in ms, or `None` if it does not exist.
+    /// Renews a session. Returns its time to live in ms, or `None` if it does not exist.
     pub(super) async fn renew(&self, session: SessionId) -> ApiResult<Option<u64>> {
         let renewed = self.kv().renew(session, self.principal()).await;
         renewed.map_err(|error| ProblemResponse::from_propose_error(self.api.node_id, &error))
@@ -151,7 +151,7 @@ impl KvClient {
     }
 }
 
-/// A command has the outcome of another command. This is a bug.
+/// A command returned the outcome of a different command type. This is a bug.
 pub(super) fn unexpected_outcome() -> ProblemResponse {
     ProblemResponse::from_code(ErrorCode::Internal, "the command returned an unexpected outcome")
 }

@@ -33,8 +33,8 @@ use crate::{
     kv::{ReadRequirements, Turn},
 };
 
-/// How often a request that waits for its turn checks whether an earlier attempt got the key. The
-/// node may receive that change later than the repetition.
+/// How often a queued request checks whether an earlier attempt has already acquired the key. That
+/// change can reach the node after the retry does.
 const REPETITION_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Get a key
@@ -85,11 +85,11 @@ pub(crate) async fn get(
             let entry = entry.ok_or_else(|| unknown_key(&key, revision, stale_ms))?;
             return Ok(Json(KeyInfo { stale_ms, ..KeyInfo::new(&key, &entry) }));
         }
-        // A later search starts after the changes that are known.
+        // The next search skips the changes that were already examined.
         after = after.max(Some(revision));
         sleep(pause).await;
         pause = QUIET_PAUSE;
-        // Without a change, the response is the current value.
+        // If nothing changes before the deadline, the response contains the current value.
         let _ = timeout_at(deadline, revisions.changed()).await;
     }
 }
@@ -150,7 +150,7 @@ pub(crate) async fn put(
         client.require(Operation::Write, key.as_str())?;
         match client.change_key(put.clone(), if_revision).await {
             Ok((_, revision)) => return Ok(Json(WriteResult { value: None, revision })),
-            // A client of another node was faster. Wait until this node knows its write.
+            // A client on another node won the race. Wait until this node has applied its write.
             Err(error) => match error.revision_mismatch() {
                 Some(revision) if Instant::now() < deadline => {
                     client.kv().wait_for_revision(revision, deadline).await?;
@@ -195,7 +195,7 @@ async fn wait_until_missing(client: &KvClient, key: &Key, deadline: Instant) -> 
     }
 }
 
-/// The response if a key existed during the whole wait.
+/// The response for a key that still exists when the wait ends.
 fn mismatch(client: &KvClient, key: &Key) -> ProblemResponse {
     let entry: Option<Arc<KeyEntry>> = client.kv().read(|kv, _| kv.get(key.as_str()).cloned()).0;
     revision_mismatch(key, entry.map_or_else(Revision::default, |entry| entry.revision)).into()
@@ -277,8 +277,8 @@ pub(crate) async fn list(
     Ok(Json(KeyList { keys, next, revision: store.revision(), stale_ms }))
 }
 
-/// Returns the keys that the user may see, at least one more than `limit` if there are so many. The
-/// start of the next page must not be the name of a hidden key.
+/// Returns the keys that the user may see: at least `limit` + 1 of them, if that many exist. The
+/// start of the next page must not reveal the name of a hidden key.
 async fn visible_keys(
     client: &KvClient,
     store: &KeyValueStore,
@@ -308,7 +308,7 @@ async fn visible_keys(
 )]
 pub(crate) async fn status(client: KvClient) -> ApiResult<Json<KvStatus>> {
     client.wait_for_state(ReadRequirements::default()).await?;
-    // The sizes show whether other users have keys.
+    // The sizes would reveal whether other users have keys.
     let sees_sizes = client.permissions().sees(ResourceType::Cluster, CLUSTER_NAME);
     let (status, stale_ms) = client.kv().read(|kv, _| KvStatus {
         revision: kv.revision(),

@@ -8,7 +8,8 @@
 //! | `GET /changes`, `GET /stream` | `changes`, `stream` |
 //!
 //! Every node serves these requests. Unlike the requests of the metadata API, writes to a follower
-//! are forwarded to the controller. [`client`] identifies the user, also behind a broker.
+//! are forwarded to the controller. [`client`] identifies the user, even if a broker forwarded the
+//! request.
 
 mod batch;
 mod changes;

@@ -1,4 +1,4 @@
-//! Sessions: keys that end with their client.
+//! Sessions, whose keys are deleted when the client stops renewing them.
 
 use axum::{Json, http::StatusCode};
 use common::SessionId;

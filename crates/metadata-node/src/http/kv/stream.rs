@@ -1,12 +1,12 @@
 //! `GET /api/v1/kv/stream`: changes of keys as server-sent events.
 //!
-//! A client can continue after any event, at any node. Therefore:
+//! A client can resume after any event, on any node. Therefore:
 //!
 //! - Only the last event of a revision has an id. A client that receives half of a batch gets the
 //!   whole batch again.
 //! - If changes are missing, the stream sends all keys again. These events have no id, so a client
 //!   that disconnects in between starts again.
-//! - A stream without events sends ids, so that its client does not fall behind.
+//! - An idle stream still sends ids, so that its client's position does not fall behind.
 
 use std::{convert::Infallible, fmt::Write as _, time::Duration};
 
@@ -41,7 +41,7 @@ use crate::{
 /// The maximum time without an event.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// The size of the events after which they are sent, in bytes.
+/// Buffered events are sent once they reach this size, in bytes.
 const EVENTS_BYTES: usize = 256 * 1024;
 
 /// Follow changes
@@ -90,7 +90,7 @@ fn parse_id(id: &HeaderValue) -> Result<Revision, Problem> {
     })
 }
 
-/// The transfer of all keys.
+/// A transfer of all keys that is in progress.
 struct Reset {
     /// The store at one revision. It shares its data with the current one.
     store: KeyValueStore,

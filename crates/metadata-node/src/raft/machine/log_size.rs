@@ -1,5 +1,5 @@
-//! Snapshots by size. The log of the key-value store can grow by many megabytes in a second, and
-//! its snapshots can be as large as the store.
+//! Snapshots triggered by log size. The log of the key-value store can grow by many megabytes in a
+//! second, and its snapshots can be as large as the store.
 
 use std::{
     sync::{
@@ -15,11 +15,11 @@ use runtime::StopSignal;
 use super::{StateHandle, StateMachine};
 use crate::raft::types::TypeConfig;
 
-/// A snapshot is worth its size if the log since the last one is this many times as large.
+/// A snapshot is worthwhile once the log written since the last one is this many times its size.
 const LOG_FACTOR: u64 = 4;
 /// The size of a record of the key-value store in a snapshot, without its key and value.
 const RECORD_BYTES: u64 = 200;
-/// The log always contains at least this many bytes between two snapshots by size.
+/// The minimum amount of log between two size-triggered snapshots, in bytes.
 const LOG_BYTES_MIN: u64 = 64 * 1024 * 1024;
 /// How often the size of the log is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ pub(super) fn is_snapshot_worthwhile(kv: &KeyValueStore, log_bytes: &AtomicU64) 
     log_bytes.load(Ordering::Relaxed) >= LOG_FACTOR * snapshot_bytes(kv)
 }
 
-/// Takes a snapshot when the log since the last one is too large, although it has few entries.
+/// Takes a snapshot when the log since the last one is too large, even if it has few entries.
 pub(crate) async fn limit_log_size(
     raft: openraft::Raft<TypeConfig, StateMachine>,
     applied: Arc<StateHandle>,
@@ -44,7 +44,7 @@ pub(crate) async fn limit_log_size(
     while stop.or(tokio::time::sleep(CHECK_INTERVAL)).await.is_some() {
         let is_large = log_bytes.load(Ordering::Relaxed) >= LOG_BYTES_MIN;
         let is_due = || applied.read(|applied| is_snapshot_worthwhile(&applied.kv, &log_bytes));
-        // Without a running core, the node ends.
+        // If the core is not running, the node is about to exit.
         if is_large && is_due() && raft.trigger().snapshot().await.is_err() {
             return;
         }

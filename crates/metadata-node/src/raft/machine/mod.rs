@@ -5,7 +5,7 @@
 //! - `apply`: openraft's interface, which alone changes the state;
 //! - `applied`: the interface for readers;
 //! - `codec`: the snapshot format;
-//! - `log_size`: snapshots by the size of the log;
+//! - `log_size`: snapshots triggered by log size;
 //! - `snapshot`: building, sending and receiving snapshots.
 
 mod applied;

@@ -45,7 +45,7 @@ impl Endpoint {
     }
 }
 
-/// Why a call has no response.
+/// The reason why a call received no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PeerError {
     #[error("`{0}` is not a URL of the form http://host:port")]
@@ -81,7 +81,8 @@ pub(crate) struct PeerResponse {
 }
 
 impl PeerResponse {
-    /// Returns the body of a successful response, or the text of another one as an error.
+    /// Returns the body of a successful response. For any other response, returns its text as an
+    /// error.
     pub(crate) fn into_body(self) -> Result<Bytes, PeerError> {
         if self.status.is_success() {
             return Ok(self.body);

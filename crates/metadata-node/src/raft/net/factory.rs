@@ -30,7 +30,7 @@ const IDLE_MAX: usize = 64;
 pub(crate) struct PeerReport {
     pub(crate) id: NodeId,
     pub(crate) storage_id: Uuid,
-    /// How often the peer has opened its database.
+    /// The number of times that the peer has opened its database.
     pub(crate) starts: Option<u64>,
 }
 

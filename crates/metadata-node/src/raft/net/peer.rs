@@ -51,17 +51,17 @@ pub(crate) mod path {
     pub(crate) const KEY_VALUE: &str = "/api/v1/raft/key-value";
 }
 
-/// The paths of requests that change nothing. They carry no proof, because the recipient can be at
-/// any address: an operator's request to add a member names it.
+/// The paths of requests that change nothing. They carry no proof, because the recipient's address
+/// can be arbitrary: it comes from an operator's request to add a member.
 const WITHOUT_PROOF: [&str; 2] = [path::HELLO, path::CARD];
 
-/// This header contains the id of the database of the node that responds.
+/// This header contains the storage id of the responding node's database.
 pub(crate) const STORAGE_ID_HEADER: HeaderName = HeaderName::from_static("x-raft-storage-id");
 /// This header proves that a request comes from the process at its sender's address, see
 /// [`crate::raft::senders`].
 pub(crate) const PROOF_HEADER: HeaderName = HeaderName::from_static("x-raft-proof");
-/// This header contains how often the node that responds has opened its database. It is absent
-/// until the node participates.
+/// This header contains the number of times that the responding node has opened its database. It is
+/// absent until the node participates.
 pub(crate) const STARTS_HEADER: HeaderName = HeaderName::from_static("x-raft-starts");
 /// This header contains the [`Request`] of a snapshot transfer, because its body is the snapshot.
 pub(crate) const REQUEST_HEADER: HeaderName = HeaderName::from_static("x-raft-request");
@@ -71,7 +71,7 @@ pub(crate) struct PeerClient {
     context: Arc<PeerContext>,
     id: NodeId,
     member: Member,
-    /// How often the node had opened its database at its last response.
+    /// The number of times that the node had opened its database, as of its last response.
     starts: Option<u64>,
     /// The value of [`PROOF_HEADER`].
     proof: HeaderValue,
@@ -174,8 +174,8 @@ impl PeerClient {
         Ok(serde_json::from_slice(&answer?)?)
     }
 
-    /// Sends a request. The peer may have closed a kept connection in the meantime, so a broken one
-    /// is replaced once. All RPCs can be repeated.
+    /// Sends a request. The peer may have closed an idle connection in the meantime, so a broken
+    /// one is replaced once. All RPCs can be repeated.
     async fn exchange(
         &mut self,
         path: &'static str,
