@@ -307,7 +307,7 @@ pub(crate) struct CardRequest {
 pub(crate) struct NodeCard {
     pub(crate) cluster_id: ClusterId,
     pub(crate) node_id: NodeId,
-    /// The digest of the proof that this node uses for the node that asks.
+    /// The digest of the proof that this node uses for the requesting node.
     pub(crate) proof_digest: SecretDigest,
     /// Whether the database accepts writes.
     #[serde(default = "yes")]
@@ -315,7 +315,7 @@ pub(crate) struct NodeCard {
     /// The addresses of the members that this node knows.
     #[serde(default)]
     pub(crate) members: BTreeMap<NodeId, String>,
-    /// The facts that this node knows about the database of the node that asks.
+    /// What this node knows about the requesting node's database.
     #[serde(default)]
     pub(crate) remembered: DatabaseFacts,
 }
@@ -324,8 +324,8 @@ fn yes() -> bool {
     true
 }
 
-/// Facts about the database of another node. They only grow, so a database that is behind them is
-/// an older copy.
+/// Facts about another node's database. They only increase, so a database that is behind them is an
+/// older copy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DatabaseFacts {
@@ -335,12 +335,12 @@ pub(crate) struct DatabaseFacts {
     /// The last entry that the node acknowledged to this leader, and this leader's term.
     #[serde(default)]
     pub(crate) acknowledged: Option<WireLogId>,
-    /// How often the node had opened its database when it last participated.
+    /// The number of times that the node had opened its database when it last participated.
     #[serde(default)]
     pub(crate) starts: Option<u64>,
 }
 
-/// The state of a node, and its knowledge of the node that asks. Nodes exchange it before they
+/// A node's state and what it knows about the requesting node. Nodes exchange this before they
 /// participate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -349,7 +349,7 @@ pub(crate) struct Hello {
     pub(crate) cluster_id: ClusterId,
     pub(crate) node_id: NodeId,
     pub(crate) storage_id: Uuid,
-    /// Whether its log or its vote has any content, so that it belongs to a cluster.
+    /// Whether it has a log entry or a vote, which means that it belongs to a cluster.
     pub(crate) initialized: bool,
     /// Whether it participates and responds to Raft's RPCs.
     #[serde(default)]
@@ -361,9 +361,9 @@ pub(crate) struct Hello {
     pub(crate) server_id: Option<u64>,
     /// The nodes with which it would form a cluster.
     pub(crate) founders: BTreeMap<NodeId, String>,
-    /// The committed record of the node that asks.
+    /// The committed membership record of the requesting node.
     pub(crate) committed: MemberStatus,
-    /// The database of the node that asks, from a log entry that may not be committed yet.
+    /// The requesting node's storage id, from a log entry that may not be committed yet.
     pub(crate) in_log: Option<Uuid>,
 }
 

@@ -19,12 +19,12 @@ pub(super) struct Migration {
     pub(super) sql: &'static str,
 }
 
-/// The schema version of new databases: the lowest one that a release must know to use them. The
-/// previous release knows 3. This rises only with a migration that earlier releases do not
-/// tolerate. Such a migration also updates `raft_node.schema_version`.
+/// The schema version of new databases, which is the lowest version that a release must support to
+/// use them. The previous release supports 3. It increases only with a migration that is
+/// incompatible with earlier releases. Such a migration also updates `raft_node.schema_version`.
 pub(super) const SCHEMA_REQUIRED: i64 = 3;
 
-/// The tables that show which migrations a database has.
+/// The tables that indicate which migrations have been applied to a database.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ExistingTables {
     /// Whether `raft_node` exists. Otherwise, the database is empty.
@@ -92,7 +92,7 @@ pub(super) const SELECT_MIGRATION: &str = "SELECT number FROM schema_migration";
 pub(super) const UPDATE_MIGRATION: &str = "UPDATE schema_migration SET number = $1";
 pub(super) const UPDATE_OWNER: &str = "UPDATE raft_node SET owner_epoch = owner_epoch + 1, owner = $1";
 
-/// Renumbers the terms above `$3` to `$1` plus their remainder after a division by `$2`.
+/// Renumbers each term above `$3` to `$1` plus the term modulo `$2`.
 pub(super) const RESET_TERMS: [&str; 3] = [
     "UPDATE raft_log SET term = $1 + term % $2 WHERE term > $3",
     "UPDATE raft_state SET purged_term = $1 + purged_term % $2 WHERE purged_term > $3",

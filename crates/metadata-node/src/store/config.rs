@@ -15,7 +15,7 @@ pub enum Backend {
     Sqlite,
     /// A database on a Postgres server, or a schema in one, that only this node uses.
     Postgres,
-    /// A database of tests and simulations.
+    /// An in-memory database for tests and simulations.
     #[cfg(any(test, feature = "simulation"))]
     Memory,
 }
@@ -44,15 +44,15 @@ pub struct StoreConfig {
     pub node_id: NodeId,
     /// Whether the database must already exist.
     pub must_exist: bool,
-    /// How long the start waits for an unreachable database.
+    /// How long to wait at startup for an unreachable database.
     pub connect_timeout: Duration,
-    /// How long a broken connection may take to be restored before the store fails.
+    /// How long to try to restore a broken connection before the store fails.
     pub reconnect_timeout: Duration,
     /// How long a transaction may take before its connection counts as broken.
     pub commit_timeout: Duration,
-    /// How long applied changes may wait until they are written to the projection.
+    /// The maximum delay before applied changes are written to the projection.
     pub projection_delay: Duration,
-    /// How many applied entries may wait until they are written to the projection.
+    /// The maximum number of applied entries that can wait to be written to the projection.
     pub projection_entries: usize,
 }
 
@@ -157,7 +157,7 @@ fn is_local(options: &PgConnectOptions) -> bool {
     options.get_socket().is_some() || host.starts_with('/') || is_loopback(host)
 }
 
-/// Returns the URL with its password replaced by stars.
+/// Returns the URL with its password replaced by asterisks.
 pub(super) fn without_password(url: &str) -> String {
     let mut shown = url.to_owned();
     if let Some(start) = shown.find("://").map(|at| at + 3) {

@@ -36,7 +36,7 @@ pub(super) trait Database: Send + 'static {
     /// them.
     fn rollback(&mut self) -> impl Future<Output = ()> + Send;
 
-    /// Executes a transaction of one step. Implementations can be faster than this one.
+    /// Executes a single-step transaction. Implementations can override this with a faster version.
     fn run_alone(&mut self, step: &Step) -> impl Future<Output = Result<u64, DatabaseError>> + Send {
         async {
             self.begin().await?;
@@ -57,7 +57,7 @@ pub(super) trait Database: Send + 'static {
     fn maintain(&mut self, idle: bool) -> impl Future<Output = Result<(), DatabaseError>> + Send;
 
     /// After [`DatabaseError::Full`]: whether there is enough space to write again. A database that
-    /// does not know returns true, and the next transaction shows it.
+    /// cannot tell returns true, and the next transaction finds out.
     fn has_space(&self) -> impl Future<Output = bool> + Send {
         std::future::ready(true)
     }

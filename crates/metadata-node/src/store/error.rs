@@ -4,10 +4,10 @@ use common::{ClusterId, NodeId};
 
 use super::Backend;
 
-/// Why the database was not opened. Each message says how to correct it.
+/// Why the database was not opened. Each message explains how to fix the problem.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The URL names no database that can be used.
+    /// The URL does not specify a usable database.
     #[error(
         "database `{url}`: {reason}; write `sqlite:PATH` or `postgres://USER:PASSWORD@HOST:PORT/DATABASE`"
     )]
@@ -44,7 +44,7 @@ pub enum OpenError {
     OtherCluster {
         /// The URL, without its password.
         url: String,
-        /// The cluster of the database.
+        /// The cluster that the database belongs to.
         found: ClusterId,
         /// The cluster of this node.
         expected: ClusterId,
@@ -57,7 +57,7 @@ pub enum OpenError {
     OtherNode {
         /// The URL, without its password.
         url: String,
-        /// The node of the database.
+        /// The node that the database belongs to.
         found: NodeId,
         /// This node.
         expected: NodeId,
@@ -119,7 +119,7 @@ pub enum OpenError {
     Full {
         /// The URL, without its password.
         url: String,
-        /// The error of the database or the operating system.
+        /// The error returned by the database or the operating system.
         reason: String,
     },
     /// Any other error of the database.
@@ -127,13 +127,13 @@ pub enum OpenError {
     Database {
         /// The URL, without its password.
         url: String,
-        /// The error of the database.
+        /// The error returned by the database.
         reason: String,
     },
 }
 
 /// An error of an open database. After the first one, the writer stops: nothing is acknowledged,
-/// and the node must end and restart from the durable state. A full disk does not stop the writer,
+/// and the node must exit and restart from the durable state. A full disk does not stop the writer,
 /// which waits for space.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
@@ -142,7 +142,7 @@ pub enum StoreError {
     Full {
         /// The kind of the database.
         backend: Backend,
-        /// The error of the database.
+        /// The error returned by the database.
         reason: String,
     },
     /// Another process has taken over the database.
@@ -176,7 +176,7 @@ pub enum StoreError {
     Database {
         /// The kind of the database.
         backend: Backend,
-        /// The error of the database.
+        /// The error returned by the database.
         reason: String,
     },
     /// The writer has ended.

@@ -53,7 +53,7 @@ pub struct OpenedDatabase {
     pub storage_id: Uuid,
     /// Whether the database was just created.
     pub is_new: bool,
-    /// How often the database was opened, including this time.
+    /// The number of times that the database has been opened, including this time.
     pub starts: u64,
     /// The last vote.
     pub vote: Option<VoteRecord>,
@@ -86,14 +86,14 @@ impl OpenedDatabase {
     }
 }
 
-/// The task that writes. The node must end if this task fails.
+/// The task that writes. The node must exit if this task fails.
 pub struct StoreWriter {
     run: Pin<Box<dyn Future<Output = Result<(), StoreError>> + Send>>,
 }
 
 impl StoreWriter {
     /// Writes until [`Store::close`] is called or every [`Store`] is dropped, and then writes the
-    /// remaining operations. After an error, the node must end and restart from the durable state.
+    /// remaining operations. After an error, the node must exit and restart from the durable state.
     pub async fn run(self) -> Result<(), StoreError> {
         self.run.await
     }
@@ -120,8 +120,8 @@ impl Store {
     ) -> Result<(Self, StoreWriter, OpenedDatabase), OpenError> {
         match DatabaseUrl::parse(&config.database)? {
             DatabaseUrl::Sqlite(url) => {
-                // Reconnecting does not help with a file, so the writer waits however slow the
-                // disk is.
+                // Reconnecting does not help with a local file, so the writer waits no matter how
+                // slow the disk is.
                 config.commit_timeout = Duration::MAX;
                 let parts = sqlite::open(&config, &url).await?;
                 Self::start(parts, config, observer).await
@@ -267,12 +267,12 @@ impl Store {
         self.inner.failed.clone()
     }
 
-    /// Whether the disk is full. The writer then repeats its transaction until there is space.
+    /// Whether the disk is full. The writer then retries its transaction until there is space.
     pub fn is_full(&self) -> bool {
         self.inner.full.borrow().is_some()
     }
 
-    /// Watches [`Self::is_full`]. The value is the message of the database.
+    /// Watches [`Self::is_full`]. The value is the database's error message.
     pub fn watch_full(&self) -> watch::Receiver<Option<String>> {
         self.inner.full.clone()
     }

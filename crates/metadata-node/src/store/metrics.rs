@@ -39,7 +39,7 @@ impl StoreGauges {
         self.projected_index.load(Ordering::Relaxed)
     }
 
-    /// How often the connection was lost and restored.
+    /// The number of times that the connection was lost and restored.
     pub fn reconnects(&self) -> u64 {
         self.reconnects.load(Ordering::Relaxed)
     }

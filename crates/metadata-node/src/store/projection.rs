@@ -67,9 +67,9 @@ enum BrokerEdit {
 /// The changes that have not been written yet.
 #[derive(Debug, Default)]
 pub(super) struct PendingProjection {
-    /// The position of the tables.
+    /// The log position that the tables reflect.
     written: Option<LogPosition>,
-    /// The position of the tables after the pending changes have been written.
+    /// The log position that the tables will reflect once the pending changes are written.
     reached: Option<LogPosition>,
     entries: usize,
     dropped_topics: BTreeSet<String>,
@@ -394,8 +394,8 @@ fn id_list(brokers: &[BrokerId]) -> String {
     list
 }
 
-/// Replaces NUL characters, which Postgres does not support in strings. Such a name must not stop
-/// all nodes.
+/// Replaces NUL characters, which Postgres does not support in strings. Such a name must not bring
+/// down all nodes.
 fn text(value: &str) -> String {
     value.replace('\0', "\u{fffd}")
 }

@@ -140,8 +140,8 @@ pub struct HistoryEntry {
     pub after: Option<Box<RawValue>>,
 }
 
-/// Renumbers each term above `above` to `offset` plus the remainder of the term divided by
-/// `period`. Only for stopped nodes, see `raft::term_reset`.
+/// Renumbers each term above `above` to `offset` plus the term modulo `period`. Only for stopped
+/// nodes, see `raft::term_reset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TermRenumbering {
     /// Terms up to this one do not change.

@@ -21,7 +21,7 @@ struct Slot<E> {
     entry: E,
     bytes: usize,
     /// The number of the append that added this entry. An index can be appended, truncated and
-    /// appended again, so appends become durable, not indexes.
+    /// appended again, so durability is tracked by append, not by index.
     append: u64,
 }
 

@@ -34,7 +34,7 @@ use super::{
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// The maximum number of log rows in one transaction.
 const BATCH_ROWS_MAX: usize = 4096;
-/// After this time without operations, the database gets time for its maintenance.
+/// After this much idle time, the writer runs database maintenance.
 const IDLE: Duration = Duration::from_millis(50);
 /// A transaction that installs a snapshot may take this many times longer than others.
 const INSTALL_TIMEOUT_FACTOR: u32 = 30;
@@ -50,7 +50,7 @@ pub(super) struct WriterParts<D> {
     pub(super) gauges: Arc<StoreGauges>,
     pub(super) observer: Arc<dyn StoreObserver>,
     pub(super) failed: watch::Sender<Option<StoreError>>,
-    /// The message of the database while its disk is full.
+    /// The database's error message while its disk is full.
     pub(super) full: watch::Sender<Option<String>>,
     /// The durable state.
     pub(super) durable: DurableState,
@@ -81,7 +81,7 @@ struct Batch {
 
 impl Batch {
     fn is_full(&self) -> bool {
-        // The switch to a snapshot is a transaction of its own, so that later operations see its
+        // The switch to a snapshot uses a separate transaction, so that later operations see its
         // result.
         self.snapshot.is_some()
             || self.close.is_some()
@@ -288,7 +288,7 @@ impl<D: Database> Writer<D> {
         if steps.is_empty() {
             return Ok(());
         }
-        // Writing an image of the whole metadata can take long.
+        // Writing an image of the whole metadata can take a long time.
         let factor = if installs_snapshot { INSTALL_TIMEOUT_FACTOR } else { 1 };
         self.commit(&steps, after, self.parts.config.commit_timeout.saturating_mul(factor)).await?;
         self.parts.durable = after;
@@ -326,7 +326,7 @@ impl<D: Database> Writer<D> {
                 Err(_) => format!("no response within {time_limit:?}"),
             };
             if began.elapsed() > time_limit.saturating_add(self.parts.config.reconnect_timeout) {
-                // The connection can be restored each time, but breaks again each time.
+                // Reconnecting succeeds, but the connection keeps breaking.
                 return Err(StoreError::Lost { backend, waited_ms: began.elapsed().as_millis(), reason });
             }
             let found = self.reconnect(reason).await?;

@@ -36,7 +36,7 @@ struct Contents {
     fault: Option<MemoryFault>,
 }
 
-/// A lasting fault of a database.
+/// A persistent fault of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryFault {
     /// The disk is full.

@@ -10,8 +10,8 @@ use crate::store::{
     database::{DatabaseError, DurableState, EventRow, SnapshotHead, Step, from_column, json_column},
 };
 
-/// All tables except those of topics, partitions and brokers, which only people query. Copies share
-/// each table until one of them changes it.
+/// All tables except those of topics, partitions and brokers, which exist only for manual queries.
+/// Copies share each table until one of them changes it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tables {
     vote: Option<VoteRecord>,

@@ -7,7 +7,7 @@ use settings::services_json::redact_url;
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, PgConnection, postgres::PgConnectOptions};
 use thiserror::Error;
 
-/// The error of creating or dropping databases.
+/// An error that occurred while creating or dropping databases.
 #[derive(Debug, Error)]
 pub enum PostgresServerError {
     /// The server does not accept the connection.
@@ -15,7 +15,7 @@ pub enum PostgresServerError {
     Connect {
         /// The URL without secrets.
         url: String,
-        /// The error of the server.
+        /// The error returned by the server.
         source: sqlx::Error,
     },
     /// A database cannot be created or dropped.
@@ -23,7 +23,7 @@ pub enum PostgresServerError {
     Database {
         /// The name of the database.
         name: String,
-        /// The error of the server.
+        /// The error returned by the server.
         source: sqlx::Error,
     },
 }
@@ -77,7 +77,7 @@ impl PostgresServer {
         })
     }
 
-    /// Drops databases, also if they are in use.
+    /// Drops databases, even if they are in use.
     ///
     /// # Errors
     /// Returns an error if the server is not available, or refuses.

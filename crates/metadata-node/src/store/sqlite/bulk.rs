@@ -10,7 +10,7 @@ use crate::store::database::{BrokerRow, DatabaseError, EventRow, PartitionRow, T
 
 /// The value of [`Insert::exact`] for the projection, which no client waits for.
 const EXACT: usize = 32;
-/// More rows are first divided into statements of this size.
+/// Larger sets of rows are first split into statements of this size.
 const LARGE: usize = 128;
 
 /// An INSERT statement without its values.
@@ -34,7 +34,7 @@ impl Insert {
     }
 }
 
-/// Every write waits for this statement. A single one needs no BEGIN and COMMIT.
+/// Every write waits for this statement. A single statement needs no BEGIN and COMMIT.
 pub(super) const LOG: Insert =
     Insert { head: "INSERT INTO raft_log (idx, term, kind, fmt, payload) VALUES ", columns: 5, exact: LARGE };
 const TOPICS: Insert = Insert {

@@ -23,8 +23,8 @@ const CHECKPOINT_IDLE_BYTES: usize = 256 << 10;
 /// The size of a commit in the WAL without its payload. All changed pages are written completely.
 const COMMIT_BYTES: usize = 3 * 4096;
 
-/// The minimum space at which a full disk counts as usable again. With less, the node would return
-/// only for a few entries, and start an election each time.
+/// The minimum free space at which a full disk counts as usable again. With less, the node would
+/// rejoin for only a few entries and trigger an election each time.
 const SPACE_BYTES_MIN: usize = 1 << 20;
 
 /// The writing connection to a SQLite file.
@@ -45,12 +45,13 @@ pub(in crate::store) struct SqliteDatabase {
 /// The size of the WAL at which a checkpoint begins.
 ///
 /// All nodes write the same entries, and a node stores no new ones during its checkpoint. If the
-/// checkpoints began at the same time, every write would wait for them. So the first one after an
-/// idle time begins later on some nodes than on others. The distance between later ones changes
-/// slowly, because nodes merge the entries into different numbers of commits.
+/// checkpoints began at the same time, every write would wait for them. The first checkpoint after
+/// an idle period therefore begins later on some nodes than on others. The offset between
+/// subsequent checkpoints drifts slowly, because nodes merge the entries into different numbers of
+/// commits.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CheckpointSchedule {
-    /// The number of bytes by which the first checkpoint after an idle time is later.
+    /// The number of bytes by which the first checkpoint after an idle period is delayed.
     delay_bytes: usize,
     /// The limit while operations are waiting.
     busy_bytes: usize,

@@ -81,7 +81,7 @@ pub(in crate::store) async fn open(
     let (node, is_new) = sql::claim(&mut connection, tables, MIGRATIONS, config, text, &owner).await?;
     sqlx::raw_sql("COMMIT").execute(&mut connection).await.map_err(failed)?;
     if let Some(directory) = path.parent() {
-        // The name of the file must also survive a power failure.
+        // The file's directory entry must also survive a power failure.
         File::open(directory)
             .and_then(|directory| directory.sync_all())
             .map_err(|error| io_error("fsync", error))?;
@@ -208,8 +208,8 @@ async fn lock_file(path: &Path, url: &str, config: &StoreConfig) -> Result<File,
     }
 }
 
-/// Waits a moment for a process that is ending. This can be a killed process, or a child of this
-/// process between fork and exec, which still has the files of its parent.
+/// Waits briefly for an exiting process to release the lock. This can be a killed process, or a
+/// child of this process between fork and exec, which still holds its parent's open files.
 async fn take_lock(file: &File) -> Result<(), TryLockError> {
     let deadline = tokio::time::Instant::now() + LOCK_TIMEOUT;
     loop {
