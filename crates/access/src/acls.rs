@@ -1,4 +1,4 @@
-//! All ACLs of a cluster, with an index for single authorizations.
+//! All ACLs of a cluster, indexed for fast authorization checks.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
@@ -18,7 +18,7 @@ type PrincipalRules = CowMap<ResourcePattern, Arc<Vec<Rule>>>;
 
 /// The ACLs of a cluster. Clones share their data until one of them changes.
 ///
-/// A search takes logarithmic time in the number of principals and in the number of patterns of one
+/// A lookup takes logarithmic time in the number of principals and in the number of patterns of one
 /// principal. Only ACLs with the same principal and pattern are compared one by one.
 #[derive(Debug, Clone, Default)]
 pub struct Acls {
@@ -118,7 +118,7 @@ impl Acls {
         self.digest
     }
 
-    /// Adds an ACL. Returns `false` if it exists already.
+    /// Adds an ACL. Returns `false` if it already exists.
     pub fn insert(&mut self, binding: &AclBinding) -> bool {
         if self.contains(binding) {
             return false;
@@ -313,7 +313,7 @@ fn find_literal<'a, V: Clone>(
 struct Prefixes<'a, V> {
     patterns: &'a CowMap<ResourcePattern, V>,
     resource_type: ResourceType,
-    /// All prefixes of the name up to this one still have to be searched.
+    /// The remaining part of the name. It and its prefixes still have to be searched.
     rest: &'a [u8],
 }
 

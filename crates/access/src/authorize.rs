@@ -1,4 +1,4 @@
-//! The decision whether a request is allowed.
+//! Deciding whether a request is allowed.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +16,8 @@ use crate::{
 pub struct Policy {
     /// The users with all permissions (`super.users`).
     pub super_users: BTreeSet<PrincipalName>,
-    /// Whether all users can access a resource without any ACL (`allow.everyone.if.no.acl.found`).
-    /// After the first ACL for the resource, only users with an ACL can access it.
+    /// Whether all users can access a resource that has no ACLs (`allow.everyone.if.no.acl.found`).
+    /// Once the resource has an ACL, only users that an ACL allows can access it.
     pub allow_everyone_if_no_acl_found: bool,
 }
 
@@ -33,11 +33,11 @@ impl Policy {
 pub struct Decision<'a> {
     /// Whether the operation is allowed.
     pub is_allowed: bool,
-    /// The rule that decided.
+    /// The rule that determined the decision.
     pub reason: Reason<'a>,
 }
 
-/// The rule that decided.
+/// The rule that determined a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason<'a> {
     /// The subject is a super user or a task of the node itself.
@@ -116,8 +116,8 @@ pub fn authorize_any(
     let allows = acls
         .of_type(user, resource_type)
         .filter(|acl| acl.permission() == Permission::Allow && acl.applies(operation, subject.host()));
-    // A pattern for many resources allows one of them unless a DENY covers the whole pattern. Names
-    // that no ACL mentions have no other DENY.
+    // A pattern that matches many resources allows at least one of them, unless a DENY covers the
+    // whole pattern. No other DENY can apply to a name that no ACL mentions.
     let mut candidates = allows.map(|acl| match acl.pattern_type() {
         PatternType::Literal if acl.resource_name() != WILDCARD => is_allowed(acl.resource_name()),
         PatternType::Literal => is_allowed(UNMENTIONED),

@@ -167,7 +167,7 @@ pub enum InvalidAcl {
         /// The maximum length.
         max: usize,
     },
-    /// The cluster has another name.
+    /// The cluster resource is not named `kafka-cluster`.
     #[error("the ACL names the cluster `{name}`; the only valid name is `{CLUSTER_NAME}`")]
     ClusterName {
         /// The name in the ACL.

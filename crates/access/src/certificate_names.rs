@@ -129,7 +129,7 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), InvalidRules> {
     Ok((rule, rest))
 }
 
-/// Divides the text at the first `/` that is not escaped with a backslash.
+/// Splits the text at the first `/` that is not escaped with a backslash.
 fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     let slash = text.find(|character| {

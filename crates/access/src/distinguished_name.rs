@@ -82,7 +82,7 @@ fn escape(value: &str) -> String {
     escaped
 }
 
-/// Formats an OID as numbers with dots.
+/// Formats an OID in dotted-decimal notation.
 fn dotted(oid: &[u8]) -> Option<String> {
     let mut numbers = Vec::new();
     let mut number = 0_u64;

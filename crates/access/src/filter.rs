@@ -55,7 +55,7 @@ pub enum PatternFilter {
 }
 
 impl PatternFilter {
-    /// Returns the filter with a number of Kafka's protocol.
+    /// Returns the filter for a code in Kafka's protocol.
     pub fn from_code(code: i8) -> Option<Self> {
         Some(match code {
             1 => Self::Any,

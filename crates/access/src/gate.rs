@@ -1,5 +1,5 @@
-//! The gate between a request and the data. It creates the only values with which code can reach a
-//! resource, so code that skips the check does not compile.
+//! The gate between a request and the data. Only the gate can create the values that are required
+//! to access a resource, so code that skips the check does not compile.
 
 use std::{collections::BTreeMap, fmt, marker::PhantomData};
 
@@ -207,7 +207,8 @@ pub enum Mode {
     Report,
 }
 
-/// The maximum number of denials that a gate keeps for the audit log. It counts the others.
+/// The maximum number of denials that a gate keeps for the audit log. Further denials are only
+/// counted.
 const DENIALS_MAX: usize = 1_000;
 
 /// Checks the permissions of one request.
@@ -244,7 +245,7 @@ impl<'a> Gate<'a> {
         self.decide(is_allowed, resource)
     }
 
-    /// Checks one resource. The same permission on the cluster is enough. CreateTopics and
+    /// Checks one resource. The same permission on the cluster also grants access. CreateTopics and
     /// DeleteTopics use this.
     ///
     /// # Errors
@@ -330,8 +331,8 @@ impl<'a> Gate<'a> {
         operations.iter().filter(|operation| all || is_allowed(operation)).copied().collect()
     }
 
-    /// The denials of the request for the audit log, and their number, which can be higher. In the
-    /// mode [`Mode::Report`], these requests were allowed.
+    /// The request's denials for the audit log, and their total count, which can exceed the number
+    /// of listed denials. In [`Mode::Report`], these operations were allowed.
     pub fn into_denials(self) -> (Vec<Denial>, usize) {
         (self.denials, self.denial_count)
     }
@@ -348,7 +349,7 @@ impl<'a> Gate<'a> {
     }
 
     fn is_allowed(&mut self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
-        // Nodes have all permissions without a search.
+        // Nodes have all permissions, so no lookup is needed.
         let is_cached = resource_type == ResourceType::Topic && self.subject.name().is_some();
         if is_cached && self.cache.contains(operation, name) {
             return true;
@@ -360,7 +361,7 @@ impl<'a> Gate<'a> {
         decision.is_allowed
     }
 
-    /// Records a denial. Returns whether the mode allows the operation nevertheless.
+    /// Records a denial. Returns whether the mode allows the operation anyway.
     fn deny(&mut self, operation: Operation, resource_type: ResourceType, name: Option<&str>) -> bool {
         self.denial_count += 1;
         if self.denials.len() < DENIALS_MAX {
@@ -373,18 +374,18 @@ impl<'a> Gate<'a> {
 /// The maximum number of topics in the cache of a connection.
 const TOPICS_MAX: usize = 1_000;
 
-/// The number of searches for other topics after which a full cache is emptied, because the
-/// connection may no longer use the cached ones. It is much higher than [`TOPICS_MAX`], so that
-/// filling the cache again is rarely necessary.
+/// The number of cache misses after which a full cache is cleared, because the connection may no
+/// longer use the cached topics. It is much higher than [`TOPICS_MAX`], so that the cache rarely
+/// has to be refilled.
 const OMITTED_MAX: usize = 20 * TOPICS_MAX;
 
-/// The topics that a connection may use, so that most requests need no search in the ACLs. The
-/// principal, the host and the policy of a connection never change.
+/// The topics that a connection may use, so that most requests need no ACL lookup. The principal,
+/// the host and the policy of a connection never change.
 #[derive(Debug, Default)]
 pub struct AllowedTopics {
-    /// The digest of the ACLs to which the entries belong.
+    /// The digest of the ACLs from which the entries were computed.
     acls: u64,
-    /// The roles to which they belong.
+    /// The roles for which the entries were computed.
     roles: Vec<RoleName>,
     /// One bit per allowed operation, by topic.
     operations: BTreeMap<Box<str>, u32>,

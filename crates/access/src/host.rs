@@ -9,7 +9,7 @@ use crate::binding::WILDCARD;
 pub(crate) enum HostRule {
     /// `*`.
     Any,
-    /// A network, or a single address with all its bits.
+    /// A network, or a single address with a full-length prefix.
     Network { address: IpAddr, bits: u32 },
     /// Any other text. It matches no client.
     NotAnAddress,

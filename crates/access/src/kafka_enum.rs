@@ -22,7 +22,7 @@ macro_rules! kafka_enum {
                 self as i8
             }
 
-            /// Returns the value with a number of Kafka's protocol.
+            /// Returns the value for a code in Kafka's protocol.
             pub fn from_code(code: i8) -> Option<Self> {
                 Self::VALUES.iter().copied().find(|value| value.code() == code)
             }

@@ -25,7 +25,7 @@ kafka_enum! {
         DescribeConfigs = 10,
         /// Change settings.
         AlterConfigs = 11,
-        /// Write without duplicates. Kafka 2.8 and later only requires [`Write`](Self::Write).
+        /// Write without duplicates. Kafka 2.8 and later require only [`Write`](Self::Write).
         IdempotentWrite = 12,
         /// Create delegation tokens.
         CreateTokens = 13,
@@ -37,8 +37,8 @@ kafka_enum! {
 }
 
 impl Operation {
-    /// Whether an ALLOW of this operation also allows `requested`. A DENY includes nothing else:
-    /// without Read, Describe remains possible.
+    /// Whether an ALLOW of this operation also allows `requested`. A DENY implies no other
+    /// operation: denying Read does not deny Describe.
     pub(crate) fn allows(self, requested: Self) -> bool {
         let includes_describe = matches!(self, Self::Read | Self::Write | Self::Delete | Self::Alter);
         self.denies(requested)

@@ -9,7 +9,7 @@ use subtle::ConstantTimeEq;
 /// readers remove it, so they do not need to know the types that contain secrets.
 pub const SECRET_KEY: &str = "secret";
 
-/// Secret bytes. `Debug` does not show them, and comparisons take the same time for all bytes.
+/// Secret bytes. `Debug` does not show them, and comparisons run in constant time.
 ///
 /// The type has no JSON form of its own. Only fields below [`SECRET_KEY`] use [`stored`].
 #[derive(Clone, Default)]

@@ -58,7 +58,7 @@ impl fmt::Debug for ApiToken {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TokenCredential {
-    /// The end of its validity, in ms since 1970.
+    /// The expiry time, in ms since 1970.
     pub expires_at_ms: u64,
     /// The hash of the token.
     #[serde(default, skip_serializing_if = "TokenKey::is_empty")]

@@ -16,8 +16,8 @@ use crate::{
     token::{ApiToken, TokenCredential, TokenKey},
 };
 
-/// The credentials and the roles of a user. Users without both are not stored, but ACLs can name
-/// them.
+/// The credentials and the roles of a user. Users that have neither are not stored, but ACLs can
+/// name them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct User {
@@ -99,7 +99,8 @@ pub struct Users {
 
 /// The length of the salt of an unknown user in a cluster without users.
 const SALT_LENGTH: usize = 16;
-/// The number of users that are searched for one with a credential for the same mechanism.
+/// The maximum number of users to examine when looking for one with a credential for the same
+/// mechanism.
 const NEIGHBORS_MAX: usize = 16;
 
 impl Users {

@@ -48,7 +48,7 @@ impl TokenBucket {
         Ok(())
     }
 
-    /// Whether the bucket equals a new one, because the client has not used it recently.
+    /// Whether the bucket has refilled completely, which makes it equivalent to a new one.
     pub(super) fn is_full(&self, rate: Rate, now: Duration) -> bool {
         let mut refilled = *self;
         refilled.refill(rate, now);

@@ -15,11 +15,11 @@ use super::{EffectiveQuota, QuotaBucket, QuotaKey, QuotaValue, Rate, TokenBucket
 /// different clients rarely wait for each other.
 const SHARDS: usize = 16;
 
-/// The number of buckets in a map at which full ones are removed for the first time.
+/// The map size that triggers the first removal of full buckets.
 const SWEEP_LEN_MIN: usize = 1_000;
 
 /// The maximum number of buckets. Clients choose their ids, so they could exhaust the memory. If a
-/// map has reached its part of this limit, all of its buckets are reset. This does not weaken the
+/// map has reached its share of this limit, all of its buckets are reset. This does not weaken the
 /// quotas, because a client that changes its id gets a new bucket in any case.
 const BUCKETS_MAX: usize = 50_000;
 
@@ -117,11 +117,12 @@ fn wait_max(key: QuotaKey) -> Duration {
     if key == QuotaKey::RequestPercentage { REQUEST_WAIT_MAX } else { WAIT_MAX }
 }
 
-/// Token buckets with their last rates. Full ones are removed, because they equal new ones.
+/// Token buckets with their most recent rates. Full buckets are removed, because they are
+/// equivalent to new ones.
 #[derive(Debug)]
 struct BucketMap<K> {
     buckets: BTreeMap<K, (Rate, TokenBucket)>,
-    /// The number of buckets at which full ones are removed.
+    /// The map size that triggers the next removal of full buckets.
     sweep_len: usize,
     len_max: usize,
 }

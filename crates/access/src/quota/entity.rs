@@ -99,7 +99,8 @@ impl QuotaEntity {
             }
         }
         let Some(QuotaTarget::Named(text)) = &self.ip else { return Ok(()) };
-        // Quotas are found by the text of an address, so each address must have only one.
+        // Quotas are looked up by the text of an address, so each address must have exactly one
+        // spelling.
         let is_shortest = |address: IpAddr| address.to_canonical().to_string() == *text;
         if text.parse().is_ok_and(is_shortest) {
             return Ok(());

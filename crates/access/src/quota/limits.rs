@@ -65,7 +65,7 @@ pub type QuotaLimits = BTreeMap<QuotaKey, QuotaValue>;
 #[schema(value_type = f64, example = 1_048_576)]
 pub struct QuotaValue(u64);
 
-/// The maximum value. Its thousandths are an exact `f64`.
+/// The maximum value. Multiplied by 1,000, it is still exactly representable as an `f64`.
 const VALUE_MAX: u64 = 1_000_000_000_000;
 
 /// The reason why a quota is not valid.
@@ -86,7 +86,7 @@ pub enum InvalidQuota {
 }
 
 impl QuotaValue {
-    /// Rounds a value to three decimals.
+    /// Rounds a value to three decimal places.
     ///
     /// # Errors
     /// Returns an error unless the value is positive and at most 10^12.

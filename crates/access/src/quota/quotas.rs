@@ -6,7 +6,7 @@ use crate::{digest::digest, limits::QUOTA_TARGET_BYTES_MAX};
 
 use super::{QuotaEntity, QuotaKey, QuotaLimits, QuotaTarget, QuotaValue};
 
-/// The size of the largest response to a fetch, in seconds of the quota, as in Kafka.
+/// The maximum size of a fetch response, expressed in seconds' worth of the quota, as in Kafka.
 const FETCH_SECONDS: u64 = 10;
 
 /// The quotas of a cluster. Clones share their data until one of them changes.
@@ -90,7 +90,8 @@ impl Quotas {
         let client_id = shorten(client_id);
         let targets =
             |name: &str| [Some(QuotaTarget::Named(name.to_owned())), Some(QuotaTarget::Default), None];
-        // Each request searches, so the names are moved into the entity instead of copied.
+        // This lookup runs for every request, so the names are moved into the entity instead of
+        // being copied.
         let mut client_ids = targets(client_id);
         let mut entity = QuotaEntity::default();
         for user_target in targets(user) {

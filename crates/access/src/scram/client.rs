@@ -1,5 +1,5 @@
 //! The exchange from the perspective of a client, for benchmarks and tests. It does not verify the
-//! server-final-message, because the connection has already identified it.
+//! server-final-message, because the connection has already identified the server.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 

@@ -131,8 +131,7 @@ impl ScramCredential {
         self.secret.stored_key.expose().len() == self.mechanism.key_length()
     }
 
-    /// Whether `client_key` is the key of the client. The comparison takes the same time for all
-    /// keys.
+    /// Whether `client_key` is the client's key. The comparison runs in constant time.
     pub(super) fn accepts_client_key(&self, client_key: &[u8]) -> bool {
         self.mechanism.hash(client_key).ct_eq(self.secret.stored_key.expose()).into()
     }

@@ -56,7 +56,7 @@ pub struct Exchange {
     /// `None`: the user does not exist.
     user: Option<PrincipalName>,
     first: ClientFirst,
-    /// The client's nonce followed by that of the server.
+    /// The client's nonce followed by the server's nonce.
     nonce: String,
     reply: String,
 }
@@ -85,7 +85,7 @@ impl Exchange {
     ) -> Self {
         let known = credential.filter(|it| it.mechanism == mechanism && it.is_complete()).cloned();
         let user = PrincipalName::of_user(first.user()).ok().filter(|_| known.is_some());
-        // Computed for each login, so that both cases take the same time.
+        // Computed for each login, so that known and unknown users take the same time.
         let invented = decoy.credential(mechanism, first.user());
         let credential = known.unwrap_or(invented);
         let nonce = format!("{}{server_nonce}", first.nonce);

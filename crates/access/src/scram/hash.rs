@@ -43,7 +43,7 @@ impl ScramMechanism {
         }
     }
 
-    /// Returns the mechanism with a number of Kafka's protocol.
+    /// Returns the mechanism for a code in Kafka's protocol.
     pub fn from_code(code: i8) -> Option<Self> {
         Self::VALUES.into_iter().find(|mechanism| mechanism.code() == code)
     }
