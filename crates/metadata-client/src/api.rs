@@ -135,7 +135,7 @@ pub fn restore_topic(id: TopicId, request: &RestoreTopicRequest) -> Call<TopicIn
     Call::write(Method::POST, paths::deleted_topic(id)).json(request)
 }
 
-/// Deletes the records of a deleted topic. It can then not be restored.
+/// Deletes the records of a deleted topic, after which it cannot be restored.
 pub fn purge_topic(id: TopicId) -> Call<()> {
     Call::write(Method::DELETE, paths::deleted_topic(id))
 }
@@ -257,12 +257,12 @@ pub fn set_password(user: &str, request: &SetPasswordRequest) -> Call<SetPasswor
     Call::write(Method::PUT, paths::user_password(user)).json(request)
 }
 
-/// Gives a role to a user.
+/// Grants a role to a user.
 pub fn add_role(user: &str, role: &str) -> Call<RolesChanged> {
     Call::write(Method::PUT, paths::user_role(user, role))
 }
 
-/// Removes a role of a user.
+/// Removes a role from a user.
 pub fn remove_role(user: &str, role: &str) -> Call<RolesChanged> {
     Call::write(Method::DELETE, paths::user_role(user, role))
 }
@@ -422,7 +422,7 @@ pub fn history(query: &HistoryQuery) -> Call<Vec<HistoryEntry>> {
     Call::read(paths::HISTORY).query(query)
 }
 
-/// Returns the differences between the metadata at two moments.
+/// Returns the differences between the metadata at two points in time.
 pub fn metadata_diff(query: &DiffQuery) -> Call<MetadataDiff> {
     Call::read(paths::DIFF).query(query)
 }

@@ -40,14 +40,14 @@ pub struct Call<T> {
     pub idempotency_key: Option<Uuid>,
     /// Proves which broker sends the call. Only metadata nodes may receive it.
     pub broker_proof: Option<BrokerProof>,
-    /// The user for whom a broker sends the call.
+    /// The user on whose behalf a broker sends the call.
     pub on_behalf_of: Option<ForwardedUser>,
     /// The nodes that can handle the call.
     pub target: Target,
     /// The timeout of an attempt. By default, the client determines it.
     pub timeout: Option<Duration>,
     /// Parses the body of the response. The parsers of [`api`](crate::api) are compiled in this
-    /// crate and not in each one that uses them.
+    /// crate and not in each crate that uses them.
     parse: fn(&[u8]) -> serde_json::Result<T>,
 }
 
@@ -86,7 +86,7 @@ pub enum CallError {
     /// The server rejected the call.
     #[error("{0}")]
     Problem(Box<Problem>),
-    /// The response is not one of this API.
+    /// The response does not conform to this API.
     #[error("{url} returned an invalid response with status {status}: {detail}")]
     InvalidResponse {
         /// The URL of the node.
@@ -205,7 +205,7 @@ impl<T> Call<T> {
         (self.parse)(body).map_err(|error| invalid(&response.url, response.status, &error))
     }
 
-    /// The same call, for sending.
+    /// Returns the same call without its response type, for sending.
     pub(crate) fn untyped(&self) -> UntypedCall {
         Call {
             method: self.method.clone(),
@@ -225,8 +225,8 @@ fn parse_json<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
     serde_json::from_slice(json)
 }
 
-/// A call without the type of its response. So the code for sending and retrying calls is compiled
-/// once and not for each type.
+/// A call without the type of its response. This way, the code that sends and retries calls is
+/// compiled once instead of once per type.
 pub(crate) type UntypedCall = Call<()>;
 
 /// A successful response whose body has not been parsed.

@@ -17,13 +17,13 @@ use http_body_util::{BodyExt as _, Full, combinators::UnsyncBoxBody};
 use hyper_util::{client::legacy::Client, rt::TokioIo};
 use transport::{Stream, Tls};
 
-/// The number of TCP keepalive probes without a response after which a host counts as lost, and the
-/// time between them.
+/// The number of unanswered TCP keepalive probes after which a host counts as lost, and the
+/// interval between them.
 const KEEPALIVE_PROBES: u32 = 3;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The HTTP client of all types in this crate. It has one type of body, so that hyper is compiled
-/// once and not for each of them.
+/// The HTTP client of all types in this crate. It uses a single body type, so that hyper is
+/// compiled only once.
 pub(crate) type ConnectionPool = Client<Connector, RequestBody>;
 
 /// Any body.
@@ -38,7 +38,7 @@ pub(crate) fn in_memory(body: Bytes) -> RequestBody {
 #[derive(Debug, Clone)]
 pub(crate) struct Connector {
     pub(crate) timeout: Duration,
-    /// Time without traffic after which the system checks whether the host is reachable.
+    /// The idle time after which the operating system starts to send TCP keepalive probes.
     pub(crate) keepalive_idle: Option<Duration>,
     /// Certificates that replace those of this process.
     pub(crate) tls: Option<Arc<Tls>>,

@@ -22,7 +22,7 @@ use crate::{api, call::CallError, http::HttpClient};
 /// The timeout for the response from a node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The time after the first response during which better responses are accepted.
+/// How long to wait for better responses after the first one has arrived.
 const SETTLE_TIME: Duration = Duration::from_millis(50);
 
 /// The controller, as reported by a metadata node.
@@ -54,7 +54,7 @@ pub struct ControllerDiscovery {
 }
 
 impl ControllerDiscovery {
-    /// Creates a discovery. `nodes` are the base URLs of all metadata nodes.
+    /// Creates a discovery client. `nodes` are the base URLs of all metadata nodes.
     pub fn new(http: HttpClient, nodes: impl IntoIterator<Item = String>) -> Self {
         Self { http, nodes: nodes.into_iter().map(|url| url.trim_end_matches('/').to_owned()).collect() }
     }

@@ -1,4 +1,4 @@
-//! [`ForwardClient`]: forwards requests of other users, and streams the responses.
+//! [`ForwardClient`]: forwards requests on behalf of other users and streams the responses.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::{
     http::{HttpError, HttpResponse, POOL_IDLE_TIMEOUT, classify, parse_url, read_body},
 };
 
-/// The body of a forwarded request. It can be longer than the memory of this process.
+/// The body of a forwarded request. It can be too large to fit in memory.
 pub type ForwardBody = RequestBody;
 
 /// A request for [`ForwardClient::send`].
@@ -41,11 +41,11 @@ impl ForwardRequest {
     }
 }
 
-/// Sends requests of other users and reuses connections. Cheap to clone; clones share the
+/// Sends requests on behalf of other users and reuses connections. Cheap to clone; clones share the
 /// connections.
 ///
-/// Unlike [`HttpClient`](crate::HttpClient), it never adds the login of this process. The caller
-/// limits the time.
+/// Unlike [`HttpClient`](crate::HttpClient), it never adds this process's credentials. The caller
+/// enforces the timeout.
 #[derive(Debug, Clone)]
 pub struct ForwardClient {
     inner: ConnectionPool,

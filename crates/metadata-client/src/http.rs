@@ -33,8 +33,7 @@ use crate::connector::{ConnectionPool, Connector, in_memory};
 pub struct HttpOptions {
     /// Timeout for opening a TCP connection.
     pub connect_timeout: Duration,
-    /// Time from the start of a request to the last byte of its response. A request can override
-    /// it.
+    /// Timeout for a whole request, up to the last byte of its response. A request can override it.
     pub request_timeout: Duration,
     /// Maximum size of a response body, in bytes. Larger responses are errors.
     pub body_bytes_max: usize,
@@ -153,7 +152,7 @@ impl OpenResponse {
     }
 }
 
-/// The reason why a response is missing.
+/// The reason why no response was received.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum HttpError {
     /// The URL is invalid.
@@ -171,7 +170,7 @@ pub enum HttpError {
         url: String,
         /// Whether the host refused the connection because no process listens on the port.
         refused: bool,
-        /// The error of the system.
+        /// The operating system's error message.
         detail: String,
     },
     /// The response did not arrive in time. The request may have taken effect.
@@ -187,7 +186,7 @@ pub enum HttpError {
     Broken {
         /// The URL.
         url: String,
-        /// The error of the system.
+        /// The operating system's error message.
         detail: String,
     },
     /// The response is too large.
@@ -314,7 +313,7 @@ impl HttpClient {
     }
 }
 
-/// Returns the header with the login of this process, if it has one.
+/// Returns the header with this process's credentials, if it has any.
 fn authorization(url: &Uri) -> Result<Option<HeaderValue>, HttpError> {
     let host = plain_host(url.host().unwrap_or_default());
     let login = transport::login_at(&host);

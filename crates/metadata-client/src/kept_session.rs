@@ -31,13 +31,14 @@ impl<'a> KeptSession<'a> {
         Ok(Self { client, id: session.session, ttl, valid_until: started + ttl })
     }
 
-    /// Whether the session exists for certain.
+    /// Whether the session is guaranteed to still exist.
     pub fn is_valid(&self) -> bool {
         Instant::now() < self.valid_until
     }
 
-    /// Renews the session until this fails. Returns the time until which it still exists for
-    /// certain: at least a quarter of its time is left to stop the work that depends on it.
+    /// Renews the session until a renewal fails. Returns the time until which the session is
+    /// guaranteed to exist. At least a quarter of its time to live then remains for stopping the
+    /// work that depends on it.
     pub async fn keep(&mut self) -> Instant {
         loop {
             let deadline = self.valid_until - self.ttl / 4;
@@ -57,7 +58,7 @@ impl<'a> KeptSession<'a> {
         }
     }
 
-    /// Ends the session and deletes its keys. Without this, they are deleted after its time.
+    /// Ends the session and deletes its keys. Otherwise, they are deleted when the session expires.
     pub async fn end(self) {
         // The cluster may already have ended it, or may not respond.
         let _ = self.client.call(&api::kv::end_session(self.id)).await;

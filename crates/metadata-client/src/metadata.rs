@@ -37,7 +37,7 @@ impl Default for MetadataClientOptions {
 /// The pauses between attempts. They are short, because a failover takes a fraction of a second.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(200));
 
-/// The shortest timeout of an attempt, even if the time for retries has expired.
+/// The minimum timeout of an attempt, even if the retry period has expired.
 const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(10);
 
 /// The number of consecutive attempts without a pause, for example after hints to another
@@ -59,7 +59,7 @@ pub struct MetadataClient {
     hints: Arc<NodeHints>,
 }
 
-/// The results of earlier calls.
+/// The nodes to try first, based on the results of earlier calls.
 #[derive(Debug)]
 struct NodeHints {
     /// The URL of the controller, if known.
@@ -104,7 +104,7 @@ impl MetadataClient {
     /// Sends `call` and retries it until it succeeds, is rejected, or times out.
     ///
     /// If a write may have been executed (no response, or `COMMIT_UNKNOWN`), it is retried with the
-    /// same idempotency key. Without a key, or if the time is over, the result is
+    /// same idempotency key. Without a key, or if the retry period has expired, the result is
     /// [`CallError::OutcomeUnknown`].
     pub async fn call<T>(&self, call: &Call<T>) -> Result<T, CallError> {
         let response = self.call_untyped(call.untyped()).await?;
@@ -127,8 +127,8 @@ impl MetadataClient {
         let mut pauses = 0;
         let mut immediate_retries = 0;
         let mut may_have_effect = false;
-        // The last error except for timeouts. The deadline can end an attempt after milliseconds,
-        // and the errors before it explain more.
+        // The last error other than a timeout. The deadline can cut an attempt short after
+        // milliseconds, so earlier errors are more informative.
         let mut reason = None;
         loop {
             let error = match self.attempt(&call, deadline).await {

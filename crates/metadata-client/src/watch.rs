@@ -52,8 +52,8 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 pub struct PeerWatchOptions {
     /// Time that a peer has to accept a watch before it counts as silent.
     pub response_timeout: Duration,
-    /// Time without traffic after which the kernel checks whether the host is reachable. It sends
-    /// one probe, and then two more with an interval of one second.
+    /// The idle time after which the kernel starts to check whether the host is reachable. It sends
+    /// three probes at one-second intervals.
     pub keepalive_idle: Duration,
 }
 
