@@ -1,4 +1,4 @@
-//! `POST /api/v1/audit`: appends entries of other nodes to the audit log.
+//! `POST /api/v1/audit`: appends entries from other nodes to the audit log.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub(super) async fn append(
     Extension(session): Extension<Arc<ClientSession>>,
     JsonBody(request): JsonBody<AppendAuditRequest>,
 ) -> Result<Json<AppendAuditResponse>, ProblemResponse> {
-    // This applies even while missing permissions are only reported.
+    // This check applies even when missing permissions are only reported, not enforced.
     if session.node().is_none() {
         let detail = "only nodes can write to the audit log; their certificates identify them";
         return Err(ProblemResponse::because(ErrorCode::PermissionDenied, detail));

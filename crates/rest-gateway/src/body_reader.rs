@@ -11,7 +11,7 @@ use tokio::{
     time::timeout,
 };
 
-/// Smaller bodies reserve no memory.
+/// Bodies below this size do not reserve memory.
 const SMALL_BODY_BYTES: usize = 16 << 10;
 
 /// Maximum transfer time of a body.

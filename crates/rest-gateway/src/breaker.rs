@@ -24,7 +24,8 @@ pub(crate) struct CircuitBreakers<K: Ord> {
 #[derive(Debug, Clone, Copy)]
 struct FailingServer {
     failures: u32,
-    /// No requests are admitted before this time, except for the last one that tests the server.
+    /// No requests are admitted before this time, apart from the probe request that is already in
+    /// progress.
     open_until: Option<Instant>,
 }
 

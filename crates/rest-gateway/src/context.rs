@@ -25,7 +25,7 @@ pub struct Context {
     pub incarnation_id: IncarnationId,
     /// Id of the cluster.
     pub cluster_id: ClusterId,
-    /// After this time without a heartbeat, the controller considers this broker dead.
+    /// The controller considers this broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
     /// The link to the controller.
     pub link: ControllerLink,

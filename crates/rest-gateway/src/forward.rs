@@ -40,7 +40,7 @@ const PROBLEM_BYTES_MAX: usize = 64 << 10;
 /// Maximum time without data in a response. Metadata nodes send data at least every 15 s.
 const SILENCE_MAX: Duration = Duration::from_secs(40);
 
-/// Headers of the response that the client receives.
+/// The response headers that are passed on to the client.
 const RETURNED_HEADERS: [HeaderName; 3] = [header::CONTENT_TYPE, header::CACHE_CONTROL, header::RETRY_AFTER];
 
 /// The response from this broker.
@@ -95,9 +95,9 @@ pub(crate) struct CoordinatorRequest<'a> {
     path: String,
     headers: &'a HeaderMap,
     body: Option<Box<dyn Fn() -> Bytes + Send + Sync + 'a>>,
-    /// How long the coordinator may take before it responds.
+    /// The deadline for the coordinator's response.
     deadline: Instant,
-    /// Whether it matters if the request is processed twice.
+    /// Whether processing the request twice would have a different effect than processing it once.
     is_non_idempotent: bool,
 }
 
@@ -157,15 +157,15 @@ impl<'a> CoordinatorRequest<'a> {
         self
     }
 
-    /// Sets whether a change of a group must not be processed twice. If its result is unknown, the
-    /// response then is COMMIT_UNKNOWN instead of a retry.
+    /// Sets whether the request changes a group and must not be processed twice. If its outcome is
+    /// unknown, the client then receives COMMIT_UNKNOWN, and the request is not retried.
     pub(crate) fn non_idempotent(mut self, is_non_idempotent: bool) -> Self {
         self.is_non_idempotent = is_non_idempotent;
         self
     }
 
-    /// Runs `local` if this broker is the coordinator. Otherwise, forwards the request. Repeats
-    /// both while the coordinator is not available.
+    /// Runs `local` if this broker is the coordinator. Otherwise, forwards the request. Retries in
+    /// either case while the coordinator is not available.
     ///
     /// The future of `local` is boxed, so that the retries are compiled once and not for each
     /// handler.
@@ -246,7 +246,7 @@ pub(crate) fn check_metadata(context: &Context) -> Result<(), Problem> {
     Err(not_available("this broker has not received the metadata yet".to_owned()))
 }
 
-/// Repeats a request while a coordinator changes or loads its state.
+/// Retries a request while a coordinator changes or loads its state.
 ///
 /// # Errors
 /// Returns the last problem at `deadline`, or the first one that a retry does not solve.
@@ -310,7 +310,7 @@ pub(crate) async fn get(
     context.records.http.send(request).await.map_err(failed)
 }
 
-/// Returns the response to the client while it is still being received.
+/// Streams the response to the client as it is received.
 pub(crate) fn relay(response: OpenResponse) -> Response {
     relay_until(response, Box::pin(pending()))
 }
@@ -318,7 +318,8 @@ pub(crate) fn relay(response: OpenResponse) -> Response {
 /// Returns the response like [`relay`], but cuts it off when `end` completes.
 pub(crate) fn relay_until(response: OpenResponse, end: BoxFuture<'static, ()>) -> Response {
     let (status, received) = (response.status, response.headers.clone());
-    // An error ends the connection to the client, which otherwise would miss the rest of the body.
+    // An error closes the client's connection. Otherwise the client would not notice that the body
+    // is incomplete.
     let chunks = stream::try_unfold((response, end), |(mut response, mut end)| async move {
         let chunk = tokio::select! {
             chunk = timeout(SILENCE_MAX, response.next_chunk()) => chunk,
@@ -354,7 +355,7 @@ fn unreachable(coordinator: BrokerId, error: &HttpError) -> String {
     format!("broker {coordinator}, the coordinator: {error}")
 }
 
-/// Returns the problem for a coordinator that cannot respond. The request can be repeated.
+/// Returns the problem for a coordinator that cannot respond. The request can be retried.
 pub(crate) fn not_available(detail: String) -> Problem {
     Problem::new(ErrorCode::CoordinatorNotAvailable, detail)
 }

@@ -1,7 +1,7 @@
 //! The key-value store: `/api/v1/kv/...`. The broker forwards these requests to a metadata node,
 //! together with the name of the user.
 //!
-//! Every metadata node takes every request. Reads go to any of them, and writes to the controller
+//! Every metadata node accepts every request. Reads go to any of them, and writes to the controller
 //! if it is known. If a node does not respond or refuses the request with the status 503, the
 //! request is repeated at another one. This is safe, because each write has an idempotency key. A
 //! [circuit breaker](crate::breaker) skips nodes that keep failing.
@@ -36,10 +36,11 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 /// Total size of the large request bodies that are forwarded at the same time, in bytes.
 const MEMORY_MAX: usize = 64 << 20;
 
-/// How long to try to get a response, in addition to the time that the client wants to wait.
+/// How long to keep trying to get a response, in addition to the client's requested wait time.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Timeout of one attempt without a wait. Another node may respond faster than a paused one.
+/// Timeout of one attempt, excluding the client's wait time. If a node is paused, another one may
+/// respond sooner.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often a write to the controller checks whether another node leads.
@@ -48,7 +49,7 @@ const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(100);
 /// Pause after all nodes have failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Headers of the client that the metadata node receives.
+/// The client's request headers that are forwarded to the metadata node.
 const FORWARDED_HEADERS: [HeaderName; 2] =
     [HeaderName::from_static(headers::IDEMPOTENCY_KEY), HeaderName::from_static(headers::LAST_EVENT_ID)];
 
@@ -169,15 +170,15 @@ impl KvGateway {
     }
 }
 
-/// Describes that no metadata node has responded.
+/// Returns the problem for a request to which no metadata node has responded.
 fn no_response(may_have_effect: bool, failure: Option<HttpError>) -> Problem {
     let reason = failure.map_or_else(|| "all of them failed recently".to_owned(), |error| error.to_string());
     let code = if may_have_effect { ErrorCode::CommitUnknown } else { ErrorCode::QuorumUnavailable };
     Problem::new(code, format!("no metadata node responded: {reason}"))
 }
 
-/// Forwards a request to a metadata node, which processes it for the user. The node does not know
-/// the login of the user, so this broker ends the response with it.
+/// Forwards a request to a metadata node, which processes it for the user. The node cannot see the
+/// user's login, so this broker ends the response when the login ends.
 pub(crate) async fn forward(
     State(context): State<Arc<Context>>,
     permissions: Permissions,

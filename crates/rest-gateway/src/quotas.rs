@@ -1,8 +1,8 @@
-//! Quotas of REST clients. They have the same buckets as the Kafka clients of the same user.
+//! Quotas of REST clients. They share their buckets with the Kafka clients of the same user.
 //!
-//! If a quota is exhausted, requests are refused with 429 and `Retry-After`. Bodies without a
-//! limited size, such as streams and bulk requests, are transferred at the rate of the quota.
-//! Forwarded requests count only at the first broker.
+//! If a quota is exhausted, requests are refused with 429 and `Retry-After`. Bodies of unbounded
+//! size, such as streams and bulk requests, are throttled to the quota. Forwarded requests count
+//! only at the first broker.
 
 use std::{sync::Arc, time::Duration};
 
@@ -113,8 +113,8 @@ impl Client {
         self.context.kafka.quotas().charge(key, &self.session, &self.id, units)
     }
 
-    /// Counts the data of a body when it is transferred. With `pauses`, it is transferred at the
-    /// rate of the quota.
+    /// Charges a body's data to the quota as it is transferred. With `pauses`, the transfer is
+    /// throttled to the quota.
     fn charge_body(self, key: QuotaKey, body: Body, pauses: bool) -> Body {
         if let Some(bytes) = body.size_hint().exact().filter(|_| !pauses) {
             self.charge(key, bytes as f64);

@@ -1,5 +1,5 @@
-//! `GET /api/v1/storage/logs` and `GET /api/v1/storage/snapshot`: the knowledge of this broker for
-//! a recovery of the metadata. They work without metadata nodes.
+//! `GET /api/v1/storage/logs` and `GET /api/v1/storage/snapshot`: the data that this broker can
+//! contribute to a metadata recovery. They work without metadata nodes.
 
 use std::{path::PathBuf, sync::Arc};
 

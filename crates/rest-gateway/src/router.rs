@@ -20,8 +20,8 @@ use super::{
     metrics, push, quotas, records, recovery, status, would_refuse,
 };
 
-/// Default maximum size of a JSON body in bytes. Notifications from the controller have a few
-/// hundred.
+/// Default maximum size of a JSON body in bytes. Notifications from the controller are a few
+/// hundred bytes long.
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
 /// Paths of the key-value store. The OpenAPI document of the metadata nodes describes them.

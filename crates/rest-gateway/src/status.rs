@@ -68,8 +68,8 @@ fn replicas_on(broker: BrokerId, topic: &Topic) -> impl Iterator<Item = ReplicaS
     })
 }
 
-/// Adds what only the logs know. This runs after the metadata image was read, because it must not
-/// hold the lock of the image.
+/// Adds the state that only the logs can provide. This runs after the metadata image was read,
+/// because it must not hold the image's lock.
 fn with_local_state(mut replicas: Vec<ReplicaStatus>, partitions: &Partitions) -> Vec<ReplicaStatus> {
     for replica in &mut replicas {
         let Some(partition) = partitions.get_by_id(replica.topic_id, replica.partition) else { continue };

@@ -1,4 +1,4 @@
-//! `GET /api/v1/access/would-refuse`: the requests that the mode `enforce` would refuse.
+//! `GET /api/v1/access/would-refuse`: the requests that would be refused in `enforce` mode.
 
 use std::sync::Arc;
 

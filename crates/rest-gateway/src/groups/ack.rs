@@ -111,7 +111,8 @@ fn check(request: &AckRequest) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Sends each leader the part of the lease with its partitions. Retries while leaders change.
+/// Sends each leader the part of the lease that covers its partitions. Retries while leaders
+/// change.
 async fn acknowledge(
     sender: &GroupSender,
     request: &AckRequest,

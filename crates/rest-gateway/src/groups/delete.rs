@@ -57,8 +57,8 @@ pub(super) async fn delete_at_coordinator(context: &Context, group_id: &str) -> 
     requests::change_group(context, group_id, DeleteGroup { group_id: group_id.into() }).await
 }
 
-/// Deletes the states of a share group before the group, which has the list of them. After a
-/// failure, the request can therefore be repeated. Does nothing for other groups.
+/// Deletes a share group's partition states before the group itself, which holds the list of them.
+/// The request can therefore be retried after a failure. Does nothing for other groups.
 async fn delete_states(context: &Context, group_id: &str) -> Result<(), Problem> {
     let group = match load_share_group(context, group_id).await {
         Ok(group) if group.state != GroupState::Empty => return Err(requests::not_empty(group_id)),

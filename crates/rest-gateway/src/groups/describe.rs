@@ -30,8 +30,8 @@ use utoipa::IntoParams;
 use super::{lag, requests, shared_offsets, state_text};
 use crate::{context::Context, forward::CoordinatorRequest};
 
-/// Maximum number of partitions with a lag in time. Further partitions of very large groups have
-/// none.
+/// Maximum number of partitions for which the time lag is computed. Very large groups report no
+/// time lag for the remaining partitions.
 const TIME_LAG_PARTITIONS_MAX: usize = 1_000;
 
 /// How long to wait for the offsets of a share group. Without them, its lag is unknown.

@@ -1,5 +1,5 @@
-//! Lag of consumer groups. The leaders return the ends of their logs for the lag in records, and
-//! the first unread record for the lag in time.
+//! Consumer group lag. The lag in records is computed from the log end offsets, and the time lag
+//! from the first unread record. The partition leaders provide both.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -49,7 +49,7 @@ pub(super) async fn log_bounds(
 }
 
 /// Fills in the log bounds and the lag of `offsets`. At most `reads_max` partitions with unread
-/// records get a lag in time, because each one needs a read.
+/// records get a time lag, because each one requires a read.
 pub(super) async fn fill_in(context: &Context, offsets: &mut [GroupOffset], reads_max: usize) {
     let partition =
         |offset: &GroupOffset| TopicPartition::new(offset.topic.clone(), PartitionId(offset.partition));

@@ -1,4 +1,4 @@
-//! The part of a poll or acknowledgement that the leader of a partition does.
+//! The partition leader's part in a poll or an acknowledgement.
 
 use std::{sync::Arc, time::Duration};
 
@@ -34,7 +34,7 @@ use crate::{
 /// Number of partitions whose state is loaded at the same time.
 const CONCURRENT_LOADS: usize = 32;
 
-/// Size of the records in JSON after which a poll reads no further partition.
+/// A poll reads no further partitions once its records reach this size in JSON.
 const POLL_BYTES: usize = 8 << 20;
 
 /// A partition that this broker leads.
@@ -44,8 +44,8 @@ struct LedPartition {
     shared: SharedPartition,
 }
 
-/// Returns the partitions of these topics that this broker leads, and the first problem of the
-/// others.
+/// Returns the partitions of these topics that this broker leads, and the first problem among the
+/// other partitions.
 ///
 /// # Errors
 /// Returns UNKNOWN_GROUP if the group has not started in one of the partitions.
@@ -99,14 +99,14 @@ fn from_share_code(group_id: &str, partition: PartitionId, code: KafkaCode) -> P
     Problem::new(ErrorCode::LeaderUnreachable, detail).with("partition", partition.0)
 }
 
-/// Returns leased records if the request ends before its response.
+/// Releases the leased records if the request ends before its response is ready.
 struct LeaseGuard {
     owner: Owner,
     leased: Vec<(SharedPartition, Vec<AcquiredRange>)>,
 }
 
 impl LeaseGuard {
-    /// Ends the guard, because the response exists.
+    /// Disarms the guard once the response is ready.
     fn disarm(mut self) {
         self.leased.clear();
     }
@@ -120,8 +120,8 @@ impl Drop for LeaseGuard {
     }
 }
 
-/// Leases records of the partitions that this broker leads. Each poll starts with another
-/// partition. Also returns the memory of the records.
+/// Leases records of the partitions that this broker leads. Each poll starts with a different
+/// partition. Also returns the memory reserved for the records.
 ///
 /// # Errors
 /// Returns UNKNOWN_GROUP if the group has not started in one of the partitions. Other problems are
@@ -255,7 +255,7 @@ struct LeasedOffsets {
     returned: Vec<OffsetRange>,
     /// Offsets at which the log has no record.
     gaps: Vec<AcknowledgedRange>,
-    /// Records that the response has no room for.
+    /// Records that do not fit into the response.
     unread: Vec<AcquiredRange>,
 }
 
@@ -315,7 +315,8 @@ pub(super) async fn wait(
         }
         let has_news = |partition: &LedPartition| {
             let shared = &partition.shared;
-            // After an end, the next request finds the new state or the new leader.
+            // If the share partition is no longer current, the next request finds the new state or
+            // the new leader.
             !shared.is_current() || shared.has_records()
         };
         if partitions.iter().any(has_news) {
@@ -335,7 +336,7 @@ pub(super) async fn give_back(
 ) -> Result<(), Problem> {
     let lease: Lease = unused.lease.parse()?;
     for leased in &lease.partitions {
-        // A partition with another leader has no leases of this one.
+        // If the partition has a new leader, it holds none of this broker's leases.
         let found = shared_partition(context, group_id, leased.topic_id, leased.partition).await;
         let Ok(shared) = found else { continue };
         let range =
@@ -357,7 +358,8 @@ pub(super) async fn acknowledge(
 ) -> Result<AckResponse, Problem> {
     let lease: Lease = request.lease.parse()?;
     let acknowledgement = LeaderAcknowledgement { context, permissions, group_id, request, lease: &lease };
-    // Each partition waits for its own writes and dead letters. These times must not add up.
+    // Each partition waits for its own writes and dead letters. These waits must overlap, not add
+    // up.
     let partitions: Vec<_> = lease.partitions.iter().map(|leased| acknowledgement.apply(leased)).collect();
     let (mut response, mut is_expired) = (AckResponse::default(), false);
     for result in join_all(partitions).await {
@@ -448,7 +450,7 @@ fn refuse(
     })
 }
 
-/// Returns the problem for a lease whose records other readers have received.
+/// Returns the problem for a lease whose records have since been delivered to other readers.
 pub(super) fn lease_expired(group_id: &str, refused: &[RefusedRecord]) -> Problem {
     let detail = format!("group `{group_id}`: the lease has expired, and its records are delivered again");
     let problem = Problem::new(ErrorCode::LeaseExpired, detail);
@@ -474,7 +476,7 @@ fn requested_ranges(
     offsets.into_iter().map(|offset| OffsetRange { first: offset, last: offset }).collect()
 }
 
-/// Notes that a group no longer needs these dead letters.
+/// Records that a group no longer needs these dead letters.
 pub(super) async fn finish_dead_letters(
     context: &Context,
     group_id: &str,

@@ -50,7 +50,7 @@ pub(crate) async fn list(
     permissions: Permissions,
     request_headers: HeaderMap,
 ) -> Result<Json<Vec<GroupListEntry>>, ProblemResponse> {
-    // The broker that has forwarded a request repeats it.
+    // The broker that forwarded the request is responsible for retrying it.
     let is_forwarded = request_headers.contains_key(headers::FORWARDED_BY);
     let retry_time = if is_forwarded { Duration::ZERO } else { RETRY_TIME };
     let attempt = || find_groups(&context, query, &permissions, &request_headers);

@@ -25,13 +25,13 @@ use tokio::time::{Instant, timeout};
 use super::{lag, shared_offsets};
 use crate::context::Context;
 
-/// Maximum number of time series of a metric. A metric that needs more is omitted.
+/// Maximum number of time series per metric. A metric that exceeds it is omitted.
 const SERIES_MAX: usize = 2_000;
 
 /// Maximum number of committed offsets that are used for sums.
 const OFFSETS_MAX: usize = 20_000;
 
-/// Maximum number of partitions whose first unread record is read for the lag in time.
+/// Maximum number of partitions whose first unread record is read to compute the time lag.
 const TIME_LAG_PARTITIONS_MAX: usize = 200;
 
 /// Maximum number of partitions of share groups. Further share groups have no offsets and no lag.
@@ -62,8 +62,8 @@ impl GroupMetrics {
         registry.register_collector(Box::new(self.clone()));
     }
 
-    /// Updates the metrics before they are encoded. It queries committed offsets first and the ends
-    /// of the logs after that, so a group is never ahead of a log.
+    /// Updates the metrics before they are encoded. It queries committed offsets first and log end
+    /// offsets second, so a group never appears to be ahead of a log.
     pub(crate) async fn refresh(&self, context: &Context) {
         let GroupSurvey { groups, is_complete } =
             context.groups.survey(OFFSETS_MAX, COORDINATOR_TIMEOUT).await;
@@ -122,7 +122,7 @@ async fn share_groups(
 /// Sums over the partitions of a topic that a group reads.
 struct TopicLag {
     offset: i64,
-    /// `None` if the lag of a partition is unknown. The sum would be too small.
+    /// `None` if the lag of a partition is unknown. Otherwise the sum would be too small.
     lag: Option<i64>,
     /// Lag of the partition that is furthest behind. `None` if it is unknown.
     lag_ms: Option<i64>,

@@ -1,8 +1,8 @@
 //! `POST /api/v1/groups/{group}/poll`: reads records as a share group, without being a member.
 //!
-//! The broker asks one leader after the other for records, and returns those of the first one that
-//! has some. Until the lease expires, no other consumer of the group gets them, whether it uses
-//! REST or Kafka's protocol. Then the records without an acknowledgement are delivered again.
+//! The broker asks each leader in turn for records, and returns those of the first one that has
+//! some. Until the lease expires, no other consumer of the group gets them, whether it uses REST or
+//! Kafka's protocol. Then the records without an acknowledgement are delivered again.
 //!
 //! Waiting polls do not reserve records. They wait in [queues](super::wait_queue), so that a new
 //! record wakes only one of them.
@@ -50,9 +50,9 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// Pause before a leader with a problem is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// After this number of attempts in quick succession, a poll pauses before each further one. A
-/// leader can have records that it cannot return: compaction has removed them, or it has no memory
-/// for them.
+/// After this many attempts in quick succession, a poll pauses before each further attempt. A
+/// leader can report records that it cannot return, because compaction has removed them or because
+/// it is short of memory.
 const QUICK_ATTEMPTS_MAX: u32 = 3;
 
 /// The pause between further attempts.
@@ -130,7 +130,7 @@ pub(super) fn check_lease_ms(lease_ms: i64) -> Result<(), Problem> {
     Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "leaseMs").with("value", lease_ms))
 }
 
-/// Checks that all nodes of the cluster know share groups.
+/// Checks that all nodes of the cluster support share groups.
 pub(super) fn check_support(context: &Context) -> Result<(), Problem> {
     check_metadata(context)?;
     if context.kafka.supports_share_groups() {
@@ -160,7 +160,7 @@ enum QueueWait {
     Head(QueueHead),
     /// The queue was dissolved. All of its polls ask the leaders themselves.
     Dissolved,
-    /// The time is over, or the broker is shutting down.
+    /// The wait has timed out, or the broker is shutting down.
     Ended,
 }
 
@@ -207,7 +207,8 @@ impl GroupPoll<'_> {
                         entry = queues.enter(group_id, &self.request.topics);
                         true
                     }
-                    // The problem may be over. Only the head would have noticed it.
+                    // The problem may have been resolved. Only the poll at the head of the queue
+                    // would have noticed.
                     QueueWait::Ended if problem.is_some() => return self.last_attempt().await,
                     QueueWait::Ended => false,
                 },
@@ -232,7 +233,7 @@ impl GroupPoll<'_> {
         }
     }
 
-    /// Asks one leader after the other for records. Each poll begins with another one.
+    /// Asks each leader in turn for records. Each poll starts with a different leader.
     async fn attempt(&self) -> Result<Attempt, Problem> {
         let (mut leaders, mut problem) = self.leaders()?;
         let first = usize::try_from(clock::unix_ms()).unwrap_or(0) % leaders.len().max(1);
@@ -293,8 +294,8 @@ impl GroupPoll<'_> {
         Ok((leaders, problem))
     }
 
-    /// Leases records of a leader. Returns the JSON text of the response, or `None` without
-    /// records.
+    /// Leases records from a leader. Returns the JSON text of the response, or `None` if there are
+    /// no records.
     ///
     /// A task waits for the leader. If the client disconnects before the response, the task
     /// releases the records. Otherwise, the client may have received them, and the lease remains
@@ -308,7 +309,7 @@ impl GroupPoll<'_> {
                 && let Ok(LeaseField { lease: Some(lease) }) = serde_json::from_slice(&response)
             {
                 let unused = GroupPartitionsRequest::GiveBack(UnusedLease { lease });
-                // After a failure, the lease expires.
+                // If this fails, the lease simply expires.
                 let _ = sender.send(leader, &unused, LEASE_TIMEOUT).await;
             }
         });
@@ -332,8 +333,8 @@ impl GroupPoll<'_> {
         }
     }
 
-    /// Waits until records may be available. Returns `false` if the time is over or the broker is
-    /// shutting down. If there was a problem, also returns after a while to try again.
+    /// Waits until records may be available. Returns `false` if the deadline has passed or the
+    /// broker is shutting down. If there was a problem, also returns after a while to try again.
     async fn wait_for_records(&self, has_problem: bool, deadline: Instant) -> bool {
         let slice = deadline.min(Instant::now() + WAIT_MAX);
         let retry_at = if has_problem { slice.min(Instant::now() + RETRY_PAUSE) } else { slice };
@@ -358,7 +359,7 @@ impl GroupPoll<'_> {
         sleep_until(until).await;
     }
 
-    /// Waits until a leader has records. Returns `false` if the time is over.
+    /// Waits until a leader has records. Returns `false` if the deadline has passed.
     async fn wait_at(&self, leader: BrokerId, until: Instant) -> bool {
         let wait = until.saturating_duration_since(Instant::now());
         let topics = self.request.topics.clone();

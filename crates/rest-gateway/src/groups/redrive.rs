@@ -1,8 +1,8 @@
 //! `POST /api/v1/groups/{group}/redrive`: sends dead letters back to the topics of their records.
 //!
-//! Each record is written with an idempotency key that follows from the position of its dead
-//! letter. Then the group notes that the dead letter is finished. If the request fails in between,
-//! it can be repeated: the leader of the topic recognizes the record.
+//! Each record is written with an idempotency key that is derived from the position of its dead
+//! letter. The group then marks the dead letter as finished. If the request fails in between, it
+//! can be retried, because the partition leader recognizes the duplicate.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -35,13 +35,13 @@ use crate::{
     records::{self, LargeRecord, RecordPart, problems},
 };
 
-/// Keys and values are copied byte by byte.
+/// Keys and values are copied byte for byte.
 const FORMAT: RequestedFormat = RequestedFormat::Base64;
 
 /// Number of records that are written at the same time.
 const CONCURRENT_WRITES: usize = 16;
 
-/// How long the leader of the dead letters may take.
+/// The timeout for requests to the leader of the dead letter partition.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Send dead letters back
@@ -154,7 +154,8 @@ async fn write(
     } else if has_copy {
         (record, None)
     } else {
-        // Each client that can write to the topic of the dead letters can name any record.
+        // Any client that can write to the dead letter topic can make a dead letter refer to any
+        // record.
         sender.permissions.require_topic(Operation::Read, &origin.topic)?;
         let partition = PartitionId(origin.partition);
         read_original(context, &origin.topic, partition, origin.offset, record.timestamp).await?
@@ -173,7 +174,8 @@ async fn write(
     Ok((written.partition, written.offset))
 }
 
-/// Reads the record of a dead letter without a copy. `died_ms` is the time of the dead letter.
+/// Reads the original record of a dead letter that contains no copy of it. `died_ms` is the dead
+/// letter's timestamp.
 async fn read_original<'a>(
     context: &'a Context,
     topic: &str,
@@ -211,7 +213,7 @@ fn idempotency_key(topic: TopicId, position: LetterPosition) -> Uuid {
     Uuid::from_u128(topic.0.as_u128() ^ ((partition << 64) | offset))
 }
 
-/// Notes that the group no longer needs dead letters.
+/// Records that the group no longer needs these dead letters.
 async fn finish(
     sender: &GroupSender,
     queue: &DeadLetterQueue<'_>,

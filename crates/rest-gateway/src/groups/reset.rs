@@ -66,7 +66,7 @@ pub(crate) async fn reset(
     received: Parts,
     JsonBody(request): JsonBody<ResetGroupRequest>,
 ) -> Result<Response, ProblemResponse> {
-    // Checked first, so that errors do not show which topics exist.
+    // Checked first, so that errors do not reveal which topics exist.
     for topic in request.topics.iter().flatten() {
         permissions.require_topic(Operation::Read, &topic.topic)?;
     }
@@ -175,7 +175,7 @@ fn requested_partitions(context: &Context, topics: &[ResetTopic]) -> Result<Vec<
 
 type OffsetsAtTime = BTreeMap<TopicPartition, Option<Offset>>;
 
-/// For a reset to a time, returns the first offset since this time in each partition.
+/// For a reset to a time, returns the first offset at or after that time in each partition.
 async fn offsets_at_time(
     context: &Context,
     to: ResetTo,

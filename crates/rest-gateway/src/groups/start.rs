@@ -40,7 +40,7 @@ use super::{
 };
 use crate::{context::Context, forward::CoordinatorRequest, records::problems};
 
-/// How long the coordinator may take, also to create the topic with the states.
+/// The timeout for the coordinator, including the time to create the share group state topic.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Number of partitions that start at the same time.
@@ -185,7 +185,7 @@ async fn start_partitions(
     stored.buffer_unordered(CONCURRENT_STARTS).try_collect().await
 }
 
-/// Returns the problem for a group whose position is after the end of the log. Records were lost,
+/// Returns the problem for a group whose position is beyond the log end offset. Records were lost,
 /// or the offset was set to this value.
 fn out_of_range(group_id: &str, partition: &TopicPartition, offset: i64, log: (i64, i64)) -> Problem {
     let TopicPartition { topic, partition } = partition;

@@ -28,7 +28,7 @@ fn waiting_for(group: &GroupDescription) -> String {
     }
 }
 
-/// Formats a duration. Most states are short, so these have a decimal.
+/// Formats a duration. Short durations have one decimal place, because most states are brief.
 fn age(ms: i64) -> String {
     let ms = ms.max(0).unsigned_abs();
     if ms < 100_000 { format!("{}.{} s", ms / 1_000, ms % 1_000 / 100) } else { duration(ms) }

@@ -19,11 +19,11 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum number of partitions of all groups. The lag of further groups is unknown.
 const PARTITIONS_MAX: usize = 20_000;
 
-/// Maximum number of partitions whose first unread record is read for the lag in time.
+/// Maximum number of partitions whose first unread record is read to compute the time lag.
 const TIME_LAG_PARTITIONS_MAX: usize = 1_000;
 
 /// Fills in the members and the lag of groups that this broker coordinates. Values that are not
-/// known in time stay absent. Topics that the user may not see do not count.
+/// available before the timeout are omitted. Topics that the user may not see do not count.
 pub(super) async fn fill_in(context: &Context, permissions: &Permissions, groups: &mut [GroupListEntry]) {
     let mut partitions: Vec<GroupOffset> = Vec::new();
     // The number of partitions of each group, in the order of `groups`.

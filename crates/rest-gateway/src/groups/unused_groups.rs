@@ -1,5 +1,5 @@
-//! Deletes share groups without members and polls after `offsets.retention.minutes`. Otherwise,
-//! test runs would fill the cluster with their states.
+//! Deletes share groups that have had no members and no polls for `offsets.retention.minutes`.
+//! Otherwise, test runs would fill the cluster with their states.
 //!
 //! Members send heartbeats to the coordinator. Polls over REST go to the leaders, so brokers report
 //! them to the coordinator once an hour.
@@ -38,7 +38,7 @@ pub struct ReportedGroups {
 }
 
 impl ReportedGroups {
-    /// Whether a poll has to be reported. Notes that it was.
+    /// Whether a poll has to be reported. If so, records it as reported.
     fn is_due(&self, group_id: &str) -> bool {
         let now = Instant::now();
         let is_recent = |reported: &Instant| now.duration_since(*reported) < REPORT_INTERVAL;
@@ -49,7 +49,7 @@ impl ReportedGroups {
         if reports.len() >= REPORTS_MAX {
             reports.retain(|_, reported| is_recent(reported));
         }
-        // More reports are harmless.
+        // If the map is full, the group is reported more often, which is harmless.
         if reports.len() < REPORTS_MAX {
             reports.insert(group_id.to_owned(), now);
         }
@@ -87,7 +87,7 @@ async fn delete_unused_groups(context: &Context) {
     loop {
         sleep(services.config().get(broker_config::OFFSETS_RETENTION_CHECK_INTERVAL_MS)).await;
         let minutes = services.config().get(broker_config::OFFSETS_RETENTION_MINUTES);
-        // A wrong clock must not delete groups.
+        // An incorrect clock must not cause groups to be deleted.
         let Some(now_ms) = services.wall_clock().now().confirmed_ms() else { continue };
         let unused_before_ms = now_ms.saturating_sub(i64::from(minutes) * 60_000);
         for group in context.groups.survey(0, COORDINATOR_TIMEOUT).await.groups {

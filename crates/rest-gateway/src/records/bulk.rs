@@ -32,7 +32,7 @@ const PENDING_RECORDS_MAX: usize = 4_096;
 /// tried again.
 const ROTATION_RECORDS: u64 = 500;
 
-/// The time after which the permission of the client is checked again.
+/// The interval at which the client's permission is rechecked.
 const PERMISSION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum number of problems in the response. Further ones are only counted.

@@ -6,8 +6,8 @@ use common::{Offset, PartitionId};
 use http_api::records::{JsonBytes, ReadRecord, RecordHeader, RequestedFormat};
 use record_batch::{AbortedFilter, Batch, BatchError, Record};
 
-/// Maximum size of a batch after decompression, in bytes. It limits the time of a read, not its
-/// memory.
+/// Maximum size of a batch after decompression, in bytes. It bounds the duration of a read, not its
+/// memory usage.
 pub(super) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// Maximum size of a record after decompression, in bytes. It equals the maximum size of a request

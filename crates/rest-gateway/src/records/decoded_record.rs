@@ -10,7 +10,7 @@ use kafka_client::{RecordHeader, producer::partition_of_key};
 
 /// A record whose key, value and headers are decoded to bytes.
 pub(super) struct DecodedRecord<'a> {
-    /// The partition that the record names, or that of its key.
+    /// The partition specified by the record, or the one derived from its key.
     pub(super) partition: Option<PartitionId>,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,

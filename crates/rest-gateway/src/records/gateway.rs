@@ -24,7 +24,7 @@ use tokio::{
 use super::{problems, transactional_producers::TransactionalProducers};
 use crate::breaker::CircuitBreakers;
 
-/// How long to try to write a record before its result counts as unknown.
+/// How long to try to write a record before its outcome is reported as unknown.
 pub(super) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a request waits for a topic that this broker does not know, because the topic may be
@@ -140,8 +140,8 @@ impl RecordGateway {
     }
 
     /// Chooses the partition for the records of a request that have no key. It is random, but its
-    /// leader is available. With a counter, requests that alternate between topics would use only
-    /// some partitions of each.
+    /// leader is available. With a round-robin counter, requests that alternate between topics
+    /// would use only some partitions of each.
     pub(super) fn next_partition(&self, topic: &Topic) -> PartitionId {
         let now = Instant::now();
         let is_available = |id: PartitionId| {
@@ -217,7 +217,7 @@ impl RecordGateway {
     }
 
     /// Sends a request to another broker, and records whether it responds. Call
-    /// [`admit`](Self::admit) before.
+    /// [`admit`](Self::admit) first.
     pub(crate) async fn send(
         &self,
         broker: BrokerId,

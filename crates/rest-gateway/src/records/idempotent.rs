@@ -2,10 +2,10 @@
 //! leader has failed. The records are written only once, and each response contains the same
 //! offsets.
 //!
-//! Key and records determine a producer id. In each partition, this producer writes only one batch.
-//! The partition leaders therefore recognize a repeated batch like that of any idempotent producer
-//! (KIP-98). This information is in the log of every replica and survives restarts and elections.
-//! The gateway itself stores nothing.
+//! The producer id is derived from the key and the records. In each partition, this producer writes
+//! only one batch. The partition leaders therefore recognize a repeated batch like that of any
+//! idempotent producer (KIP-98). This information is in the log of every replica and survives
+//! restarts and elections. The gateway itself stores nothing.
 //!
 //! The same request must always create the same batches. A record without a key and partition
 //! therefore goes to a partition that the idempotency key determines, and all records of a

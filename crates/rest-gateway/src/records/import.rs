@@ -33,8 +33,9 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the end of an import waits for the followers.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Requests of this size wait until the records before them are committed. Otherwise, the log of
-/// the leader grows faster than followers copy it, and the end of the import waits for too long.
+/// Requests of at least this size wait until the preceding records are committed. Otherwise, the
+/// leader's log would grow faster than the followers can replicate it, and the final request would
+/// wait too long.
 const BULK_BYTES: usize = 1 << 20;
 
 /// Import records with their offsets

@@ -13,11 +13,11 @@ use tokio::{sync::MutexGuard, time::timeout};
 
 use super::{convert, gateway::RecordGateway, stream::from_consume_error};
 
-/// How long the leader may take.
+/// The timeout for reading from the leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A record of this size is compressed when it is copied to another topic, in bytes. It may have
-/// been compressed before, and the topic may otherwise refuse it.
+/// A record of at least this size, in bytes, is compressed when it is copied to another topic. The
+/// original may have been compressed, and the topic may otherwise reject the copy.
 const COMPRESSED_BYTES_MIN: u64 = 1 << 20;
 
 /// Returns the codec for a copy of a record with about this size.

@@ -14,7 +14,7 @@ use super::{convert, problems, read::convert_on_thread};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LeasedRange {
     pub(crate) partition: PartitionId,
-    /// The first and the last offset. Records between them can belong to others.
+    /// The first and the last offset. Records between them can be leased to other readers.
     pub(crate) first: Offset,
     pub(crate) last: Offset,
     pub(crate) format: RequestedFormat,
@@ -33,7 +33,7 @@ pub(crate) struct ConvertedRecords {
 /// The reason why no record is converted.
 #[derive(Debug)]
 pub(crate) enum ConversionError {
-    /// The broker has too much to do.
+    /// The broker is overloaded.
     Busy(Problem),
     /// REST cannot return the records before this offset.
     Unreadable(Problem, Offset),

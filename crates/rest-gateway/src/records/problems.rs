@@ -32,7 +32,8 @@ pub(super) fn no_leader(topic: &str, partition: PartitionId) -> Problem {
         .with("partition", partition.0)
 }
 
-/// Returns the problem for a read that cannot decompress records because others use all threads.
+/// Returns the problem for a read that cannot decompress records because all decompression threads
+/// are busy.
 pub(super) fn decompression_busy(busy: &DecompressionBusy) -> Problem {
     Problem::new(ErrorCode::StorageUnavailable, busy.to_string())
 }

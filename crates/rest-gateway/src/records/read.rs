@@ -39,7 +39,7 @@ use crate::context::Context;
 /// Maximum size of the batches that are read for one page, in bytes.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// Uncompressed batches up to this size are converted without changing the thread, in bytes.
+/// Uncompressed batches up to this size, in bytes, are converted on the current thread.
 const SMALL_BYTES: usize = 64 << 10;
 
 /// Maximum memory of a page for each byte of its batches. Control characters take six bytes in

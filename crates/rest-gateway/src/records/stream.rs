@@ -48,9 +48,8 @@ const PARTITION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum size of a fetch response in bytes. A stream holds at most two of them per leader.
 const FETCH_BYTES_MAX: usize = 512 << 10;
 
-/// Size of the events after which they are sent, in bytes. The id of each event contains every
-/// partition. For a topic with many partitions, the events are therefore much larger than their
-/// records.
+/// Buffered events are sent once they reach this size, in bytes. The id of each event lists every
+/// partition, so for a topic with many partitions the events are much larger than their records.
 const EVENTS_BYTES: usize = 1 << 20;
 
 /// Stream records
@@ -255,8 +254,8 @@ impl EventStream {
         }
     }
 
-    /// Creates events until they have [`EVENTS_BYTES`]. Compressed records are decompressed on
-    /// another thread.
+    /// Creates events until their size reaches [`EVENTS_BYTES`]. Compressed records are
+    /// decompressed on another thread.
     async fn convert(&mut self, fetched: FetchedRecords) -> Result<String, Problem> {
         let format = self.format;
         let mut next = std::mem::take(&mut self.next);

@@ -1,4 +1,4 @@
-//! The transactional producers of a broker. Each transaction uses one of them alone.
+//! The transactional producers of a broker. Each transaction has exclusive use of one of them.
 //!
 //! Their transactional ids are `rest-<broker>-<number>`. After a restart, the first transaction
 //! with an id fences the producer of the previous process and aborts its transaction.
@@ -18,17 +18,17 @@ use tokio::{
 
 use super::gateway::DELIVERY_TIMEOUT;
 
-/// Maximum number of transactions at the same time.
+/// Maximum number of concurrent transactions.
 const PRODUCERS_MAX: usize = 32;
 
 /// How long a request waits for a producer.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The coordinator aborts a transaction that is open for longer, for example if the client has
-/// disconnected. A request ends earlier.
+/// The transaction timeout. The coordinator aborts a transaction that stays open for longer, for
+/// example because the client has disconnected. Requests time out sooner.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The producers that no request uses.
+/// The pool of idle producers.
 #[derive(Debug)]
 pub(super) struct TransactionalProducers {
     broker_id: BrokerId,

@@ -21,7 +21,7 @@ use runtime::http::{NoQueryParams, PathParams, ProblemResponse};
 use super::trace::describe_client;
 use crate::context::Context;
 
-/// The time in which clients must have written, in ms.
+/// The period that the response covers, in ms.
 const PERIOD_MS: u64 = 60_000;
 
 /// Maximum number of clients in a response.
