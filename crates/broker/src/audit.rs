@@ -1,4 +1,4 @@
-//! Connects this broker with the audit log.
+//! Connects this broker to the audit log.
 
 use std::sync::Arc;
 

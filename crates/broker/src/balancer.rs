@@ -1,5 +1,5 @@
-//! Automatic balancing (`auto.balance.enable`): moves replicas when the brokers have become
-//! unequal, for example after a broker was added.
+//! Automatic balancing (`auto.balance.enable`): moves replicas when the load across brokers has
+//! become uneven, for example after a broker was added.
 //!
 //! The ONLINE broker with the lowest id plans the moves. If two brokers assume this role for a
 //! moment, both plan the same moves. A few partitions move at a time, and only while all replicas
@@ -25,14 +25,14 @@ use tokio::time::Instant;
 /// The time between two steps.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// The time after which the disk usage is read again although no replica was added, moved or
-/// removed.
+/// The maximum age of the disk usage data. After this time it is read again, even if no replica was
+/// added, moved or removed.
 const USAGE_MAX_AGE: Duration = Duration::from_secs(300);
 
 /// The maximum number of partitions that move at the same time.
 const PARTITIONS_PER_STEP: usize = 5;
 
-/// The replicas for which no moves were planned.
+/// A replica assignment for which the planner found no moves.
 #[derive(Debug, Clone, Copy)]
 struct BalancedReplicas {
     /// See [`hash_replicas`].
@@ -64,14 +64,14 @@ impl Balancer {
     /// Starts the task.
     pub(crate) fn start(self, tasks: &Tasks) {
         tasks.spawn(TaskKind::Background, "balancer", move |stop| async move {
-            // `None` means that the process is ending.
+            // `None` means that the process is shutting down.
             let _ = stop.or(self.run()).await;
         });
     }
 
     async fn run(&self) {
-        // Whether a plan is being carried out. It continues until the cluster is balanced, while a
-        // new plan needs a larger difference.
+        // Whether a plan is being carried out. An active plan continues until the cluster is
+        // balanced, whereas starting a new one requires a larger imbalance.
         let mut is_active = false;
         let mut balanced: Option<BalancedReplicas> = None;
         loop {

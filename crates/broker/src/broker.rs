@@ -34,8 +34,8 @@ use crate::{
     settings::{InvalidSettings, Settings},
 };
 
-/// How long tasks may take to end after the broker has left the cluster. They sync and close every
-/// log in this time.
+/// The grace period for tasks to finish after the broker has left the cluster. They sync and close
+/// every log during this time.
 const TASK_END_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pauses between attempts to open a data directory on a full disk.
@@ -191,7 +191,7 @@ impl Broker {
     pub async fn serve(mut self, tasks: &Tasks) -> Result<(), StartError> {
         tasks.shutdown().requested().await;
         self.link.leave();
-        // The link has the same limit. The extra second is for a request in flight.
+        // The link uses the same timeout. The extra second is for a request in flight.
         let limit = self.shutdown_timeout + Duration::from_secs(1);
         let _ = tokio::time::timeout(limit, self.ended.wait_for(Option::is_some)).await;
         let outcome = tasks.supervise(TASK_END_TIMEOUT).await;
@@ -230,7 +230,7 @@ fn state_collector(
 }
 
 /// Opens the data directories. If the first disk has no space for the files of a new directory,
-/// retries until it has.
+/// retries until space is available.
 async fn open_data_dirs(settings: &Settings, tasks: &Tasks) -> Result<DataDirs, StartError> {
     let mut failures = 0;
     loop {

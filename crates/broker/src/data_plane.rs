@@ -148,7 +148,7 @@ fn start_balancer(tasks: &Tasks, partitions: &Partitions, image: &SharedImage, m
     Balancer { broker_id, image, config, metadata: metadata.clone() }.start(tasks);
 }
 
-/// Makes the data directories known to Kafka clients and health checks.
+/// Exposes the data directories to Kafka clients and health checks.
 fn publish(data_dirs: &DataDirs, log_dirs: &LogDirs) {
     let available = data_dirs.available().into_iter().map(|path| LogDir { path, error: None });
     let offline = data_dirs.offline().iter().cloned();

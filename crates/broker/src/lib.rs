@@ -1,6 +1,6 @@
 //! One broker: the wiring of its parts, start and shutdown.
 //!
-//! A request passes these crates from left to right:
+//! A request passes through these crates from left to right:
 //!
 //! ```text
 //! kafka-server, rest-gateway -> coordinator-runtime -> replica-manager -> commit-log

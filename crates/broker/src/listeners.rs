@@ -108,8 +108,8 @@ fn replaced(options: &Options, configured: &[ListenerEntry], advertised_host: &s
     options.listeners.iter().map(replace).collect()
 }
 
-/// Finds errors at the start that would otherwise end all brokers when the feature level is raised:
-/// only then are all listeners registered and opened.
+/// Detects at startup the errors that would otherwise stop all brokers when the feature level is
+/// raised, which is when all listeners are first registered and opened.
 fn check(listeners: &[ListenerEntry], mode: SecurityMode) -> Result<(), InvalidListeners> {
     if listeners.len() > LISTENERS_MAX {
         return Err(InvalidListeners::TooMany(listeners.len()));
@@ -130,7 +130,7 @@ fn check(listeners: &[ListenerEntry], mode: SecurityMode) -> Result<(), InvalidL
     Ok(())
 }
 
-/// Whether only one of two listeners can accept clients. Port 0 is a different port for each.
+/// Whether two listeners would bind the same address. Port 0 resolves to a different port for each.
 fn overlap(one: &ListenerEntry, other: &ListenerEntry) -> bool {
     let is_same_host = one.host == other.host || is_any_address(&one.host) || is_any_address(&other.host);
     one.port != 0 && one.port == other.port && is_same_host

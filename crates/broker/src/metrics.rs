@@ -1,4 +1,4 @@
-//! Metrics that are computed from the current state for each request of `/metrics`.
+//! Metrics that are computed from the current state on each request to `/metrics`.
 //!
 //! A metric that also exists in Kafka or kafka_exporter has the same name here. All others begin
 //! with `dmq_`. `docs/metrics.md` lists them.
@@ -144,8 +144,8 @@ fn encode_cluster(image: &SharedImage, broker: BrokerId, encoder: &mut Descripto
     Ok(())
 }
 
-/// With more topics or led partitions than this, a broker omits their series, because `/metrics`
-/// would become too large.
+/// A broker omits the per-topic or per-partition series if it would report more than this many,
+/// because `/metrics` would become too large.
 const SERIES_MAX: usize = 2_000;
 
 /// A partition that this broker leads.
@@ -220,7 +220,7 @@ fn epoch(epoch: Option<common::BrokerEpoch>) -> u64 {
     epoch.and_then(|epoch| u64::try_from(epoch.0).ok()).unwrap_or(0)
 }
 
-/// How many replicas a broker has and leads.
+/// The number of replicas that a broker hosts and leads.
 #[derive(Debug, Default)]
 struct ReplicaCounts {
     replicas: u64,

@@ -1,4 +1,4 @@
-//! Flags and environment of one broker.
+//! The command-line flags and environment variables of a broker.
 
 use std::path::{Path, PathBuf};
 

@@ -63,7 +63,7 @@ pub struct Settings {
     pub listeners: Vec<ListenerEntry>,
     /// The rack, which is the failure domain for replica placement.
     pub rack: Option<String>,
-    /// The first data directory, which also has the files of the broker itself.
+    /// The first data directory, which also holds the broker's own files.
     pub data_dir: PathBuf,
     /// The disk of the logs. A simulation replaces it.
     pub log_disk: Arc<dyn Disk>,
@@ -73,17 +73,18 @@ pub struct Settings {
     pub metadata_nodes: Vec<String>,
     /// Interval between heartbeats to the controller.
     pub heartbeat_interval: Duration,
-    /// After this time without a heartbeat, the controller considers the broker dead.
+    /// The controller considers the broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
     /// Timeout of a heartbeat.
     pub request_timeout: Duration,
     /// Interval at which the broker pulls metadata, even if it knows of no change.
     pub metadata_refresh: Duration,
-    /// How long a shutdown waits until other brokers lead the partitions of this one.
+    /// How long a shutdown waits for other brokers to take over leadership of this broker's
+    /// partitions.
     pub shutdown_timeout: Duration,
-    /// Time until the files of a deleted topic are removed.
+    /// The delay before the files of a deleted topic are removed.
     pub delete_delay: Duration,
-    /// A disk with this much free space is never almost full.
+    /// A disk with at least this much free space is never considered almost full.
     pub min_free_bytes: u64,
     /// Number of brokers in `services.json`.
     pub brokers: usize,
@@ -250,8 +251,8 @@ impl Settings {
         }
     }
 
-    /// The object store of tiered topics, and the memory for reads from it, in bytes. `None`
-    /// without one.
+    /// The object store of tiered topics, and the memory for reads from it, in bytes. `None` if
+    /// there is no object store.
     pub fn tier_storage(&self) -> Option<(String, usize)> {
         let url = self.config.get(broker_config::REMOTE_STORAGE_URL);
         (!url.is_empty()).then(|| (url, self.config.get(broker_config::REMOTE_STORAGE_CACHE_BYTES)))
@@ -325,7 +326,7 @@ fn data_dirs(broker: &BrokerEntry, options: &Options) -> (PathBuf, Vec<PathBuf>)
     (dirs.next().unwrap_or_else(|| PathBuf::from(&broker.data_dir)), dirs.collect())
 }
 
-/// Returns the directories of a list. A path that is not UTF-8 text stays as it is.
+/// Returns the directories of a list. A path that is not UTF-8 text is left unchanged.
 fn split_dirs(list: &Path) -> Vec<PathBuf> {
     match list.to_str() {
         Some(list) => split_paths(list).into_iter().map(PathBuf::from).collect(),
