@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Exponential back-off. The growing pauses spare a process that stays down.
+/// Exponential back-off. The growing pauses avoid flooding a process that stays down with retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BackOff {
     first: Duration,
@@ -21,8 +21,9 @@ impl BackOff {
         self.first.saturating_mul(1 << doublings).min(self.max)
     }
 
-    /// Returns the pause after `failures` consecutive failures, shortened by up to a half. `random`
-    /// is a number from 0 to 1. So processes that failed at the same time retry at different times.
+    /// Returns the pause after `failures` consecutive failures, shortened by up to half. `random`
+    /// is a number between 0 and 1. The jitter keeps processes that failed together from retrying
+    /// together.
     pub fn jittered_pause(&self, failures: u32, random: f64) -> Duration {
         let pause = self.pause(failures);
         pause / 2 + (pause / 2).mul_f64(random.clamp(0.0, 1.0))

@@ -3,8 +3,8 @@
 //! A broker generates its key when its data directory is created, as an SSH server does. Its
 //! registration contains the public key.
 //!
-//! A [`BrokerProof`] is a signature over the receivers of the request. It is the same for each
-//! request to them, so a receiver verifies it once and then compares bytes. A broker that receives
+//! A [`BrokerProof`] is a signature over the request's audience. It is the same for every request
+//! to that audience, so a receiver verifies it once and then compares bytes. A broker that receives
 //! a proof cannot use it for requests to other brokers or to the controllers.
 //!
 //! This protects plaintext connections from forged requests, but not from attackers who can read
@@ -54,8 +54,8 @@ pub struct BrokerProof {
     signature: [u8; SIGNATURE_BYTES],
 }
 
-/// The last valid proof of each broker. A further request with the same proof is verified by
-/// comparison.
+/// The last valid proof of each broker. Later requests with the same proof are verified with a
+/// simple comparison.
 #[derive(Debug)]
 pub struct VerifiedProofs {
     audience: Audience,

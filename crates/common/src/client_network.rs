@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-/// Returns the address without the part that a client can choose: 64 bits of an IPv6 address.
+/// Returns the address without the part that a client can choose: the lower 64 bits of an IPv6
+/// address.
 pub fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V4(address) => address.into(),

@@ -160,7 +160,7 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
         self.iter().map(|(_, value)| value)
     }
 
-    /// The entries from `start` on, in order.
+    /// The entries in order, beginning at `start`.
     pub fn range_from<Q: Ord + ?Sized>(&self, start: &Q) -> impl Iterator<Item = (&K, &V)>
     where
         K: Borrow<Q>,

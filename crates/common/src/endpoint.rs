@@ -15,7 +15,7 @@ use thiserror::Error;
 /// The maximum length of a host name in RFC 1123, in bytes.
 const HOST_NAME_BYTES_MAX: usize = 253;
 
-/// The maximum length of the parts of a host name between dots, in bytes.
+/// The maximum length of a label (a dot-separated part of a host name), in bytes.
 const LABEL_BYTES_MAX: usize = 63;
 
 /// A host and a port.
@@ -82,7 +82,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// Returns the host as required before a port: an IPv6 address has brackets.
+/// Returns the host in the form that precedes a port, with brackets around an IPv6 address.
 pub fn bracketed(host: &str) -> Cow<'_, str> {
     if host.contains(':') && !host.starts_with('[') { format!("[{host}]").into() } else { host.into() }
 }
@@ -91,7 +91,7 @@ pub fn bracketed(host: &str) -> Cow<'_, str> {
 /// is mapped to IPv6 (`::ffff:10.0.0.7`) becomes an IPv4 address.
 pub fn plain_host(host: &str) -> Cow<'_, str> {
     let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    // Brackets around anything but an IPv6 address are invalid and stay.
+    // Brackets around anything but an IPv6 address are invalid and are not removed.
     let plain = inner.filter(|inner| inner.contains(':')).unwrap_or(host);
     match plain.parse::<Ipv6Addr>() {
         Ok(address) => IpAddr::from(address).to_canonical().to_string().into(),

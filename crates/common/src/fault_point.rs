@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-/// Of all calls for active events, one in this number causes its event.
+/// An active event occurs on one in this many calls.
 const CALLS_PER_EVENT: u32 = 4;
 
 /// The active events of this process, one per bit.
@@ -33,7 +33,7 @@ impl FaultPoint {
     /// All events.
     pub const ALL: [Self; 3] = [Self::LoseIsrResponse, Self::SkipMetadataPush, Self::ForgetMetadataChanges];
 
-    /// Lets the event occur in this process.
+    /// Enables the event in this process.
     pub fn activate(self) {
         ACTIVE.fetch_or(self.bit(), Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The hash function FNV-1a (Fowler, Noll and Vo). It is not safe against attackers.
+//! The FNV-1a hash function (Fowler, Noll and Vo). It is not cryptographically secure.
 
 const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 const PRIME: u64 = 0x0100_0000_01b3;

@@ -80,7 +80,7 @@ number_id!(
     PartitionEpoch(i32)
 );
 number_id!(
-    /// The Raft index of the last command that changed the metadata. 0 if there was no change yet.
+    /// The Raft index of the last command that changed the metadata. 0 if nothing has changed yet.
     MetadataVersion(u64)
 );
 number_id!(

@@ -15,7 +15,8 @@ pub const PARTITIONS_PER_TOPIC_MAX: usize = 10_000;
 pub const PARTITIONS_MAX: usize = 1_000_000;
 /// Maximum number of replicas of a partition.
 pub const REPLICATION_FACTOR_MAX: usize = 64;
-/// Maximum number of deleted topics that can be restored. Another one replaces the oldest.
+/// Maximum number of deleted topics that can be restored. Beyond this limit, the oldest one is
+/// purged.
 pub const DELETED_TOPICS_MAX: usize = 1_000;
 /// Maximum number of partitions of all deleted topics that can be restored.
 pub const DELETED_PARTITIONS_MAX: usize = 100_000;
@@ -71,7 +72,7 @@ pub const PRODUCER_ID_BLOCK_SIZE: i32 = 1_000;
 pub const REQUESTS_MAX: usize = 16_384;
 /// Maximum time for which a request is remembered, in ms.
 pub const REQUESTS_AGE_MS_MAX: u64 = 15 * 60 * 1_000;
-/// Maximum number of partitions in all remembered results. Limits the memory for them.
+/// Maximum number of partitions in all remembered results. This bounds their memory usage.
 pub const REQUESTS_PARTITIONS_MAX: usize = 250_000;
 
 // --- Change log ---

@@ -55,7 +55,7 @@ pub struct Listener {
 /// The text is not the name or the address of a listener.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidListener {
-    /// The name is empty, too long, or has other characters.
+    /// The name is empty, too long, or contains invalid characters.
     #[error(
         "a listener name must consist of 1 to {LISTENER_NAME_LENGTH_MAX} characters from a-z A-Z 0-9 . _ -"
     )]
@@ -66,7 +66,7 @@ pub enum InvalidListener {
 }
 
 impl ListenerName {
-    /// The name of the only Kafka listener of a broker that has no other name for it.
+    /// The default name for a broker's only Kafka listener.
     pub const PLAINTEXT: Self = Self(Cow::Borrowed("PLAINTEXT"));
 
     /// The name of the REST API in client sessions.

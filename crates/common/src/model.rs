@@ -113,13 +113,13 @@ pub struct Reassignment {
 }
 
 impl Partition {
-    /// Returns the number of replicas, without those that a reassignment adds.
+    /// Returns the number of replicas, excluding those that a reassignment is adding.
     pub fn settled_replicas(&self) -> usize {
         let adding = self.reassignment.as_ref().map_or(0, |moving| moving.adding.len());
         self.replicas.len().saturating_sub(adding)
     }
 
-    /// Returns the minimum size of the ISR with which the high watermark advances:
+    /// Returns the minimum ISR size that allows the high watermark to advance:
     /// `min.insync.replicas` of the topic, but at most the number of settled replicas.
     pub fn min_isr(&self, min_insync: MinInsyncReplicas) -> usize {
         let settled = self.settled_replicas();

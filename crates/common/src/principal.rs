@@ -52,7 +52,7 @@ impl PrincipalName {
         Self("User:ANONYMOUS".into())
     }
 
-    /// Returns the principal of a user, whose name has no type: `alice`.
+    /// Returns the principal for a user name without a type prefix, such as `alice`.
     ///
     /// # Errors
     /// Returns [`InvalidPrincipalName`].

@@ -1,12 +1,12 @@
-//! The random number generator SplitMix64 (Steele, Lea and Flood, 2014). It is small and takes a
-//! seed. Its numbers can be predicted.
+//! The SplitMix64 random number generator (Steele, Lea and Flood, 2014). It is small and seedable,
+//! but not cryptographically secure.
 
 /// A generator of random numbers. The same seed produces the same numbers.
 #[derive(Debug, Clone)]
 pub struct SplitMix64(u64);
 
 impl SplitMix64 {
-    /// The difference between the seeds of a generator before and after a number.
+    /// The amount by which the generator's state advances with each number.
     pub const INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
 
     /// Creates a generator.

@@ -84,7 +84,7 @@ impl TopicName {
         &self.0
     }
 
-    /// Whether the topic is internal. Clients can neither create, nor change, nor delete it.
+    /// Whether the topic is internal. Clients cannot create, change or delete it.
     pub fn is_internal(&self) -> bool {
         INTERNAL_TOPICS.contains(&self.as_str())
     }
