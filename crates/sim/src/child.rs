@@ -1,4 +1,4 @@
-//! Runs each plan in a process of its own, because tokio and `std` keep random state per process.
+//! Runs each plan in a separate process, because tokio and `std` keep random state per process.
 
 use std::{
     env, fs,
@@ -20,10 +20,11 @@ use crate::{
     simulation::{self, PROGRESS},
 };
 
-/// The longest time for one simulated second. A process that never waits stops the simulated time.
+/// The maximum real time that one simulated second may take. A process that never yields stalls the
+/// simulated clock.
 const STANDSTILL_MAX: Duration = Duration::from_secs(300);
 
-/// The pause between two checks whether a process has ended.
+/// The interval at which to check whether a process has exited.
 const CHECK_PAUSE: Duration = Duration::from_millis(10);
 
 /// The file with the report, in the directory of the process. A panic message can be too long for a
@@ -33,13 +34,13 @@ const REPORT: &str = "report.json";
 /// A file system in memory. Brokers sync their small files, which takes milliseconds on a disk.
 const MEMORY: &str = "/dev/shm";
 
-/// The memory for the stack of a simulation. All hosts share it.
+/// The stack size of a simulation. All hosts share this stack.
 const STACK_BYTES: usize = 32 * 1024 * 1024;
 
 /// How plans are run.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Runner {
-    /// A known bug that all servers and clients have.
+    /// A known bug to inject into all servers and clients.
     pub(crate) mutant: Option<Mutant>,
     /// Whether the process writes logs.
     pub(crate) log: Option<LevelFilter>,

@@ -7,13 +7,13 @@ use settings::services_json::{BrokerEntry, ClusterConfig};
 
 use crate::plan::Plan;
 
-/// The machine of all clients.
+/// The machine on which all clients run.
 pub(crate) const CLIENTS: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 1);
 
-/// The port of the REST API of each server.
+/// The port of each server's REST API.
 const PORT: u16 = 9091;
 
-/// The port for Kafka clients of each broker.
+/// The port on which each broker serves Kafka clients.
 const KAFKA_PORT: u16 = 9092;
 
 /// Returns the address of the server with this id.

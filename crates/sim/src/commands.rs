@@ -28,7 +28,7 @@ const PLANS: &str = "target/sim";
 /// The duration of a search in seconds.
 const SEARCH_SECONDS: u64 = 100;
 
-/// The duration of the search each night in seconds. The mutants need additional time.
+/// The duration of the nightly search, in seconds. The mutants take additional time.
 const NIGHTLY_SECONDS: u64 = 4 * 60 * 60;
 
 /// Runs the command that the arguments select. A failed run is an error.
@@ -75,7 +75,7 @@ fn read_plan(path: &Path) -> Result<Plan, String> {
     serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Returns a number that differs in each run. `getrandom` would always return the same.
+/// Returns a number that differs in each run. `getrandom` would always return the same value.
 fn random_seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     (u64::from(now.subsec_nanos()) ^ (now.as_secs() << 8)) & 0xffff_ffff
@@ -131,7 +131,7 @@ fn print_run(plan: &Plan, report: &Report) {
     println!("seed {} ({}, {simulated_ms} ms in {cpu_ms} ms): {result}", plan.seed, plan.kind());
 }
 
-/// Runs all tests of a night, also after a failure.
+/// Runs all nightly tests, even after a failure.
 fn run_nightly(args: &Args, runner: Runner, jobs: usize) -> Result<(), String> {
     let searched = search_and_print(args, runner, jobs).and_then(|missing| {
         if missing.is_empty() { Ok(()) } else { Err(format!("no run has reached {missing:?}")) }
@@ -166,15 +166,15 @@ fn finish(args: &Args, runner: Runner, plan: Plan, report: &Report, replay: &str
     Err(format!("reproduce in {commit}: {command} {replay}{repeat}{mutant}"))
 }
 
-/// Returns the command that builds and runs this program. Cargo's profile `dev` has the directory
-/// `debug`.
+/// Returns the command that builds and runs this program. Cargo's `dev` profile builds into the
+/// `debug` directory.
 fn command() -> &'static str {
     let program = env::current_exe().unwrap_or_default();
     let is_dev = program.parent().is_some_and(|directory| directory.ends_with("debug"));
     if is_dev { "cargo xtask sim --profile dev" } else { "cargo xtask sim" }
 }
 
-/// Returns the commit of the source code. The suffix `-dirty` indicates other changes.
+/// Returns the commit of the source code. The suffix `-dirty` indicates uncommitted changes.
 fn commit() -> String {
     let described = Command::new("git").args(["describe", "--always", "--dirty", "--exclude", "*"]).output();
     let commit = described.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());

@@ -21,7 +21,7 @@ use tracing_subscriber::{
 
 use crate::triggers::Logged;
 
-/// The log events of situations that many runs together must reach.
+/// The log events of rare situations. Each must be reached by at least one run of a long search.
 const RARE: [&str; 11] = [
     "broker.data_lost",
     "broker.silent",

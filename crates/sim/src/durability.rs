@@ -1,7 +1,7 @@
 //! Checks where acknowledged records are stored.
 //!
-//! Clients notice a record with too few copies only if further faults destroy them in time. The
-//! disks show it at once.
+//! Clients notice a record with too few copies only if further faults happen to destroy those
+//! copies. Inspecting the disks reveals it immediately.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -87,7 +87,8 @@ impl SyncedRecords {
             synced.map(|copy| copy.broker).collect::<BTreeSet<u16>>().len()
         };
         let record = || format!("offset {offset} of partition {partition} was acknowledged at {at_ms} ms");
-        // Copies on lost disks count, so the batch of an earlier leader can also have enough.
+        // Copies on lost disks count, so the batch of an earlier leader can also have enough
+        // copies.
         let replicated = kept().filter(|copy| brokers(copy.batch) >= MIN_INSYNC_REPLICAS);
         let Some(committed) = replicated.max_by_key(|copy| copy.batch) else {
             return Err(format!("{}, but too few brokers had synced it: {all:?}", record()));

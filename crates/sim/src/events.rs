@@ -32,7 +32,7 @@ impl EventHash {
 /// Something that happened in a run.
 #[derive(Debug)]
 pub(crate) struct Event {
-    /// Each run of a plan has the same text.
+    /// The text is the same in every run of a plan.
     text: String,
     /// An error message. It can contain temporary paths and process ids, which differ in each run.
     reason: Option<String>,

@@ -19,13 +19,13 @@ const COPIES: &str = "copies";
 /// The longest pause between two changes of the members.
 const CHANGE_PAUSE_MS: u64 = 1_000;
 
-/// The time that the clients have for each of their last steps.
+/// The time limit for each of the clients' final steps.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// The number of consumer groups of a run.
 pub(crate) const GROUPS: usize = 2;
 
-/// Reads the records in a consumer group whose members change until the repair.
+/// Reads the records in a consumer group whose members change until the faults are repaired.
 pub(crate) async fn consume(metadata: MetadataClient, brokers: Vec<u16>, history: History) {
     create_topic(&metadata, TOPIC).await;
     let mut group = GroupWorkload::start(kafka_addresses(&brokers), TOPIC, PARTITIONS.into());

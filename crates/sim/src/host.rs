@@ -34,7 +34,7 @@ struct Environment {
     address: Ipv4Addr,
     network: Arc<Network>,
     now_ms: AtomicU64,
-    /// The error of the wall clock.
+    /// The skew of the wall clock.
     clock_error_ms: AtomicI64,
 }
 
@@ -96,7 +96,7 @@ impl Host {
     /// Returns an error if the machine that runs the simulation has no resources.
     pub(crate) fn start(&mut self, main: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         self.kill();
-        // Without I/O, so that a real socket causes a panic.
+        // I/O is disabled, so that using a real socket causes a panic.
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build()?;
         let started = self.run(|| {
             runtime.spawn(main);

@@ -1,5 +1,5 @@
-//! A client that sends requests in the name of servers, with absurd numbers. They must have no
-//! effect, which the other clients and the invariants show.
+//! A client that impersonates servers and sends requests with absurd numbers. The other clients and
+//! the invariants verify that these requests have no effect.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::cluster::url;
 /// The longest pause between two requests.
 const PAUSE_MS: u64 = 500;
 
-/// The time after which a request without a response ends.
+/// The timeout for a request.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A metadata node that does not exist.
@@ -23,7 +23,7 @@ const UNKNOWN_NODE: u64 = 77;
 /// A database that does not exist.
 const UNKNOWN_DATABASE: &str = "00000000-0000-0000-0000-000000000000";
 
-/// A URL that no server has.
+/// A URL that belongs to no server.
 const UNKNOWN_URL: &str = "http://10.0.9.9:9091";
 
 /// Sends requests to these metadata nodes and brokers until the process ends.
@@ -55,7 +55,7 @@ fn push(broker: u16, number: u64) -> HttpRequest {
     HttpRequest::post_json(format!("{}{}", url(broker), paths::STORAGE_METADATA), &push)
 }
 
-/// Requests the vote of a metadata node for an unknown one.
+/// Asks a metadata node to vote for an unknown node.
 fn vote(cluster_id: &ClusterId, node: u16, number: u64) -> HttpRequest {
     let header = json!({
         "version": 1, "clusterId": cluster_id, "from": UNKNOWN_NODE, "storageId": UNKNOWN_DATABASE,

@@ -25,7 +25,7 @@ pub(crate) fn set_source(now_ms: u64, host: Ipv4Addr) {
     HOST.store(host.to_bits(), Ordering::Relaxed);
 }
 
-/// The time and the host in place of the time of the machine.
+/// Writes the simulated time and the host instead of the real time.
 struct Source;
 
 impl FormatTime for Source {

@@ -16,7 +16,7 @@ use crate::{
     servers::{DiskContent, Server, ServerMain},
 };
 
-/// The time after which a supervisor restarts a process that has ended.
+/// The delay before a supervisor restarts a process that has exited.
 const RESTART_PAUSE_MS: u64 = 500;
 
 /// A machine with one server of the cluster.
@@ -26,10 +26,10 @@ pub(crate) struct Machine {
     pub(crate) server: Server,
     network: Arc<Network>,
     process: Process,
-    /// When the process starts again, if it does not run.
+    /// The time at which the process restarts, if it is not running.
     start_at_ms: u64,
     paused_until_ms: u64,
-    /// The end of the time in which a metadata node has another database, if there is one.
+    /// The time until which a metadata node uses a substitute database, if it does.
     other_database_until_ms: Option<u64>,
 }
 
@@ -156,7 +156,7 @@ impl Machine {
         self.start_at_ms = now_ms + for_ms;
     }
 
-    /// Requests a graceful shutdown. The server then starts again.
+    /// Requests a graceful shutdown. The server restarts afterwards.
     pub(crate) fn shut_down(&mut self) {
         let probe = self.process.report().probe.take();
         self.host.run(|| {

@@ -1,4 +1,4 @@
-//! Detects panics. tokio catches those of tasks, so a run would otherwise continue.
+//! Detects panics. tokio catches panics in tasks, so a run would otherwise continue.
 
 use std::{
     panic,

@@ -31,7 +31,7 @@ pub(crate) struct Plan {
     pub(crate) groups: bool,
     /// Whether a share group reads the records over REST. Needs brokers.
     pub(crate) share_group: bool,
-    /// Whether a client sends requests in the name of servers.
+    /// Whether a client sends requests that impersonate servers.
     pub(crate) intruder: bool,
     /// The number of clients that write.
     pub(crate) writers: u16,
@@ -41,27 +41,27 @@ pub(crate) struct Plan {
     pub(crate) pause_ms: u64,
     /// The pause of a producer between two records of a partition.
     pub(crate) record_pause_ms: u64,
-    /// The time with faults. Then everything is repaired.
+    /// The duration of the fault phase. Afterwards, everything is repaired.
     pub(crate) duration_ms: u64,
     /// The shortest and the longest latency of the network.
     pub(crate) latency_ms: (u64, u64),
     /// The longest time until a process notices that a socket is ready.
     pub(crate) wakeup_delay_ms: u64,
-    /// The duration of a commit of the databases.
+    /// The duration of a database commit.
     pub(crate) commit_ms: u64,
     /// The number of log entries between two snapshots.
     pub(crate) snapshot_entries: u64,
-    /// The time after which a broker without heartbeats is OFFLINE.
+    /// The broker session timeout. A broker that sends no heartbeat for this long becomes OFFLINE.
     pub(crate) session_ms: u64,
-    /// The time after which a follower that lags leaves the ISR.
+    /// The maximum time that a follower can lag before it is removed from the ISR.
     pub(crate) replica_lag_ms: u64,
     /// The interval at which partitions return to their preferred leaders.
     pub(crate) leader_rebalance_ms: u64,
     /// The number of fetch sessions that a broker keeps.
     pub(crate) fetch_sessions: u32,
-    /// The rare events that occur often.
+    /// The normally rare events that this run triggers often.
     pub(crate) fault_points: Vec<FaultPoint>,
-    /// The faults in the order of their time.
+    /// The faults in chronological order.
     pub(crate) faults: Vec<PlannedFault>,
     /// The faults that follow an event.
     pub(crate) triggered_faults: Vec<TriggeredFault>,
@@ -100,7 +100,7 @@ pub(crate) struct PlannedFault {
 pub(crate) enum Fault {
     /// The process ends, as by SIGKILL, and starts again.
     Crash { for_ms: u64 },
-    /// The machine loses its power. Its peers receive no message about that.
+    /// The machine loses power. Its peers are not notified.
     PowerCut { for_ms: u64 },
     /// The process shuts down gracefully and starts again.
     Restart,
@@ -116,7 +116,7 @@ pub(crate) enum Fault {
     Mute { for_ms: u64 },
     /// The server and another one cannot reach each other.
     Separate { other: u16, for_ms: u64 },
-    /// Data of the server arrives later.
+    /// Data from the server is delayed.
     Delay { latency_ms: u64, for_ms: u64 },
     /// All connections of the server break.
     ResetConnections,

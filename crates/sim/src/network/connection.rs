@@ -79,7 +79,7 @@ pub(super) struct End {
     pub(super) is_established: bool,
     /// Whether a process uses this end, or can still accept it.
     pub(super) is_open: bool,
-    /// Whether this end disappeared without a message to the other one.
+    /// Whether this end disappeared without notifying the other one.
     pub(super) is_lost: bool,
     /// Whether this end sends no more data.
     has_shut_down: bool,
@@ -88,7 +88,7 @@ pub(super) struct End {
     error: Option<io::ErrorKind>,
     reader: Option<Waker>,
     writer: Option<Waker>,
-    /// The time after which an unreachable peer breaks the connection.
+    /// The connection breaks if the peer is unreachable for this long.
     pub(super) keepalive_ms: Option<u64>,
     unreachable_since_ms: Option<u64>,
 }

@@ -7,13 +7,13 @@ use fastrand::Rng;
 /// The direction from one host to another.
 type Link = (Ipv4Addr, Ipv4Addr);
 
-/// The state of all links. Faults end by themselves at a given time.
+/// The state of all links. Faults end automatically at a given time.
 #[derive(Debug)]
 pub(super) struct Links {
     latency_ms: RangeInclusive<u64>,
-    /// Links that hold all data, with the end of this fault.
+    /// Links that hold back all data, with the time at which the fault ends.
     blocked: BTreeMap<Link, u64>,
-    /// Additional latencies, with the end of this fault.
+    /// Additional latencies, with the time at which the fault ends.
     slow: BTreeMap<Link, (u64, u64)>,
     random: Rng,
 }

@@ -74,7 +74,7 @@ impl Network {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes some tasks up to this time after their sockets have become ready.
+    /// Delays some wakeups by up to this time after their sockets have become ready.
     pub(crate) fn delay_wakeups(&self, delay_max_ms: u64, random: Rng) {
         self.state().wakeups = Wakeups::new(delay_max_ms, random);
     }
@@ -91,7 +91,7 @@ impl Network {
         self.state().hash.value()
     }
 
-    /// Holds all data from one host to another until this time.
+    /// Holds back all data from one host to another until this time.
     pub(crate) fn block(&self, from: Ipv4Addr, to: Ipv4Addr, until_ms: u64) {
         self.state().links.block((from, to), until_ms);
     }
@@ -106,7 +106,7 @@ impl Network {
         self.state().links.repair();
     }
 
-    /// Breaks all connections of a host, as a firewall does that loses its state.
+    /// Breaks all connections of a host, like a firewall that loses its state.
     pub(crate) fn reset_connections(&self, host: Ipv4Addr) {
         let mut wakers = Vec::new();
         for connection in self.state().connections.values_mut() {
@@ -120,7 +120,7 @@ impl Network {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Cuts the power of a host. Its peers receive no message about that.
+    /// Cuts the power to a host. Its peers are not notified.
     pub(crate) fn power_off(&self, host: Ipv4Addr) {
         let mut state = self.state();
         state.off.insert(host);

@@ -6,7 +6,7 @@ use std::task::Waker;
 
 use fastrand::Rng;
 
-/// One in this number of wakeups is late.
+/// One in this many wakeups is delayed.
 const WAKEUPS_PER_DELAY: u8 = 4;
 
 /// The tasks that are not woken yet, although their sockets are ready.
