@@ -173,7 +173,7 @@ const TRIGGERED_FAULTS: &[MakeFault] = &[
     |random, _| Fault::SeparateFromServers { for_ms: random.u64(500..=4_000) },
 ];
 
-/// Returns a random time. Short ones are as frequent as long ones.
+/// Returns a random duration. Short durations are as likely as long ones.
 fn duration(random: &mut Rng, range: RangeInclusive<u64>) -> u64 {
     let longest = random.u64(range.clone());
     random.u64(*range.start()..=longest)
@@ -185,8 +185,8 @@ impl Fault {
         matches!(self, Self::SlowDisk { .. } | Self::LostDatabase { .. })
     }
 
-    /// Whether brokers find a controller within their session, although a metadata node has this
-    /// fault.
+    /// Whether brokers can still find a controller before their sessions expire while a metadata
+    /// node has this fault.
     fn keeps_sessions(self) -> bool {
         matches!(self, Self::Crash { .. } | Self::Restart | Self::SlowDisk { .. } | Self::MoveClock { .. })
     }
@@ -254,7 +254,7 @@ impl Plan {
         faults.any(|planned| matches!(planned.fault, Fault::OldDisk { .. }))
     }
 
-    /// Whether a broker loses its power, and with it the data that was not synced.
+    /// Whether a broker loses power, and with it the data that was not synced.
     pub(crate) fn cuts_power_of_broker(&self) -> bool {
         let mut faults = self.faults.iter().filter(|planned| planned.server > self.nodes);
         faults.any(|planned| matches!(planned.fault, Fault::PowerCut { .. }))
@@ -266,10 +266,10 @@ impl Plan {
         let brokers = random.choice([0, 3]).unwrap_or(0);
         let nodes = if brokers == 0 && random.u8(0..3) == 0 { 5 } else { 3 };
         let fastest_ms = random.u64(1..=3);
-        // A snapshot contains all recent requests. With fast clients, frequent ones would take most
-        // of the time of a run.
+        // A snapshot contains all recent requests. With fast clients, frequent snapshots would
+        // dominate the run time.
         let (fast, medium, slow) = ((1, 500), (20, 100), (200, 20));
-        // A run needs time for each request. Many short runs find more bugs than a few long ones.
+        // Each request adds to the run time. Many short runs find more bugs than a few long ones.
         let loads = if brokers > 0 { vec![slow] } else { vec![fast, medium, medium, slow, slow, slow] };
         let (pause_ms, few_entries) = random.choice(loads).unwrap_or(slow);
         let mut plan = Self {
@@ -315,7 +315,8 @@ impl Plan {
             .filter(|make| !are_brokers_steady || make(&mut Rng::with_seed(0), servers).keeps_sessions());
         let kinds = random.usize(1..=5);
         let kinds = random.choose_multiple(possible, kinds);
-        // If all faults affect metadata nodes, frequent ones would prevent each election.
+        // If all faults affect metadata nodes, frequent faults would prevent any election from
+        // completing.
         let shortest_pause_ms = if are_brokers_steady { 500 } else { 100 };
         let pause_ms = random.choice([shortest_pause_ms, 1_000, 4_000]).unwrap_or(1_000);
         // The cluster first elects a leader, which raises the feature level.
@@ -339,7 +340,7 @@ impl Plan {
             let fault = Fault::EmptyDatabase { for_ms: duration(random, 100..=5_000) };
             self.faults.push(PlannedFault { at_ms, server: random.u16(1..=self.nodes), fault });
         }
-        // A second one could have the last copy of a record.
+        // A second replaced disk could hold the last copy of a record.
         if let Some(server) = random.choice(&brokers).copied().filter(|_| random.u8(0..4) == 0) {
             let (at_ms, for_ms) = (random.u64(2_000..self.duration_ms), duration(random, 1..=3_000));
             let fault = if random.bool() { Fault::LostDisk { for_ms } } else { Fault::OldDisk { for_ms } };
@@ -372,8 +373,8 @@ impl Plan {
         }
     }
 
-    /// Adds a power failure of these servers at the same time. Only data that was synced survives
-    /// it on all replicas.
+    /// Adds a simultaneous power failure of these servers. Only data that was synced survives it on
+    /// all replicas.
     fn cut_power_of_all(&mut self, random: &mut Rng, servers: &[u16]) {
         let at_ms = random.u64(5_000..self.duration_ms);
         for server in servers {
@@ -383,7 +384,7 @@ impl Plan {
     }
 }
 
-/// Returns the longest time before `end_ms` without one of these faults.
+/// Returns the longest period before `end_ms` in which none of these faults is active.
 pub(crate) fn longest_calm_ms(faults: &[PlannedFault], end_ms: u64) -> u64 {
     let (mut longest_ms, mut calm_from_ms) = (0, 0);
     for PlannedFault { at_ms, fault, .. } in faults {
@@ -393,7 +394,7 @@ pub(crate) fn longest_calm_ms(faults: &[PlannedFault], end_ms: u64) -> u64 {
     longest_ms.max(end_ms.saturating_sub(calm_from_ms))
 }
 
-/// Returns one of the independent sequences of random numbers of a seed.
+/// Returns one of the independent random number streams that are derived from a seed.
 pub(crate) fn stream(seed: u64, number: u64) -> Rng {
     (0..number).fold(Rng::with_seed(seed), |mut previous, _| Rng::with_seed(previous.u64(..)))
 }

@@ -26,7 +26,7 @@ pub(crate) const MIN_INSYNC_REPLICAS: usize = 2;
 /// The pause between two attempts to create a topic.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The time that the clients have for a step after the repair.
+/// The time limit for each client step after the repair.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// Writes and reads records until the last phase, and then accounts for each of them. Each producer

@@ -18,7 +18,7 @@ pub(crate) struct Report {
     pub(crate) reads: u64,
     /// Acknowledged records.
     pub(crate) records: usize,
-    /// Those that were acknowledged before the repair.
+    /// The number of records that were acknowledged before the repair.
     pub(crate) records_during_faults: usize,
     pub(crate) elections: usize,
     /// The rare situations that the run has reached.
@@ -35,7 +35,7 @@ pub(crate) struct Failure {
     pub(crate) message: String,
 }
 
-/// The kind of a failure. Shrinking a plan keeps it.
+/// The kind of a failure. Shrinking a plan preserves the kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum FailureKind {
@@ -43,7 +43,7 @@ pub(crate) enum FailureKind {
     WrongResponse,
     /// Nodes contradict each other.
     Inconsistent,
-    /// A process ended without a reason.
+    /// A process exited unexpectedly.
     Ended,
     /// Code has panicked.
     Panic,
@@ -53,7 +53,7 @@ pub(crate) enum FailureKind {
     Vacuous,
     /// Two runs of the plan had different events.
     NotReproducible,
-    /// The process of the simulation ended or did not end in time.
+    /// The simulation process exited prematurely or timed out.
     Simulator,
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Search {
     pub(crate) repeats_first: bool,
     /// Whether the search continues after a failure.
     pub(crate) keeps_going: bool,
-    /// The number of runs at the same time.
+    /// The number of concurrent runs.
     pub(crate) jobs: usize,
 }
 

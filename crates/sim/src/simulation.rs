@@ -34,7 +34,8 @@ const RECOVERY_MS: u64 = 30_000;
 /// A run with fewer acknowledged writes during the faults tests too little.
 const WRITES_MIN: u64 = 10;
 
-/// A cluster without a fault for this time must acknowledge records, even directly after its start.
+/// A cluster that is free of faults for this long must acknowledge records, even right after it
+/// starts.
 const CALM_MS: u64 = 10_000;
 
 /// The file with the simulated time in milliseconds, for a run that does not end.
@@ -80,7 +81,7 @@ struct Simulation<'a> {
     schedule: Schedule,
     /// The faults that have begun.
     applied_faults: Vec<PlannedFault>,
-    /// The number of faults of running servers.
+    /// The number of faults that hit a running server.
     effective_faults: usize,
 }
 
@@ -218,7 +219,7 @@ impl<'a> Simulation<'a> {
     /// Advances the cluster by 1 ms.
     fn step(&mut self) -> Result<(), Failure> {
         if self.now_ms.is_multiple_of(1_000) {
-            // Without this file, the run still has a result.
+            // A failure to write this file does not affect the result of the run.
             let _ = fs::write(self.directory.join(PROGRESS), self.now_ms.to_string());
         }
         logs::set_source(self.now_ms, Ipv4Addr::UNSPECIFIED);

@@ -1,4 +1,4 @@
-//! A client that creates topics while servers are away. After the repair, each topic must accept
+//! A client that creates topics while servers are down. After the repair, each topic must accept
 //! records.
 
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::{
     workload::{History, Phase},
 };
 
-/// The longest pause between two topics.
+/// The longest pause between creating two topics.
 const PAUSE_MS: u64 = 4_000;
 
-/// The time after which a record has failed.
+/// The timeout for writing a record.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// Creates topics until the repair, and then writes a record to each of them.

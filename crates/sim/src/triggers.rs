@@ -12,7 +12,7 @@ use crate::plan::{Fault, PlannedFault};
 /// The triggers that were logged since the last call of [`Logged::take`], one per bit.
 static LOGGED: AtomicU32 = AtomicU32::new(0);
 
-/// An event of a server after which a fault is dangerous.
+/// A server event after which a fault is especially dangerous.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Trigger {
@@ -53,7 +53,7 @@ impl Trigger {
     }
 }
 
-/// A fault of the first server that logs an event.
+/// A fault that hits the first server to log a given event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TriggeredFault {
     /// Earlier events have no effect.
@@ -85,7 +85,7 @@ impl Logged {
 /// The faults of a run that have not begun.
 #[derive(Debug)]
 pub(crate) struct Schedule {
-    /// In the order of their time.
+    /// Sorted by time.
     planned: Vec<PlannedFault>,
     triggered: Vec<TriggeredFault>,
 }

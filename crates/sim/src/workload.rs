@@ -109,7 +109,7 @@ impl History {
         self.state().violation.get_or_insert(violation);
     }
 
-    /// This number of records was acknowledged before the repair.
+    /// Records the number of records that were acknowledged before the repair.
     pub(crate) fn records_survived_faults(&self, acknowledged: usize) {
         self.state().progress.records_during_faults = acknowledged;
     }

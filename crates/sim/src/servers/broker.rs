@@ -54,7 +54,7 @@ pub(crate) struct BrokerServer {
     copy: Option<SimDisk>,
     /// Whether the disk was replaced.
     has_other_disk: bool,
-    /// The end of the time without disk space, if there is one.
+    /// The time until which the disk is full, if it is.
     full_until_ms: Option<u64>,
     /// Determines which data survives a power failure.
     random: Rng,
@@ -128,7 +128,7 @@ impl BrokerServer {
         self.disk = remaining;
     }
 
-    /// Whether the controllers can refuse the current process, because its disk is another one.
+    /// Whether the controllers can refuse the current process, because its disk was replaced.
     pub(super) fn may_fail(&self) -> bool {
         self.has_other_disk
     }
@@ -187,7 +187,7 @@ fn remove_directory(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Copies a directory and everything in it. The copy of a missing one is empty.
+/// Copies a directory and everything in it. A missing directory yields an empty copy.
 fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     if !from.exists() {

@@ -16,7 +16,7 @@ pub(crate) struct MetadataServer {
     /// The end of a fault, if there is one.
     slow_until_ms: Option<u64>,
     failed_until_ms: Option<u64>,
-    /// The node's own database while it has another one.
+    /// The node's own database, kept here while the node uses a substitute.
     own_database: Option<MemoryDatabase>,
     /// Whether the database had a fault since the start of the process.
     may_fail: bool,
@@ -44,7 +44,7 @@ impl MetadataServer {
     }
 
     pub(super) fn start(&mut self, process: Process) -> ServerMain {
-        // The node refuses to work with another database.
+        // The node refuses to run with a substitute database.
         self.may_fail = self.failed_until_ms.is_some() || self.own_database.is_some();
         let tasks = process.tasks.clone();
         self.options.clone().run(tasks, move |probe| process.observe(probe))

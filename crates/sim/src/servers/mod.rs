@@ -15,7 +15,7 @@ use crate::machine::Process;
 /// The main function of a process.
 pub(crate) type ServerMain = std::pin::Pin<Box<dyn Future<Output = Result<(), StartError>> + Send>>;
 
-/// The content of the disk that replaces another one.
+/// The contents of a replacement disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DiskContent {
     Empty,
@@ -78,7 +78,7 @@ impl Server {
         }
     }
 
-    /// Replaces the disk of a broker that does not run.
+    /// Replaces the disk of a stopped broker.
     ///
     /// # Errors
     /// Returns an error if its small files cannot be replaced.
@@ -90,14 +90,14 @@ impl Server {
         }
     }
 
-    /// Gives a metadata node that does not run an empty database.
+    /// Gives a stopped metadata node an empty database.
     pub(crate) fn replace_database(&mut self) {
         if let Self::Metadata(server) = self {
             server.replace_database();
         }
     }
 
-    /// Returns its own database to a metadata node that does not run.
+    /// Gives a stopped metadata node its own database back.
     pub(crate) fn return_database(&mut self) {
         if let Self::Metadata(server) = self {
             server.return_database();

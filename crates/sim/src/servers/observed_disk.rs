@@ -13,7 +13,7 @@ use record_batch::{BatchHeader, HEADER_BYTES};
 
 use crate::{durability::SyncedRecords, records::TOPIC};
 
-/// The synced batches of each segment, with the position of their ends.
+/// The synced batches of each segment, with their end positions.
 type Segments = BTreeMap<PathBuf, Vec<(u64, BatchHeader)>>;
 
 /// The synced batches of the topic [`TOPIC`] on the disk of a broker. Clones share them.
