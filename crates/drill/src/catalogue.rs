@@ -124,7 +124,7 @@ pub enum Drill {
     Upgrade,
 }
 
-/// The extent of a drill.
+/// The options that control the length and load of a drill.
 #[derive(Debug, Clone, Copy)]
 pub struct DrillOptions {
     /// Number of runs, or of faults if the drill is one long run.
@@ -140,7 +140,7 @@ pub struct DrillOptions {
 }
 
 impl DrillOptions {
-    /// This number of runs, with defaults for everything else.
+    /// Returns options for this number of runs, with defaults for everything else.
     pub fn times(times: usize) -> Self {
         let (storm, soak, upgrade) =
             (StormOptions::default(), SoakOptions::default(), UpgradeOptions::default());
@@ -154,7 +154,7 @@ impl Drill {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Its description, one line.
+    /// The drill's one-line description.
     pub fn description(self) -> String {
         let value = self.to_possible_value();
         value.and_then(|value| value.get_help().map(ToString::to_string)).unwrap_or_default()
@@ -172,7 +172,7 @@ impl Drill {
         matches!(self, Self::KillUploader | Self::StoreOutage | Self::DiskLost)
     }
 
-    /// Adds everything to a temporary cluster that the drill needs.
+    /// Adds everything that the drill requires to a temporary cluster's specification.
     pub fn configure(self, spec: &mut ClusterSpec) {
         spec.fault_proxies = self.needs_fault_proxies();
         spec.skewed_clocks = self.needs_skewed_clocks();
@@ -205,7 +205,8 @@ impl Drill {
         )
     }
 
-    /// Broker settings that it needs, as `name=value`, without those for the object store.
+    /// The broker settings that the drill requires, as `name=value`, excluding those for the object
+    /// store.
     pub fn broker_settings(self) -> Vec<String> {
         match self {
             Self::RebalanceStorm | Self::Upgrade => rebalance_storm::broker_settings(),
@@ -215,7 +216,7 @@ impl Drill {
         }
     }
 
-    /// Timings of the brokers that it needs; `None` for the defaults.
+    /// The broker timings that the drill requires; `None` for the defaults.
     pub fn broker_timings(self) -> Option<BrokerTimings> {
         (self == Self::RebalanceStorm).then(rebalance_storm::broker_timings)
     }
@@ -275,8 +276,8 @@ impl Drill {
         )
     }
 
-    /// Runs the drill on a cluster. An error of the cluster results in the verdict FAIL, not in an
-    /// error.
+    /// Runs the drill on a cluster. A cluster error results in the verdict FAIL and is not returned
+    /// as an error.
     ///
     /// The future is boxed, so that drills are compiled in this crate and not in the program.
     ///

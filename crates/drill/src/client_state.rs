@@ -34,7 +34,7 @@ pub(crate) struct ClientState<T, H> {
     pub(crate) target: T,
     phase: AtomicU8,
     history: Mutex<H>,
-    /// Errors that a retry cannot solve.
+    /// Errors that a retry cannot resolve.
     errors: Mutex<Vec<String>>,
 }
 
@@ -75,8 +75,8 @@ impl<T, H: Default> ClientState<T, H> {
     }
 }
 
-/// Waits until no work is left, or until its amount has not decreased for a long time. The checker
-/// of the history then describes the rest.
+/// Waits until no work is left, or until the backlog has not shrunk for a long time. The history
+/// checker then reports the remaining work.
 ///
 /// # Errors
 /// Returns an error if `count_left` fails.

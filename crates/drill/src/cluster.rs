@@ -1,4 +1,4 @@
-//! The cluster under test and the faults for it.
+//! The cluster under test, and the faults that can be injected into it.
 
 use std::{
     path::{Path, PathBuf},
@@ -185,7 +185,7 @@ impl DrillCluster {
         }
     }
 
-    /// Sets the program with which a process of a temporary cluster starts the next time.
+    /// Sets the program that a process of a temporary cluster runs at its next start.
     pub(crate) fn set_program(&mut self, name: &str, program: &Path) -> Result<(), DrillError> {
         self.program()?;
         if let Self::Temporary { cluster, .. } = self {
@@ -306,7 +306,7 @@ impl DrillCluster {
         }
     }
 
-    /// Processes of a temporary cluster that ended without a request, with their exit status.
+    /// Processes of a temporary cluster that exited unexpectedly, with their exit status.
     pub(crate) fn take_exited(&mut self) -> Vec<(String, String)> {
         match self {
             Self::Temporary { cluster, .. } => {

@@ -1,4 +1,4 @@
-//! The error of drills and benchmarks that cannot run to their end.
+//! The error type for drills and benchmarks that cannot run to completion.
 
 use std::{fmt, io};
 
@@ -9,13 +9,13 @@ use thiserror::Error;
 /// Why a drill or a benchmark has no result. A violated guarantee is not an error but a verdict.
 #[derive(Debug, Error)]
 pub enum DrillError {
-    /// The arguments or the cluster do not fit this drill.
+    /// The arguments or the cluster are not suitable for this drill.
     #[error("{0}")]
     Usage(String),
     /// A step of the drill failed, for example because a process did not start.
     #[error("{0}")]
     Failed(String),
-    /// A drill that provides the numbers of a benchmark found a violated guarantee.
+    /// A drill that provides the measurements for a benchmark found a violated guarantee.
     #[error("{0}")]
     Violation(String),
     /// A call to a metadata node failed.
@@ -30,7 +30,7 @@ pub enum DrillError {
     /// Records cannot be read.
     #[error(transparent)]
     Consume(#[from] ConsumeError),
-    /// A file or a socket failed.
+    /// A file or socket operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }

@@ -49,19 +49,19 @@ impl ObjectStore {
         self.replace_records(|next| symlink(&records, next))
     }
 
-    /// Lets all requests for copied records fail until the next [`start`](Self::start).
+    /// Makes all requests for copied records fail until the next [`start`](Self::start).
     pub(crate) fn interrupt(&self) -> io::Result<()> {
         self.replace_records(|next| fs::write(next, "the object store is not available\n"))
     }
 
-    /// Puts the file or link that `create` creates in the place of the copied records.
+    /// Replaces the copied records with the file or link that `create` creates.
     fn replace_records(&self, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
         let next = self.directory.with_extension("next");
         create(&next)?;
         fs::rename(&next, self.directory.join(RECORDS))
     }
 
-    /// Lists the log objects of a partition, also those that are being written.
+    /// Lists the log objects of a partition, including those that are being written.
     pub(crate) fn log_objects(&self, topic: TopicId, partition: PartitionId) -> io::Result<Vec<LogObject>> {
         let directory = self.directory.join(RECORDS).join(topic.to_string()).join(partition.to_string());
         let entries = match fs::read_dir(directory) {

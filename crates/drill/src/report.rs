@@ -19,7 +19,7 @@ pub use crate::{
 pub struct Report {
     /// Name of the drill.
     pub drill: String,
-    /// The cluster it ran on, in words.
+    /// A description of the cluster that the drill ran on.
     pub cluster: String,
     /// Number of runs, or of faults if the drill is one long run.
     pub times: usize,

@@ -1,4 +1,5 @@
-//! [`RestClient`]: sends a request to one random broker after the other until its result is known.
+//! [`RestClient`]: sends a request to randomly chosen brokers, one at a time, until its result is
+//! known.
 
 use std::{fmt, time::Duration};
 

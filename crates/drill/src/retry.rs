@@ -9,8 +9,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Repeats `check` until it succeeds. Returns its last error after `deadline`.
 ///
-/// Unlike that of `local_cluster::wait_for`, the future is `Send` if `check` borrows. Simulations
-/// need that.
+/// Unlike with `local_cluster::wait_for`, the future is `Send` even if `check` borrows. Simulations
+/// require this.
 pub(crate) async fn retry<T, E, F>(deadline: Duration, mut check: impl FnMut() -> F) -> Result<T, E>
 where
     F: Future<Output = Result<T, E>>,

@@ -37,7 +37,7 @@ pub(crate) struct Differences {
     pub(crate) lost: Vec<String>,
     /// Records that the copy has more than once.
     pub(crate) duplicated: Vec<String>,
-    /// Records with another timestamp or position, and records that only the copy has.
+    /// Records with a different timestamp or position, and records that only the copy has.
     pub(crate) changed: Vec<String>,
 }
 

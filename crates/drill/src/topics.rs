@@ -1,4 +1,5 @@
-//! The ends of topics, and the deletion of those of drills and benchmarks.
+//! Reading the end offsets of topics, and deleting the topics that drills and benchmarks have
+//! created.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,7 @@ pub(crate) async fn delete(client: &MetadataClient, name: &str) -> Result<(), Ca
 
 /// Deletes the records of the deleted topics that `is_own` selects by name.
 pub(crate) async fn purge(client: &MetadataClient, is_own: impl Fn(&str) -> bool) -> Result<(), CallError> {
-    // A cluster of an earlier release does not know this request, and keeps no records.
+    // A cluster of an earlier release does not support this request, and keeps no records.
     let Ok(deleted) = client.call(&api::deleted_topics()).await else { return Ok(()) };
     for DeletedTopic { topic, .. } in deleted {
         if is_own(topic.topic_name.as_str()) {

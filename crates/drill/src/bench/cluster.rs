@@ -36,7 +36,7 @@ pub struct BenchCluster {
 /// How brokers are killed and restarted.
 enum Processes {
     Temporary(Box<DrillCluster>),
-    /// A shell command that is called with `kill ID` and `start ID`.
+    /// A shell command that is called with `kill ID` or `start ID`.
     Hook(String),
     /// Brokers cannot be killed.
     Unmanaged,

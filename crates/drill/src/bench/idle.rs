@@ -13,8 +13,8 @@ use crate::{error::DrillError, progress::progress};
 /// How long the processes may take to become ready.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
 
-/// Pause between the start and the measurement, for first connections, first writes and first
-/// snapshots of caches.
+/// Warm-up time between the start and the measurement, which excludes initial connections, writes
+/// and cache snapshots.
 const WARM_UP: Duration = Duration::from_secs(3);
 
 const START_MS_GOAL: f64 = 2000.0;

@@ -1,5 +1,5 @@
-//! Benchmarks of the key-value store over REST, as a client sees it. Keys have 16 bytes and values
-//! have 256.
+//! Benchmarks of the key-value store over REST, as a client sees it. Keys are 16 bytes long and
+//! values 256 bytes.
 
 use std::time::{Duration, Instant};
 
@@ -250,7 +250,7 @@ impl KvBench {
         self.send(READERS, limit, get).await
     }
 
-    /// Measures whether changes of the metadata wait for those of the store.
+    /// Measures whether metadata changes are delayed by writes to the key-value store.
     async fn measure_metadata(&self) -> Result<Vec<Measurement>, DrillError> {
         let name = self.prefix.replace('/', "-topic");
         let topic = CreateTopicRequest {

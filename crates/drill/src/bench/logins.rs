@@ -55,7 +55,7 @@ pub fn measure(addresses: &[Address], options: LoginsOptions) -> Measuring<'_> {
         let login = transport::login_at(&first.host).map_err(DrillError::failed)?;
         let load =
             Arc::new(LoginLoad { login, keys: OnceLock::new(), left: AtomicU64::new(options.connections) });
-        // Shows invalid passwords, and derives the keys.
+        // The first connection detects an invalid password and derives the keys.
         load.connect(first).await?;
         let begun = Instant::now();
         let mut clients = JoinSet::new();
@@ -92,7 +92,7 @@ pub fn measure(addresses: &[Address], options: LoginsOptions) -> Measuring<'_> {
 struct LoginLoad {
     login: Option<&'static PasswordLogin>,
     keys: OnceLock<ClientKeys>,
-    /// The number of connections that no client has begun yet.
+    /// The number of connections that remain to be opened.
     left: AtomicU64,
 }
 
@@ -107,7 +107,7 @@ struct ClientResult {
 }
 
 impl LoginLoad {
-    /// Opens one connection after the other, until none is left.
+    /// Opens connections one at a time until none remain.
     async fn run_client(&self, address: &Address) -> Result<ClientResult, DrillError> {
         let mut result = ClientResult::default();
         let take = |left: u64| left.checked_sub(1);
@@ -160,7 +160,7 @@ impl LoginLoad {
     }
 }
 
-/// Sends a message of the login. Returns the response.
+/// Sends a login message and returns the response.
 async fn authenticate(stream: &mut Stream, message: Bytes) -> Result<Bytes, DrillError> {
     let response = call(stream, 1, &SaslAuthenticateRequest { auth_bytes: message }).await?;
     match response.error_code {

@@ -47,7 +47,7 @@ pub struct Measurement {
     /// Other counts, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub counts: BTreeMap<&'static str, u64>,
-    /// The goal of the project.
+    /// The project's target for this measurement.
     pub goal: &'static str,
 }
 
@@ -110,7 +110,7 @@ impl Measurement {
 /// The result of a benchmark.
 #[derive(Debug, Serialize)]
 pub struct Measurements {
-    /// The measured cluster, in words.
+    /// A description of the measured cluster.
     pub setting: String,
     /// All measurements.
     #[serde(rename = "figures")]

@@ -1,10 +1,10 @@
-//! The picture of a benchmark: one row for each measurement, on a logarithmic scale.
+//! The chart of a benchmark: one row per measurement, on a logarithmic scale.
 
 use std::fmt::Write as _;
 
 use super::{Measurement, Measurements};
 
-/// Width of the column with the names, of the plot, and of the column with the rates.
+/// The widths of the name column, the plot and the rate column.
 const WIDTHS: [f64; 3] = [410.0, 430.0, 120.0];
 
 /// Height of everything above the first row.
@@ -71,7 +71,7 @@ struct Scale {
 }
 
 impl Scale {
-    /// Selects the smallest scale with all latencies.
+    /// Selects the smallest scale that covers all latencies.
     fn new(measurements: &[Measurement]) -> Self {
         let latencies = measurements.iter().flat_map(|measurement| [measurement.p50_ms, measurement.max_ms]);
         let powers = latencies.filter(|ms| *ms > 0.0).map(f64::log10);

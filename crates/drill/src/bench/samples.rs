@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::Measurement;
 use crate::progress::progress;
 
-/// When a measurement has enough samples.
+/// The limits that determine when a measurement has enough samples.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SampleLimit {
     /// Maximum number of samples.

@@ -34,7 +34,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(5);
 /// How long to wait for records before the assignment is checked again.
 const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// The maximum number of fetched parts of partitions in a transaction.
+/// The maximum number of fetched partition chunks in a transaction.
 const PARTS_PER_TRANSACTION: usize = 8;
 
 /// How long a record is retried. After this time, the transaction is aborted.

@@ -40,8 +40,8 @@ const COPIERS: usize = 2;
 /// How long a broker may delay a fetch response.
 const FETCH_MAX_WAIT: Duration = Duration::from_millis(50);
 
-/// The coordinator aborts a transaction that is open for longer, for example that of a copier which
-/// cannot reach it. Other members then continue.
+/// The coordinator aborts a transaction that is open for longer, for example if the copier cannot
+/// reach it. Other members then continue.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A generation of the transaction protocol.
@@ -80,7 +80,7 @@ impl CopyProtocol {
     }
 }
 
-/// The topic of the records and that of their copies. They have the same partitions.
+/// The source topic and the topic for its copies. Both have the same partitions.
 #[derive(Debug, Clone)]
 pub(crate) struct CopiedTopics {
     pub(crate) input: String,
@@ -198,7 +198,7 @@ impl CopyGroup {
         Ok(committed.into_iter().map(|(partition, offset)| (partition.partition, offset)).collect())
     }
 
-    /// Returns the ends of the copies. Fails while a transaction is open.
+    /// Returns the end offsets of the output partitions. Fails while a transaction is open.
     async fn output_ends(&self) -> Result<BTreeMap<PartitionId, Offset>, String> {
         let cluster = self.connect();
         let ends = async |isolation| {

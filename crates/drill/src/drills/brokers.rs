@@ -1,4 +1,4 @@
-//! Drills with a broker, judged by the metadata.
+//! Drills that disrupt a broker and are evaluated against the metadata.
 
 use std::time::Instant;
 

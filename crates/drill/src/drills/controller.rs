@@ -1,4 +1,4 @@
-//! Drills with the controller: it is killed, paused, stopped, restarted or disconnected.
+//! Drills that kill, pause, stop, restart or disconnect the controller.
 
 use std::time::Instant;
 

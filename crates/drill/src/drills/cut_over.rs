@@ -26,14 +26,14 @@ use crate::{
 /// The name of the mirror.
 const MIRROR: &str = "drill";
 
-/// The number of offsets that the mirror may be behind while clients write.
+/// The maximum lag of the mirror while clients write, in offsets.
 const LAG_MAX: i64 = 1_000;
 
-/// Time for the start and the promotion of the mirror. A broker looks for new mirrors every few
+/// The time limit for starting and promoting the mirror. A broker looks for new mirrors every few
 /// seconds.
 const MIRROR_DEADLINE: Duration = Duration::from_secs(90);
 
-/// Time for which the source must not have received records before the promotion.
+/// How long the source must have been idle before the promotion.
 const QUIET: Duration = Duration::from_secs(1);
 
 /// Number of records that clients write to each partition in the other cluster.
@@ -97,7 +97,7 @@ async fn start_mirror(other: &Observer, old: &[Address], topic: &str) -> Result<
     Ok(mirror)
 }
 
-/// Waits until the mirror has almost all records, although clients write more.
+/// Waits until the mirror has nearly caught up while clients keep writing.
 async fn wait_until_copied(mirror: &Mirror) -> Result<(), DrillError> {
     let copied = wait_for("the mirror has almost all records", MIRROR_DEADLINE, async || {
         let status = MirrorStatus::read(mirror).await.map_err(|error| error.to_string())?;

@@ -25,10 +25,10 @@ const FAULT_MS_MAX: u64 = 5_000;
 #[derive(Debug, Clone, Copy)]
 enum BrokerFault {
     Kill,
-    /// Until the broker is OFFLINE.
+    /// Pauses the broker until it is OFFLINE.
     Pause,
     DisconnectFromPeers,
-    /// Until the broker is OFFLINE.
+    /// Disconnects the broker from the controllers until it is OFFLINE.
     DisconnectFromControllers,
 }
 
@@ -60,7 +60,7 @@ pub(crate) async fn copy(run: &mut DrillRun<'_>, faults: usize) -> Result<(), Dr
     Ok(())
 }
 
-/// Chooses the coordinator of a group in half of the cases, otherwise any broker.
+/// Chooses a group's coordinator half of the time, and any broker otherwise.
 async fn choose_victim(
     run: &DrillRun<'_>,
     groups: &[CopyGroup],

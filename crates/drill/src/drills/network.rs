@@ -1,6 +1,6 @@
-//! Drills with a broken network around a broker that leads partitions. Clients reach all brokers at
-//! all times, so they continue to write to the disconnected one. The records that are written and
-//! read during the drill decide the verdict.
+//! Drills that break the network around a broker that leads partitions. Clients reach all brokers
+//! at all times, so they continue to write to the disconnected one. The records that are written
+//! and read during the drill decide the verdict.
 
 use std::time::Instant;
 

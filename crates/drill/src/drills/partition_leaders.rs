@@ -1,5 +1,5 @@
-//! Drills with brokers that lead partitions, judged by the records that are written and read during
-//! the drill.
+//! Drills that disrupt partition leaders and are evaluated against the records that are written and
+//! read during the drill.
 
 use std::{collections::BTreeMap, time::Instant};
 
@@ -7,7 +7,7 @@ use common::{BrokerId, BrokerStatus, PartitionId};
 
 use crate::{cluster::broker_name, error::DrillError, run::DrillRun};
 
-/// The broker that leads most partitions of the records' topic, and these partitions.
+/// The broker that leads the most partitions of the records' topic, and these partitions.
 pub(super) async fn find_leader(run: &DrillRun<'_>) -> Result<(BrokerId, Vec<PartitionId>), DrillError> {
     let mut led: BTreeMap<BrokerId, Vec<PartitionId>> = BTreeMap::new();
     for partition in run.record_topic().await?.partitions {

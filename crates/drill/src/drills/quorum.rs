@@ -45,7 +45,7 @@ async fn kill_all(run: &mut DrillRun<'_>, nodes: &[NodeId]) -> Result<(), DrillE
     Ok(())
 }
 
-/// Returns the time before the first start.
+/// Returns the time just before the first node was started.
 async fn start_all(run: &mut DrillRun<'_>, nodes: &[NodeId]) -> Result<Instant, DrillError> {
     let begun = Instant::now();
     for node in nodes {
@@ -54,7 +54,7 @@ async fn start_all(run: &mut DrillRun<'_>, nodes: &[NodeId]) -> Result<Instant, 
     Ok(begun)
 }
 
-/// Waits until these nodes respond. Returns the time of the last first response.
+/// Waits until these nodes respond. Returns the time at which the last of them first responded.
 async fn wait_until_listening(run: &DrillRun<'_>, nodes: &[NodeId]) -> Result<Instant, DrillError> {
     for node in nodes {
         let responds = wait_for("the restarted node responds", DEADLINE, async || {
@@ -131,7 +131,7 @@ pub(crate) async fn restore(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let restarted = start_all(run, &down).await?;
     let listening = wait_until_listening(run, &down).await?;
     run.measure_outage("writes go on after the restart", restarted, None).await?;
-    // On a busy machine, the start of a process can take seconds.
+    // On a busy machine, a process can take seconds to start.
     let outage = run.metadata.history().longest_gap(listening).unwrap_or(Duration::ZERO);
     run.check("writes resume within 5 s", outage < REFUSAL_DEADLINE, || format!("{outage:?}"));
     run.cluster.wait_until_ready().await?;

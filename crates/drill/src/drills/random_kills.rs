@@ -65,7 +65,7 @@ const MOVE_MS_MAX: u64 = 50;
 struct Kill {
     condition: KillCondition,
     at: Instant,
-    /// The history after its death.
+    /// The position in the history just after the kill.
     since: HistoryMark,
 }
 

@@ -19,7 +19,7 @@ const FIRST_MEMBERS: usize = 3;
 /// Maximum pause between two disruptions.
 const PAUSE_MS_MAX: u64 = 400;
 
-/// Number of rounds after which all groups get the time to become stable.
+/// Number of rounds after which all groups are given time to stabilize.
 const STABLE_ROUND_INTERVAL: usize = 3;
 
 /// Options of the drill `rebalance-storm`. The defaults suit a test.
@@ -95,8 +95,8 @@ async fn kill_broker(
     Ok(())
 }
 
-/// Broker timings with long sessions. The members of all groups use much CPU time, so a broker can
-/// miss heartbeats on a slow machine. Killed brokers are found without the end of their sessions.
+/// Broker timings with long sessions. The group members use a lot of CPU time, so a broker can miss
+/// heartbeats on a slow machine. Killed brokers are detected before their sessions expire.
 pub(crate) fn broker_timings() -> BrokerTimings {
     BrokerTimings { heartbeat_ms: 500, session_timeout_ms: 10_000, metadata_refresh_ms: 120_000 }
 }

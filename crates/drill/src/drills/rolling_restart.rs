@@ -25,7 +25,8 @@ pub(crate) async fn restart(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     Ok(())
 }
 
-/// Adds the longest times since `begun` without an acknowledged write and record.
+/// Records the longest periods since `begun` without an acknowledged metadata write and without an
+/// acknowledged record.
 pub(super) fn add_gaps(run: &mut DrillRun<'_>, begun: Instant) {
     let gap = run.metadata.history().longest_gap(begun).unwrap_or(Duration::ZERO);
     run.add_timing("longest time without an acknowledged write", gap);

@@ -23,7 +23,7 @@ const PAUSE_MS_MAX: u64 = 1_500;
 /// broker's session.
 const FAULT_MS: [u64; 6] = [300, 1_000, 2_000, 4_000, 8_000, 15_000];
 
-/// Differences between a wrong wall clock and the correct time.
+/// The wall clock skews to apply.
 const CLOCK_DIFFERENCES: [&str; 7] = ["+10s", "-10s", "+1h", "+1d", "-1d", "+400d", "-400d"];
 
 /// Options of the drill `soak`.
@@ -80,8 +80,8 @@ struct ActiveFault {
     ends: Instant,
 }
 
-/// Injects rounds of overlapping faults until the time is over. After each round, records must be
-/// acknowledged and read again in every partition.
+/// Injects rounds of overlapping faults until the duration has elapsed. After each round, records
+/// must be acknowledged and read again in every partition.
 pub(crate) async fn soak(run: &mut DrillRun<'_>, options: SoakOptions) -> Result<(), DrillError> {
     progress!("soak for {} s with --seed {}", options.duration.as_secs(), options.seed);
     let mut random = fastrand::Rng::with_seed(options.seed);

@@ -23,7 +23,7 @@ use crate::{
     topic_content::TopicContent,
 };
 
-/// Pause between two searches for an upload, which takes some milliseconds.
+/// Pause between two checks for an upload, which takes only a few milliseconds.
 const SEARCH_PAUSE: Duration = Duration::from_millis(2);
 
 /// Duration of an outage. It is longer than local retention: brokers must keep records that are not
@@ -70,7 +70,7 @@ pub(crate) async fn interrupt_storage(run: &mut DrillRun<'_>) -> Result<(), Dril
     let outage = async {
         let observed = observe_outage(run, fault).await;
         let ended = Instant::now();
-        // The final checks need the storage, also after an error.
+        // The final checks need the storage, even after an error.
         store.start()?;
         observed.map(|()| ended)
     };
@@ -88,7 +88,8 @@ pub(crate) async fn interrupt_storage(run: &mut DrillRun<'_>) -> Result<(), Dril
     run.measure_copying("records are copied again after the outage", ended).await
 }
 
-/// Waits for the end of an outage, and checks that clients of new records do not notice it.
+/// Waits for the end of an outage, and checks that clients that write and read new records are not
+/// affected.
 async fn observe_outage(run: &mut DrillRun<'_>, fault: Instant) -> Result<(), DrillError> {
     let partitions = run.record_partitions();
     run.measure_record_outage(fault, &partitions).await?;
@@ -152,7 +153,7 @@ async fn pause_uploader(run: &mut DrillRun<'_>) -> Result<BrokerId, DrillError> 
             continue;
         };
         run.cluster.pause(&broker_name(broker))?;
-        // It can have published the records before it was paused.
+        // It may have published the records before it was paused.
         if find_uploaders(&store, &run.record_topic().await?)?.contains(&broker) {
             return Ok(broker);
         }

@@ -51,8 +51,8 @@ struct Clients {
     rest_group: RestGroup,
 }
 
-/// Replaces the program of all processes by this one, raises the feature level, and checks that the
-/// cluster works with it.
+/// Upgrades all processes to this program, raises the feature level, and checks that the cluster
+/// works at that level.
 pub(crate) async fn upgrade(run: &mut DrillRun<'_>, options: UpgradeOptions) -> Result<(), DrillError> {
     let new = std::env::current_exe()?;
     let old = run.cluster.program()?.to_owned();
@@ -75,7 +75,7 @@ pub(crate) async fn upgrade(run: &mut DrillRun<'_>, options: UpgradeOptions) -> 
         format!("it was {level} and is {kept}")
     });
     finalize(run, &new).await?;
-    // Some features start with the next registration of a broker.
+    // Some features take effect only when a broker registers again.
     replace_brokers(run, &mut clients, &new).await?;
     run.cluster.wait_until_ready().await?;
     let exited = run.cluster.take_exited();
@@ -136,7 +136,7 @@ async fn replace_nodes(run: &mut DrillRun<'_>, program: &Path) -> Result<(), Dri
 }
 
 /// Waits until all replicas of every topic are in sync. Ignores partitions with fewer than
-/// `replicas_min` replicas. The workload creates topics with a single one.
+/// `replicas_min` replicas. The workload creates topics with a single replica.
 pub(super) async fn wait_until_healthy(run: &DrillRun<'_>, replicas_min: usize) -> Result<(), DrillError> {
     let wait = wait_for("every partition has all of its replicas in sync", DEADLINE, async || {
         let leader = run.observer.wait_for_leader(DEADLINE).await.map_err(|error| error.to_string())?;
@@ -178,7 +178,7 @@ async fn finalize(run: &mut DrillRun<'_>, program: &Path) -> Result<(), DrillErr
     Ok(())
 }
 
-/// Checks that no client received an error that it cannot solve with a retry.
+/// Checks that no client received a non-retriable error.
 fn check_errors(run: &mut DrillRun<'_>) {
     let mut errors: Vec<String> = Vec::new();
     if let Some(records) = &run.records {

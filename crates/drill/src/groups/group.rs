@@ -1,4 +1,4 @@
-//! A group under a drill: its members, and an independent reader of its offsets.
+//! A group under test: its members, and an independent reader of its offsets.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The checker of a consumer group. Pure.
+//! The history checker for a consumer group. It has no side effects.
 //!
 //! - A partition has at most one owner at any time. A member owns a partition from the notification
 //!   of its assignment until it has released the partition, or until its session has ended.
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 #[derive(Debug, Clone)]
 pub(crate) struct Ownership {
     pub(crate) member: String,
-    /// The instance id of a static member. Its next instance has another name.
+    /// The instance id of a static member. Its next instance has a different name.
     pub(crate) instance_id: Option<String>,
     /// The generation or member epoch that assigned the partition.
     pub(crate) epoch: i32,

@@ -51,7 +51,7 @@ impl SharedHistory {
 struct MemberSession {
     /// Empty until the member has joined.
     id: String,
-    /// When the coordinator can give the member's partitions to others.
+    /// The time from which the coordinator may reassign the member's partitions.
     ends: Option<Instant>,
 }
 
@@ -199,8 +199,8 @@ impl MemberTask {
         }
     }
 
-    /// The end of an ownership that the member gives up now. On a slow machine, it notices the end
-    /// of its session late, when others already own its partitions.
+    /// The end time of an ownership that the member gives up now. On a slow machine, the member may
+    /// notice that its session has expired only after other members already own its partitions.
     fn ownership_end(&self) -> Instant {
         Instant::now().min(self.member.session_end())
     }

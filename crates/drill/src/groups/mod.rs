@@ -1,4 +1,4 @@
-//! Consumer groups under a drill.
+//! Consumer groups under test.
 //!
 //! | module | contents |
 //! |---|---|

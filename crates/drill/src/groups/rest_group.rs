@@ -28,7 +28,7 @@ use crate::client::connect;
 /// Number of readers, which share the records.
 const READERS: usize = 2;
 
-/// Timeout of a request. A poll waits much less for records.
+/// Timeout of a request. It is much longer than the time that a poll waits for records.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Pause after a failed request.
@@ -40,7 +40,7 @@ pub(crate) struct RestGroup {
     pub(crate) partitions: Vec<PartitionId>,
     pub(crate) history: Arc<SharedHistory>,
     bootstrap: Vec<Address>,
-    /// Errors that a retry cannot solve.
+    /// Errors that a retry cannot resolve.
     errors: Arc<Mutex<Vec<String>>>,
     _tasks: JoinSet<()>,
 }
@@ -78,7 +78,7 @@ impl RestGroup {
         connect(&self.bootstrap)
     }
 
-    /// The errors so far that a retry cannot solve.
+    /// The non-retriable errors that have occurred so far.
     pub(crate) fn errors(&self) -> Vec<String> {
         self.errors.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -173,7 +173,7 @@ impl RestReader {
                 history.add_consumed(partition, offset, offset + 1, 1);
             }
         }
-        // Brokers of earlier releases know no other fields.
+        // Brokers of earlier releases support no other fields.
         let ack: Call<AckResponse> =
             Call::leader(Method::POST, paths::group_ack(&self.group)).json(&json!({"lease": lease}));
         let begun = Instant::now();

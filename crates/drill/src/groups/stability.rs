@@ -15,9 +15,9 @@ use super::{
 };
 use crate::retry::retry;
 
-/// How long to wait until a group is stable. A rebalance needs [`REBALANCE_TIMEOUT`] at most, also
-/// if members have crashed. The rest is for slow machines, where processes take long to start. The
-/// report contains the actual durations.
+/// How long to wait until a group is stable. A rebalance takes at most [`REBALANCE_TIMEOUT`], even
+/// if members have crashed. The rest is a margin for slow machines, where processes take a long
+/// time to start. The report contains the actual durations.
 const STABLE_DEADLINE: Duration = REBALANCE_TIMEOUT.saturating_mul(10);
 
 /// Pause between two checks of the consumed records.

@@ -62,8 +62,8 @@ impl GroupWorkload {
 pub struct ShareGroupWorkload(RestGroup);
 
 impl ShareGroupWorkload {
-    /// Starts to read a topic with this number of partitions. `brokers` has the base URLs of all
-    /// brokers.
+    /// Starts to read a topic with this number of partitions. `brokers` contains the base URLs of
+    /// all brokers.
     pub fn start(bootstrap: Vec<Address>, brokers: &[String], topic: &str, partitions: usize) -> Self {
         Self(RestGroup::start(bootstrap, brokers, topic, partition_ids(partitions)))
     }

@@ -1,7 +1,7 @@
-//! The checkers of the key-value store. Pure.
+//! The history checkers for the key-value store. They have no side effects.
 //!
-//! A counter must be the sum of the acknowledged additions. Additions of unknown result may count
-//! or not. Plain reads of the counter may be old, but not older than they report.
+//! A counter must equal the sum of the acknowledged additions. Additions with an unknown result may
+//! or may not be included. Plain reads of the counter may be stale, but no staler than they report.
 //!
 //! The history of a register must be linearizable: there is an order of all operations in which
 //! each one takes effect between its start and its end, and each read returns the last written
@@ -18,7 +18,7 @@ use std::{
 pub(crate) struct CounterHistory {
     /// Number of acknowledged additions of 1.
     pub(crate) acknowledged: i64,
-    /// Number of additions of unknown result.
+    /// Number of additions with an unknown result.
     pub(crate) unknown: i64,
 }
 
@@ -29,7 +29,7 @@ impl CounterHistory {
     }
 }
 
-/// Plain reads of a counter that only rises.
+/// Plain reads of a counter that only increases.
 #[derive(Debug, Default)]
 pub(crate) struct PlainReads {
     /// The highest acknowledged value after each addition, in the order of the acknowledgements.
@@ -68,7 +68,7 @@ pub(crate) enum Action {
     Read(Option<u64>),
     /// Wrote this value.
     Write(u64),
-    /// Replaced `from` by `to`, if `succeeded`. Otherwise, the register had another value.
+    /// Replaced `from` by `to`, if `succeeded`. Otherwise, the register had a different value.
     Replace { from: u64, to: u64, succeeded: bool },
 }
 
@@ -82,7 +82,8 @@ pub(crate) struct Operation {
 }
 
 impl Action {
-    /// Returns the value after the operation, if it is possible with this value before.
+    /// Returns the value after the operation, if the operation is possible with this previous
+    /// value.
     fn apply(self, value: Option<u64>) -> Option<Option<u64>> {
         match self {
             Self::Read(read) => (read == value).then_some(value),
@@ -115,7 +116,8 @@ impl RegisterHistories {
 struct SearchState {
     /// All operations before this position have taken effect.
     first: usize,
-    /// Later ones that have taken effect, in ascending order. Only concurrent ones are here.
+    /// Later operations that have taken effect, in ascending order. Only concurrent operations
+    /// appear here.
     others: Vec<usize>,
     value: Option<u64>,
 }
@@ -139,8 +141,8 @@ impl SearchState {
     }
 }
 
-/// Returns the first end of operations that are sorted by their start. `None`: all results are
-/// unknown.
+/// Returns the earliest end time among operations that are sorted by start time. `None` if all
+/// results are unknown.
 fn first_end<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option<Instant> {
     let mut first: Option<Instant> = None;
     for operation in operations {

@@ -1,5 +1,5 @@
-//! Clients of the key-value store during a drill. Each request goes to a random process, also to
-//! one that is down.
+//! Clients of the key-value store during a drill. Each request goes to a random process, even one
+//! that is down.
 //!
 //! All writes have an idempotency key and are repeated until their result is known. So only the end
 //! of the workload leaves unknown results.
@@ -27,10 +27,11 @@ use tokio::task::JoinSet;
 use super::history::{Action, CounterHistory, Operation, PlainReads, RegisterHistories};
 use crate::error::DrillError;
 
-/// The number of clients that count. As many read the counter, and as many use registers.
+/// The number of clients that increment the counter. The same number read the counter, and the same
+/// number use registers.
 const CLIENTS: usize = 4;
 
-/// Time for one attempt. Another process may respond faster than a paused one.
+/// Timeout of one attempt. Another process may respond faster than a paused one.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Pause between two attempts.
@@ -156,7 +157,7 @@ impl WorkloadState {
         format!("drill/{}/counter", self.tag)
     }
 
-    /// Sends a request to one random process after the other until its result is known.
+    /// Sends a request to randomly chosen processes, one at a time, until its result is known.
     async fn call<T: DeserializeOwned>(&self, call: Call<T>) -> Result<T, NoResult> {
         let call = call.timeout(ATTEMPT_TIMEOUT);
         loop {
@@ -182,7 +183,7 @@ impl WorkloadState {
         }
     }
 
-    /// Replaces `from` by `to`. Returns whether the key had this value.
+    /// Replaces `from` with `to`. Returns whether the key had this value.
     async fn replace(&self, key: &str, from: u64, to: u64) -> Result<bool, NoResult> {
         let condition = BatchCondition { key: key.to_owned(), revision: None, value: Some(json(from)) };
         let put = PutOperation { key: key.to_owned(), value: json(to), session: None, ttl_ms: None };
@@ -284,7 +285,7 @@ async fn use_registers(state: Arc<WorkloadState>, client: u64) {
         let is_read = matches!(action, Action::Read(_));
         let ended = match result {
             Ok(()) => Some(Instant::now()),
-            // A read without a result says nothing.
+            // A read without a result provides no information.
             Err(NoResult::Stopped) if !is_read => None,
             Err(_) => continue,
         };

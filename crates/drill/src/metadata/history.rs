@@ -1,13 +1,13 @@
-//! The checker of all metadata writes. Pure.
+//! The history checker for metadata writes. It has no side effects.
 //!
 //! Each write has one of three results. An *acknowledged* write must be present on every node from
 //! then on. A *refused* write must not be present. An *unknown* write (no response, a broken
 //! connection, `COMMIT_UNKNOWN`) may be present, but then on every node.
 //!
 //! One setting of each topic serves as a register: it has a single writer, and its values only
-//! increase. Its final value must be the last acknowledged one, or one of unknown result. An
-//! unknown write can take effect at any time, because a request whose sender has given up may still
-//! be executed after later ones.
+//! increase. Its final value must be the last acknowledged one, or the value of a write with an
+//! unknown result. An unknown write can take effect at any time, because a request whose sender has
+//! given up may still be executed after later ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -61,7 +61,7 @@ pub(crate) struct CompletedWrite {
 #[derive(Debug, Default)]
 pub(crate) struct MetadataHistory(pub(crate) Vec<CompletedWrite>);
 
-/// Numbers of writes by result.
+/// Write counts by result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WriteCounts {
@@ -69,12 +69,12 @@ pub struct WriteCounts {
     pub acknowledged: usize,
     /// Refused writes.
     pub refused: usize,
-    /// Writes of unknown result.
+    /// Writes with an unknown result.
     pub unknown: usize,
 }
 
 impl WriteCounts {
-    /// Adds the numbers of another run.
+    /// Adds the counts from another run.
     pub(crate) fn add(&mut self, other: Self) {
         self.acknowledged += other.acknowledged;
         self.refused += other.refused;

@@ -1,4 +1,4 @@
-//! Metadata under a drill: writers that create, change and delete topics, and the checker of their
+//! Metadata under test: writers that create, change and delete topics, and the checker of their
 //! history.
 
 pub(crate) mod history;

@@ -3,7 +3,7 @@
 //!
 //! Each writer is its own client with short timeouts: it gives a node 400 ms, then tries the next
 //! one, and pauses 5 ms between attempts. Outages are therefore measured to within a few
-//! milliseconds. Every second writer sends an idempotency key and repeats a write until its result
+//! milliseconds. Every other writer sends an idempotency key and repeats a write until its result
 //! is known. The others do not retry after an uncertain result, which stays unknown.
 
 use std::{
@@ -192,7 +192,8 @@ impl Writer {
         if !self.has_keys {
             call.idempotency_key = None;
         }
-        // Once an attempt may have been executed, only a definite response to the same key decides.
+        // Once an attempt may have been executed, only a definite response for the same key settles
+        // the result.
         let mut may_be_applied = false;
         let (node, begun, outcome) = loop {
             let begun = Instant::now();

@@ -1,4 +1,4 @@
-//! The records around a fault, for a drawing of the outage. Pure.
+//! The records around a fault, for a chart of the outage. This module has no side effects.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -45,8 +45,8 @@ pub struct PartitionFailover {
     pub is_affected: bool,
     /// The longest time from the sending of a record to its acknowledgement.
     pub longest_ms: f64,
-    /// When records were sent and acknowledged, in the order of sending. A sample if there are
-    /// many.
+    /// The send and acknowledgement times of records, in sending order. If there are many, this is
+    /// a sample.
     pub records: Vec<[f64; 2]>,
 }
 

@@ -1,4 +1,4 @@
-//! The checker of all records. Pure.
+//! The history checker for records. It has no side effects.
 //!
 //! Each record has one of three results. An *acknowledged* record must be in the log exactly once,
 //! at the acknowledged offset. A *refused* or unsent record must not be in the log. An *unknown*
@@ -76,8 +76,8 @@ pub(crate) struct RecordHistory {
     pub(crate) stored: BTreeMap<PartitionId, Vec<StoredRecord>>,
 }
 
-/// A time and the corresponding positions in the history. All records that are sent later are
-/// behind these positions.
+/// A time and the corresponding positions in the history. All records that are sent later come
+/// after these positions.
 #[derive(Debug, Clone)]
 pub(crate) struct HistoryMark {
     at: Instant,
@@ -176,7 +176,7 @@ impl RecordHistory {
     }
 
     /// The time at which each of these partitions had acknowledged a record that was sent after the
-    /// mark. Returns `None` while one has not.
+    /// mark. Returns `None` if any of them has not done so yet.
     pub(crate) fn all_acknowledged(
         &self,
         partitions: &[PartitionId],

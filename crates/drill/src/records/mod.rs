@@ -1,4 +1,4 @@
-//! Records under a drill.
+//! The record workload and its checker.
 //!
 //! | module | contents |
 //! |---|---|

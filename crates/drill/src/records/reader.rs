@@ -91,7 +91,7 @@ pub(super) async fn read_all(
 /// Reads partitions from their first records to given ends.
 pub(crate) struct TopicReader {
     consumer: Consumer,
-    /// The ends of the partitions that are not read completely.
+    /// The end offsets of the partitions that have not been read completely.
     ends: BTreeMap<PartitionId, Offset>,
 }
 
@@ -112,8 +112,8 @@ impl TopicReader {
         Ok(Self { consumer, ends })
     }
 
-    /// Returns the next records, which can also be after the end of their partition. Returns `None`
-    /// when all partitions are read.
+    /// Returns the next records, which may extend beyond the end offset given for their partition.
+    /// Returns `None` when all partitions are read.
     pub(crate) async fn next(&mut self) -> Result<Option<FetchedRecords>, DrillError> {
         if self.ends.is_empty() {
             return Ok(None);

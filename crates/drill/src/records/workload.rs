@@ -31,7 +31,7 @@ use crate::{
     error::DrillError,
 };
 
-/// The number of records that are written.
+/// The rate and concurrency at which records are written.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordLoad {
     writers: u32,
@@ -208,7 +208,7 @@ impl RecordWorkload {
     }
 
     /// Stops the writers, waits for the result of each record, and reads the whole topic. Returns
-    /// the history and the verdicts, or why there are none.
+    /// the history and the verdicts, or the reason why there are none.
     pub(crate) async fn stop(
         mut self,
         deadline: Duration,

@@ -28,7 +28,7 @@ pub(crate) struct DrillRun<'a> {
     /// `None` if the drill writes records, or the cluster has no key-value store.
     keys: Option<KeyWorkload>,
     pub(crate) observations: &'a mut Observations,
-    /// Writes of the drill itself, in addition to the workload.
+    /// The drill's own writes, in addition to those of the workload.
     pub(super) own_writes: Vec<CompletedWrite>,
     /// Metadata version at the start.
     first_version: MetadataVersion,

@@ -74,8 +74,8 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Does the same for a group that is read over REST. Its readers must not have received an
-    /// error that a retry cannot solve.
+    /// Like [`check_group`](Self::check_group), for a group that is read over REST. Its readers
+    /// must not have received a non-retriable error.
     pub(crate) async fn check_rest_group(&mut self, group: &RestGroup) -> Result<(), DrillError> {
         let ends = log_ends(&group.connect(), &group.topic, &group.partitions).await?;
         self.check_consumption("REST", &group.history, &ends).await;

@@ -31,7 +31,7 @@ pub(crate) async fn wait_for_store(observer: &Observer) -> Result<bool, DrillErr
     available.await.map_err(DrillError::failed)
 }
 
-/// Starts the workload at all processes. `None`: the feature level of the cluster is too low.
+/// Starts the workload against all processes. `None`: the feature level of the cluster is too low.
 pub(super) async fn start(
     observer: &Observer,
     cluster: &DrillCluster,

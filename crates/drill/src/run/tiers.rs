@@ -21,7 +21,8 @@ const TOPIC_SETTINGS: [(&str, &str); 4] = [
     ("segment.bytes", "16384"),
 ];
 
-/// Time until the first records leave the local disks. Their segment has to be full first.
+/// The time limit for the first records to leave the local disks. Their segment has to be full
+/// first.
 const LOCAL_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The file with the first records of a partition.

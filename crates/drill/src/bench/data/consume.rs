@@ -19,7 +19,7 @@ pub struct ConsumeOptions {
     pub records: u64,
     /// Maximum size of a partition's data in a response.
     pub partition_bytes: usize,
-    /// The measurement ends after this time without a record.
+    /// The measurement ends if no record arrives for this long.
     pub record_timeout: Duration,
 }
 

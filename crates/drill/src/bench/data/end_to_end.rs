@@ -30,9 +30,9 @@ pub struct EndToEndOptions {
     pub topic: TopicOptions,
     /// Number of measured records.
     pub records: u64,
-    /// Number of records before the measurement starts.
+    /// Number of warm-up records before the measurement starts.
     pub warm_up: u64,
-    /// The records. Without a rate, 1000 per second are written.
+    /// The load to generate. The default rate is 1000 records per second.
     pub load: LoadOptions,
 }
 

@@ -25,7 +25,7 @@ pub struct ProduceOptions {
     pub topic: TopicOptions,
     /// Number of measured records.
     pub records: u64,
-    /// Number of records before the measurement starts.
+    /// Number of warm-up records before the measurement starts.
     pub warm_up: u64,
     /// The records.
     pub load: LoadOptions,
@@ -38,7 +38,7 @@ pub struct LoadOptions {
     pub producer: ProducerOptions,
     /// Size of each value.
     pub value_bytes: usize,
-    /// Records per second of all producers; `None` for no limit.
+    /// Records per second across all producers; `None` for no limit.
     pub rate: Option<u32>,
     /// Number of producers, each with its own connections.
     pub producers: u64,
@@ -126,7 +126,7 @@ impl Failures {
     }
 }
 
-/// A producer that sends its part of the records.
+/// A producer that sends its share of the records.
 struct ProducerRun {
     producer: Producer,
     topic: String,
@@ -180,7 +180,8 @@ impl ProducerRun {
         Ok(())
     }
 
-    /// Counts all records whose result is known. An acknowledgement contains its own time.
+    /// Counts all records whose result is known. Each acknowledgement carries the time at which it
+    /// arrived.
     fn collect_results(&mut self) {
         while let Some((delivery, due)) = self.pending.front() {
             let Some(result) = delivery.try_acked() else { return };

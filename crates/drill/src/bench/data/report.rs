@@ -17,7 +17,7 @@ pub struct DataReport {
     /// Name of the benchmark.
     #[serde(rename = "what")]
     pub benchmark: &'static str,
-    /// The topic and the load, in words.
+    /// A description of the topic and the load.
     pub setting: String,
     /// Number of measured records.
     pub records: u64,

@@ -49,7 +49,7 @@ impl TopicOptions {
         if let Err(ClusterError::Refused { code: ErrorCode::INVALID_CONFIG, .. }) = created
             && new_topic.configs.remove(DELETION_RETENTION).is_some()
         {
-            // Apache Kafka and earlier releases do not know this setting.
+            // Apache Kafka and earlier releases do not support this setting.
             created = cluster.create_topic(&new_topic).await;
         }
         match created {
@@ -90,7 +90,7 @@ impl BenchTopic {
 }
 
 /// Generates values of random letters and digits. No codec compresses them below 6 bits per byte.
-/// Each record gets another slice of the same bytes.
+/// Each record gets a different slice of the same bytes.
 pub(super) struct Payload {
     bytes: Vec<u8>,
     size: usize,

@@ -1,4 +1,4 @@
-//! Commits per second of one coordinator, and the time that another one needs to load its offsets.
+//! The commit rate of one coordinator, and the time that its successor takes to load its offsets.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +36,7 @@ const OFFSETS_PER_COMMIT: usize = 1000;
 /// Number of concurrent commits during this preparation.
 const PREPARING_COMMITS: usize = 4;
 
-/// Commits during this time do not count, because a JVM is still compiling.
+/// Commits during this time do not count, to let a JVM-based broker finish JIT compilation.
 const WARM_UP: Duration = Duration::from_secs(5);
 
 /// Measures concurrent commits of one offset each to one group without members.

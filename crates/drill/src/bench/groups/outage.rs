@@ -31,8 +31,8 @@ const COMMIT_INTERVAL: Duration = Duration::from_millis(10);
 /// Start and end of each member's last acknowledged commit.
 type LastCommits = Vec<Option<(Instant, Instant)>>;
 
-/// Kills the coordinator of a group repeatedly, and measures each time until all members have
-/// committed again.
+/// Kills the coordinator of a group repeatedly, and measures how long it takes each time until all
+/// members have committed again.
 pub(super) async fn measure_outages(
     cluster: &mut BenchCluster,
     protocol: GroupProtocol,

@@ -20,7 +20,8 @@ use crate::{
     error::DrillError,
 };
 
-/// Pause before one more member joins. It is longer than a coordinator treats a group as changing.
+/// Pause before one more member joins. It exceeds the period during which a coordinator treats a
+/// group as changing.
 const QUIET_PERIOD: Duration = Duration::from_secs(6);
 
 /// A rebalance to measure.

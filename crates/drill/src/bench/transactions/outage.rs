@@ -12,8 +12,8 @@ use crate::{
     error::DrillError,
 };
 
-/// Kills the coordinator of a producer repeatedly. Measures each time until the producer has
-/// committed a transaction that began after the kill.
+/// Kills a producer's coordinator repeatedly. Each time, measures how long it takes until the
+/// producer has committed a transaction that began after the kill.
 pub(super) async fn measure_outages(
     cluster: &mut BenchCluster,
     samples: &mut Samples,

@@ -1,4 +1,4 @@
-//! Transactions with few records: how many commit per second, and the time of a commit.
+//! Small transactions: their commit rate and commit latency.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ use crate::{
 /// not depend on the brokers of a few partitions.
 pub(super) const PARTITIONS: usize = 30;
 
-/// Transactions during this time do not count, because a JVM is still compiling.
+/// Transactions during this time do not count, to let a JVM-based broker finish JIT compilation.
 const WARM_UP: Duration = Duration::from_secs(5);
 
 /// Concurrent producers, each of which writes small transactions one after the other.

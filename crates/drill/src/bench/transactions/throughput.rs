@@ -20,7 +20,7 @@ const PARTITIONS: usize = 6;
 /// How long records are added to a transaction.
 const TRANSACTION_TIME: Duration = Duration::from_millis(100);
 
-/// Both producers write alternately in short rounds, so that changes of the machine affect both.
+/// The two producers take turns in short rounds, so that fluctuations in machine load affect both.
 /// The first round does not count.
 const ROUNDS: u32 = 10;
 
@@ -122,7 +122,7 @@ impl Written {
         Self { latencies_us: latency_histogram(), failed: 0, time: Duration::ZERO }
     }
 
-    /// Counts all records whose result is known. `pending` has the time at which each was sent.
+    /// Counts all records whose result is known. `pending` holds the time at which each was sent.
     fn collect(&mut self, pending: &mut VecDeque<(Delivery, Instant)>) {
         while let Some((delivery, sent)) = pending.front() {
             match delivery.try_acked() {
