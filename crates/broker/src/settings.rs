@@ -251,8 +251,8 @@ impl Settings {
         }
     }
 
-    /// The object store of tiered topics, and the memory for reads from it, in bytes. `None` if
-    /// there is no object store.
+    /// The object store of tiered topics, and the memory for reads from it, in bytes. `None` if no
+    /// object store is set.
     pub fn tier_storage(&self) -> Option<(String, usize)> {
         let url = self.config.get(broker_config::REMOTE_STORAGE_URL);
         (!url.is_empty()).then(|| (url, self.config.get(broker_config::REMOTE_STORAGE_CACHE_BYTES)))

@@ -24,8 +24,7 @@ pub(crate) struct CircuitBreakers<K: Ord> {
 #[derive(Debug, Clone, Copy)]
 struct FailingServer {
     failures: u32,
-    /// No requests are admitted before this time, apart from the probe request that is already in
-    /// progress.
+    /// No requests are admitted before this time. After it, a single request probes the server.
     open_until: Option<Instant>,
 }
 

@@ -173,7 +173,7 @@ const TRIGGERED_FAULTS: &[MakeFault] = &[
     |random, _| Fault::SeparateFromServers { for_ms: random.u64(500..=4_000) },
 ];
 
-/// Returns a random duration. Short durations are as likely as long ones.
+/// Returns a random duration. Short durations are more likely than long ones.
 fn duration(random: &mut Rng, range: RangeInclusive<u64>) -> u64 {
     let longest = random.u64(range.clone());
     random.u64(*range.start()..=longest)

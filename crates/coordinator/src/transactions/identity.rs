@@ -15,7 +15,7 @@ pub struct ProducerIdentity {
 }
 
 impl ProducerIdentity {
-    /// Converts the fields of a request or record, in which -1 means that there is no identity.
+    /// Converts the fields of a request or record, in which -1 means "no identity".
     ///
     /// # Errors
     /// Returns [`TransactionError::InvalidRequest`] if only one of them is given.

@@ -47,7 +47,7 @@ impl DeletedTopics {
         self.topics.len()
     }
 
-    /// Whether there are no deleted topics.
+    /// Whether the list of deleted topics is empty.
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty()
     }

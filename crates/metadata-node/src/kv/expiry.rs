@@ -22,7 +22,7 @@ use crate::raft::Consensus;
 /// necessary while the store changes.
 const UPDATE_PAUSE: Duration = Duration::from_millis(20);
 
-/// The interval between updates when there are no changes and no deadlines.
+/// The interval between updates while nothing changes and no deadline is pending.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The deadlines on this node. Cheap to clone; clones share them.

@@ -315,7 +315,7 @@ pub(crate) struct NodeCard {
     /// The addresses of the members that this node knows.
     #[serde(default)]
     pub(crate) members: BTreeMap<NodeId, String>,
-    /// What this node knows about the requesting node's database.
+    /// The facts that this node knows about the requesting node's database.
     #[serde(default)]
     pub(crate) remembered: DatabaseFacts,
 }
