@@ -25,6 +25,7 @@ pub mod disk_usage;
 mod epoch_ends;
 pub mod fetch_session;
 pub mod group;
+mod member_id;
 #[cfg(test)]
 mod mock_broker;
 pub mod offsets;

@@ -21,7 +21,7 @@ use super::{
     ChangeKind, Partitions,
     member_task::{Interruption, MemberTask},
 };
-use crate::offsets::TopicPartition;
+use crate::{member_id::new_member_id, offsets::TopicPartition};
 
 /// The member epoch of a member that joins.
 const JOIN_EPOCH: i32 = 0;
@@ -42,7 +42,7 @@ struct ProtocolState {
 /// Joins and sends heartbeats until the member must rejoin or stop.
 pub(super) async fn run(task: &mut MemberTask) -> Interruption {
     if task.membership.identity().member_id.is_empty() {
-        task.membership.update_identity(|identity| identity.member_id = Uuid::new_v4().to_string());
+        task.membership.update_identity(|identity| identity.member_id = new_member_id());
     }
     let mut state = ProtocolState {
         epoch: JOIN_EPOCH,

@@ -27,6 +27,7 @@ use crate::{
     cluster::{Cluster, ClusterError, MetadataRefresher},
     connection::Connection,
     group::Partitions,
+    member_id::new_member_id,
     offsets::TopicPartition,
 };
 
@@ -85,7 +86,7 @@ impl ShareConsumer {
         options: ShareConsumerOptions,
         partitions: &Partitions,
     ) -> Result<Self, ClusterError> {
-        let mut consumer = Self::new(cluster, options, Uuid::new_v4().to_string());
+        let mut consumer = Self::new(cluster, options, new_member_id());
         for TopicPartition { topic, partition } in partitions {
             let known = consumer.cluster.topic(topic).await?;
             if known.partition(*partition).is_none() {

@@ -14,6 +14,7 @@ use crate::{
     cluster::Cluster,
     coordinator_link::{CoordinatorKey, CoordinatorLink},
     group::GroupError,
+    member_id::new_member_id,
 };
 
 /// The epochs of heartbeats with which a member joins and leaves.
@@ -42,7 +43,7 @@ impl ShareMember {
         group_id: impl Into<String>,
         topics: impl IntoIterator<Item = String>,
     ) -> Self {
-        let (group_id, member_id) = (group_id.into(), Uuid::new_v4().to_string());
+        let (group_id, member_id) = (group_id.into(), new_member_id());
         let link = Arc::new(CoordinatorLink::new(cluster.clone(), CoordinatorKey::Group(group_id.clone())));
         let (topics, subscribed) = watch::channel(topics.into_iter().collect::<Vec<_>>());
         let (reported, assigned) = watch::channel(AssignedPartitions::new());
