@@ -60,6 +60,8 @@ pub struct ReadPlan {
     from: Offset,
     limit: Offset,
     max_bytes: usize,
+    /// The last offset that the reader needs.
+    last: Option<Offset>,
     /// The result, if all batches are in memory.
     ready: Option<ReadResult>,
 }
@@ -96,7 +98,7 @@ impl Log {
                 segments.push(segment.clone());
             }
         }
-        Ok(ReadPlan { files: Arc::clone(&self.files), segments, from, limit, max_bytes, ready })
+        Ok(ReadPlan { files: Arc::clone(&self.files), segments, from, limit, max_bytes, last: None, ready })
     }
 
     /// Returns `limit`, or the start of the next missing range if that is lower.
@@ -180,6 +182,12 @@ impl ReadPlan {
         self.ready.is_some()
     }
 
+    /// Ends a read from disk after the batch that contains `last`. Batches in memory cost little,
+    /// so a read of them can return more.
+    pub fn stop_after(&mut self, last: Offset) {
+        self.last = Some(last.max(self.from));
+    }
+
     /// Returns an offset that [`ReadResult::next`] will not exceed.
     pub fn end_max(&self) -> Offset {
         match (&self.ready, self.segments.last()) {
@@ -240,6 +248,12 @@ impl ReadPlan {
         find: impl Fn(&Segment, &OpenFiles, Offset, Offset, usize) -> Result<Option<T>, IndexError>,
         extent: impl Fn(&T) -> (usize, Offset),
     ) -> Result<Vec<(Segment, T)>, LogError> {
+        if let Some(last) = self.last
+            && let Some(segment) = self.segments.iter_mut().find(|segment| segment.end > last)
+        {
+            let end = with_index(&self.files, segment, damaged, |it| it.find_batch_end(&self.files, last))?;
+            self.limit = end.map_or(self.limit, |end| end.min(self.limit));
+        }
         let mut all = Vec::new();
         let (mut next, mut left) = (self.from, self.max_bytes);
         for segment in &mut self.segments {

@@ -66,6 +66,16 @@ impl Segment {
         Ok(self.search_offset(files, offset)?.0)
     }
 
+    /// Returns the offset after the first batch that contains `offset` or a later offset.
+    pub(crate) fn find_batch_end(
+        &self,
+        files: &OpenFiles,
+        offset: Offset,
+    ) -> Result<Option<Offset>, IndexError> {
+        let (index, page) = self.search_offset(files, offset)?;
+        Ok(page.get(index).map(|frame| self.end_of(frame)))
+    }
+
     /// Returns the number of the first frame whose batch has a record with this or a later
     /// timestamp.
     pub(crate) fn find_timestamp(&self, files: &OpenFiles, timestamp_ms: i64) -> Result<u32, IndexError> {

@@ -19,6 +19,9 @@ use crate::limits::{MemoryBudget, MemoryPermit};
 /// see.
 const READS_MAX: usize = 8;
 
+/// After a read without visible records, the next one covers this many times more offsets.
+const READ_GROWTH: i64 = 16;
+
 /// The limits of a fetch, and settings that replace those of the group.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AcquireOptions {
@@ -68,13 +71,19 @@ impl GroupPartition {
             Err(_) if options.may_wait => self.reading.lock().await,
             Err(_) => return Ok(AcquiredRecords::default()),
         };
+        // Consumers allow 50 MiB by default, but their number of records usually needs much less.
+        let mut wanted = options.records_max.min(self.settings().share.record_locks_max);
         for _ in 0..READS_MAX {
             let settings = self.settings();
-            let Some(from) = self.lock().records.next_read(&settings.share) else {
-                return Ok(AcquiredRecords::default());
+            let (from, last) = {
+                let records = &self.lock().records;
+                (records.next_read(&settings.share), records.last_to_read(wanted))
             };
+            let Some(from) = from else { return Ok(AcquiredRecords::default()) };
+            wanted = wanted.saturating_mul(READ_GROWTH);
             let isolation = options.isolation.unwrap_or(settings.isolation);
-            let Some(planned) = self.plan(from, isolation, options.bytes_max)? else { continue };
+            let Some(mut planned) = self.plan(from, isolation, options.bytes_max)? else { continue };
+            planned.stop_after(last);
             let (read, permit) = read(planned, options, memory).await?;
             let batches = parse(&read).map_err(|_| PartitionError::OffsetNotAvailable)?;
             if batches.is_empty() {

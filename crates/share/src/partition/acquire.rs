@@ -62,6 +62,21 @@ impl SharePartition {
         available.or_else(|| self.can_grow(config).then_some(self.end)).map(Offset)
     }
 
+    /// Returns the last offset that a fetch must read to find this number of available records.
+    pub fn last_to_read(&self, records: i64) -> Offset {
+        let (mut from, mut left) = (self.start, records.max(1));
+        while let Some(first) = self.runs.next_available(from)
+            && let Some(run) = self.runs.get(first)
+        {
+            let count = length(first, run.last);
+            if left <= count {
+                return Offset(first.saturating_add(left - 1));
+            }
+            (from, left) = (run.last.saturating_add(1), left - count);
+        }
+        Offset(self.end.saturating_add(left - 1))
+    }
+
     /// Returns the number of records that can be delivered before the stored state could become too
     /// large.
     fn room(&self, config: &ShareConfig) -> i64 {

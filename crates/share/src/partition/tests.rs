@@ -66,6 +66,19 @@ fn check(partition: &SharePartition) {
 }
 
 #[test]
+fn a_read_ends_when_it_has_enough_available_records() {
+    let owner = Owner::from("1");
+    let mut partition = SharePartition::new(Offset(10), &[]);
+    assert_eq!(partition.last_to_read(5), Offset(14));
+    partition.acquire(fetch(&owner), &[read(10, 29)], &CONFIG, 0);
+    let released = [range(12, 13, AcknowledgeKind::Release), range(20, 20, AcknowledgeKind::Release)];
+    partition.acknowledge(&owner, &released, &CONFIG, 0).unwrap();
+    store(&mut partition, 0);
+    let last = [0, 1, 2, 3, 4, 10, i64::MAX].map(|records| partition.last_to_read(records).0);
+    assert_eq!(last, [12, 12, 13, 20, 30, 36, i64::MAX]);
+}
+
+#[test]
 fn an_acknowledgement_takes_effect_when_it_is_stored() {
     let (one, other) = (Owner::from("1"), Owner::from("2"));
     let mut partition = SharePartition::new(Offset(0), &[]);

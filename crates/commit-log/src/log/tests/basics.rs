@@ -51,6 +51,26 @@ fn appended_records_can_be_read_after_reopening() {
     check(&log, &model);
 }
 
+#[test]
+fn a_read_from_disk_stops_after_the_batch_with_the_last_offset() {
+    let disk = SimDisk::new();
+    let (log, model) = log_with_batches(&disk, 60);
+    log.close().unwrap();
+    let (log, _) = open(&disk, options()).unwrap();
+    for (offsets, _) in &model.batches {
+        for from in [Offset(0), offsets.start] {
+            for last in [offsets.start, offsets.end + -1] {
+                let mut plan = log.plan_read(from, log.log_end(), usize::MAX).unwrap();
+                plan.stop_after(last);
+                assert_eq!(plan.read().unwrap().next, offsets.end, "{from} to {last}");
+            }
+        }
+    }
+    let mut plan = log.plan_read(Offset(0), log.log_end(), usize::MAX).unwrap();
+    plan.stop_after(Offset(i64::MAX));
+    assert_eq!(plan.read().unwrap().next, log.log_end());
+}
+
 /// The topic of the first log was restored, or the replica moved to another disk and back.
 #[test]
 fn a_log_can_return_to_a_directory_that_another_log_used() {

@@ -302,6 +302,13 @@ impl PlannedRead {
         }
     }
 
+    /// Reads no batches from disk after the one that contains `last`.
+    pub fn stop_after(&mut self, last: Offset) {
+        if let Some(plan) = &mut self.plan {
+            plan.stop_after(last);
+        }
+    }
+
     /// Whether [`PlannedRead::read`] needs no access to the disk.
     pub fn is_ready(&self) -> bool {
         self.copied.is_none() && self.plan.as_ref().is_none_or(ReadPlan::is_ready)
