@@ -7,10 +7,15 @@ use common::{BrokerProof, Topic, topic_name::TOPIC_NAME_LENGTH_MAX};
 use http_api::{CreateTopicRequest, ErrorCode};
 use metadata_client::{CallError, MetadataClient, api};
 use settings::{broker_config, group_config};
+use sha2::{Digest as _, Sha256};
 use tokio::{sync::Mutex, time::timeout};
 
 /// How long to wait until this broker knows a new topic.
 const CREATE_WAIT: Duration = Duration::from_secs(5);
+
+/// Precedes the hash in the name of a topic. Ids that contain it get a hash, too, so that no group
+/// can choose an id that has the topic of another one.
+const HASH_SEPARATOR: &str = "--";
 
 /// The settings of topics that brokers create. Dead letters stay until an administrator deletes
 /// them, and are slightly larger than their records.
@@ -50,11 +55,23 @@ pub(crate) fn topic_name(group_id: &str, config: &LiveConfig, image: &SharedImag
     is_automatic.then(|| automatic_name(&prefix, group_id))
 }
 
-/// Returns the topic of a group that has not chosen one. Group ids can contain any character. `_`
-/// is replaced as well, because topic names must differ in more than `.` and `_`.
+/// Returns the topic of a group that has not chosen one. Each group has its own, because all
+/// readers of the topic see its records.
+///
+/// Group ids can contain any character. `_` is replaced as well, because topic names must differ in
+/// more than `.` and `_`. A name that is changed or shortened ends with a hash of the id.
 fn automatic_name(prefix: &str, group_id: &str) -> String {
-    let valid = |char: char| if char.is_ascii_alphanumeric() || char == '.' { char } else { '-' };
-    prefix.chars().chain(group_id.chars().map(valid)).take(TOPIC_NAME_LENGTH_MAX).collect()
+    let is_valid = |char: char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-');
+    let fits = prefix.len().saturating_add(group_id.len()) <= TOPIC_NAME_LENGTH_MAX;
+    if fits && group_id.chars().all(is_valid) && !group_id.contains(HASH_SEPARATOR) {
+        return format!("{prefix}{group_id}");
+    }
+    let digest = Sha256::digest(group_id);
+    let hash = digest.iter().take(8).fold(0_u64, |hash, byte| (hash << 8) | u64::from(*byte));
+    let suffix = format!("{HASH_SEPARATOR}{hash:016x}");
+    let replaced = group_id.chars().map(|char| if is_valid(char) { char } else { '-' });
+    let start = prefix.chars().chain(replaced).take(TOPIC_NAME_LENGTH_MAX - suffix.len());
+    start.chain(suffix.chars()).collect()
 }
 
 impl DeadLetterTopics {
@@ -123,14 +140,20 @@ impl DeadLetterTopics {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use common::TopicName;
 
     use super::*;
 
     #[test]
-    fn each_group_id_gives_a_valid_topic_name() {
-        assert_eq!(automatic_name("dlq.", "mail.send"), "dlq.mail.send");
-        assert_eq!(automatic_name("dlq.", "a_b/ü c"), "dlq.a-b---c");
-        assert!(TopicName::new(&automatic_name("dlq.", &"ü".repeat(1_000))).is_ok());
+    fn each_group_id_gives_a_valid_topic_name_of_its_own() {
+        assert_eq!(automatic_name("dlq.", "mail.send-2"), "dlq.mail.send-2");
+        assert_eq!(automatic_name("dlq.", "a_b"), "dlq.a-b--648fa9b31bc7ff7e");
+        let (long, longer, unicode) = ("a".repeat(245), "a".repeat(246), "ü".repeat(1_000));
+        let ids = ["a_b", "a-b", "a.b", "a b", "aüb", "a-b--648fa9b31bc7ff7e", &long, &longer, &unicode];
+        let names: BTreeSet<String> = ids.iter().map(|id| automatic_name("dlq.", id)).collect();
+        assert_eq!(names.len(), ids.len());
+        assert!(names.iter().all(|name| TopicName::new(name).is_ok() && !name.contains('_')), "{names:?}");
     }
 }
