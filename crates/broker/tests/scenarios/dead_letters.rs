@@ -118,35 +118,111 @@ async fn a_rejection_waits_for_its_dead_letter() {
     broker.stop().await.unwrap();
 }
 
-/// The dead letter of a record above 16 MiB had neither key nor value.
+/// Writes a record with this size to partition 1, and a small one after it.
+fn produce_large(broker: &BrokerFixture, bytes: usize) {
+    let mut records = BatchBuilder::new(Compression::Zstd);
+    records.record(1_000, None, Some(&vec![b'x'; bytes])).record(1_000, None, Some(b"after"));
+    let request = produce_request(-1, 1, records.build(Offset(0)).unwrap().into());
+    assert_eq!(
+        Client::new(broker).call(9, &request).responses[0].partition_responses[0].error_code,
+        ErrorCode::NONE
+    );
+}
+
+/// Polls until the record after the large one arrives. Returns all responses with records.
+async fn poll_past_large(broker: &BrokerFixture) -> Vec<Value> {
+    let mut responses = Vec::new();
+    loop {
+        let request = json!({"topics": ["orders"], "maxWaitMs": 30_000, "leaseMs": 600_000});
+        let polled = post_to_group(broker, "poll", request).await;
+        let records = polled["records"].as_array().unwrap();
+        assert!(!records.is_empty(), "the group has stopped");
+        let is_past = records.iter().any(|record| record["value"] == "after");
+        responses.push(polled);
+        if is_past {
+            return responses;
+        }
+    }
+}
+
+/// Returns the response whose only record has a value of this size.
+fn find_large(responses: &[Value], bytes: usize) -> &Value {
+    let is_large = |polled: &&Value| match polled["records"].as_array().unwrap().as_slice() {
+        [record] => record["value"].as_str().unwrap().len() == bytes && record["deliveryCount"] == 1,
+        _ => false,
+    };
+    responses.iter().find(is_large).expect("the large record is returned alone")
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_that_is_too_large_for_json_is_copied_and_sent_back() {
+async fn a_record_of_64_mib_is_polled_alone() {
     let (quorum, dir) = (Quorum::start(1).await, TempDir::new().unwrap());
     let broker = start(&quorum, &dir).await;
-    let value = vec![b'x'; 17 << 20];
-    let large = BatchBuilder::new(Compression::Zstd).record(1_000, None, Some(&value)).build(Offset(0));
-    let written = Client::new(&broker).call(9, &produce_request(-1, 1, large.unwrap().into()));
-    assert_eq!(written.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    produce_large(&broker, 64 << 20);
+    let responses = poll_past_large(&broker).await;
+    let lease = &find_large(&responses, 64 << 20)["lease"];
+    assert_eq!(post_to_group(&broker, "ack", json!({"lease": lease})).await["acknowledged"], 1);
+    broker.stop().await.unwrap();
+}
+
+/// The dead letter had the number of deliveries as its reason.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_that_is_too_large_for_a_poll_is_a_dead_letter_with_this_reason() {
+    let (quorum, dir) = (Quorum::start(1).await, TempDir::new().unwrap());
+    let broker = start(&quorum, &dir).await;
+    set_group_config(&broker, "errors.deadletterqueue.copy.record.enable", "false");
+    produce_large(&broker, 66 << 20);
+    poll_past_large(&broker).await;
+    let letter = dead_letters(&broker, 1).await.remove(0);
+    assert_eq!((&letter["partition"], &letter["offset"]), (&json!(1), &json!(0)));
+    assert!(letter["error"].as_str().unwrap().starts_with("a poll over REST cannot return"), "{letter}");
+    broker.stop().await.unwrap();
+}
+
+/// The dead letter of a record above 16 MiB had neither key nor value.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_that_is_too_large_for_a_page_is_copied_and_sent_back() {
+    let (quorum, dir) = (Quorum::start(1).await, TempDir::new().unwrap());
+    let broker = start(&quorum, &dir).await;
+    produce_large(&broker, 17 << 20);
     let size = async |offset: i64| {
         let path = format!("/api/v1/topics/orders/partitions/1/records?offset={offset}");
         let problem: Value = broker.get(&path).await.json().unwrap();
         assert_eq!(problem["code"], "RECORD_TOO_LARGE", "{problem}");
         problem["value"].as_u64().unwrap()
     };
-    let mut letter = Value::Null;
-    eventually("the record is a dead letter", async || {
-        // Each poll that fails counts as a delivery.
-        broker.post("/api/v1/groups/g/poll", &json!({"topics": ["orders"], "maxWaitMs": 0})).await;
-        let listed: Value = broker.get("/api/v1/groups/g/dead").await.json().unwrap();
-        letter = listed["deadLetters"][0].clone();
-        letter.is_object()
-    })
-    .await;
+    let responses = poll_past_large(&broker).await;
+    let lease = &find_large(&responses, 17 << 20)["lease"];
+    post_to_group(&broker, "ack", json!({"lease": lease, "reject": true})).await;
+    let letter = dead_letters(&broker, 1).await.remove(0);
     assert_eq!((&letter["partition"], &letter["value"]), (&json!(1), &Value::Null));
     assert!(letter["largeBytes"].as_u64().unwrap() > size(0).await, "the headers are longer");
     let sent = post_to_group(&broker, "redrive", json!({"ids": [letter["id"]], "dryRun": false})).await;
-    assert_eq!(sent["deadLetters"][0]["offset"], 1, "{sent}");
-    assert_eq!(size(1).await, size(0).await);
+    assert_eq!(sent["deadLetters"][0]["offset"], 2, "{sent}");
+    assert_eq!(size(2).await, size(0).await);
+    broker.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_that_share_a_topic_list_and_send_back_only_their_own_dead_letters() {
+    let (quorum, dir) = (Quorum::start(1).await, TempDir::new().unwrap());
+    let broker = start(&quorum, &dir).await;
+    set_group_config(&broker, TOPIC_SETTING, "dlq.other");
+    let polled = poll(&broker).await;
+    post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+    let ids: Vec<Value> = dead_letters(&broker, 3).await.iter().map(|letter| letter["id"].clone()).collect();
+    let post_to_other = async |path: &str, request: Value| -> Value {
+        broker.post(&format!("/api/v1/groups/other/{path}"), &request).await.json().unwrap()
+    };
+    post_to_other("poll", json!({"topics": ["orders"], "maxWaitMs": 20_000})).await;
+    let listed: Value = broker.get("/api/v1/groups/other/dead").await.json().unwrap();
+    assert_eq!((&listed["topic"], &listed["deadLetters"]), (&json!("dlq.other"), &json!([])));
+    for request in [json!({"ids": ids, "dryRun": false}), json!({"dryRun": false})] {
+        let sent = post_to_other("redrive", request).await;
+        assert_eq!(sent["deadLetters"], json!([]), "{sent}");
+    }
+    let sent = post_to_group(&broker, "redrive", json!({"dryRun": false})).await;
+    assert_eq!(sent["deadLetters"].as_array().map(Vec::len), Some(3), "{sent}");
     broker.stop().await.unwrap();
 }
 

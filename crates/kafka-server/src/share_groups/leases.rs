@@ -111,11 +111,15 @@ impl SharedPartition {
         self.state.give_back(owner, ranges);
     }
 
-    /// Finishes or releases records that cannot be returned to the reader. Does not wait until this
-    /// is stored.
+    /// Finishes offsets without a record. Does not wait until this is stored.
     pub fn settle(&self, owner: &Owner, ranges: &[AcknowledgedRange]) {
         // The lock may have expired. The records are then delivered again.
         let _ = self.state.acknowledge(owner, ranges);
+    }
+
+    /// Rejects records that cannot be returned to the reader. Does not wait until this is stored.
+    pub fn reject(&self, owner: &Owner, ranges: &[OffsetRange], reason: &str) {
+        self.state.acknowledge_lease(owner, ranges, LeaseReply::Reject, Some(reason));
     }
 
     /// Applies the reply of a reader, and waits until it is stored. `reason` explains a rejection,

@@ -14,7 +14,6 @@ use http_api::{
 };
 use kafka_server::{LeasedRecords, MissingStart, RecordWaiter, SharedPartition};
 use kafka_wire::ErrorCode as KafkaCode;
-use replica_manager::partition::ReservedMemory;
 use runtime::{Permissions, clock};
 use share::{
     AcknowledgeKind, AcknowledgedRange, AcquiredRange, LeaseReply, OffsetRange, Owner, ReplyRefusal,
@@ -28,7 +27,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    records::{self, ConversionError, LeasedRange, problems},
+    records::{self, ConversionError, LeasedRange, RecordMemory, problems},
 };
 
 /// Number of partitions whose state is loaded at the same time.
@@ -130,7 +129,7 @@ pub(super) async fn lease(
     context: &Context,
     group_id: &str,
     request: &PollRequest,
-) -> Result<(PollResponse, Vec<ReservedMemory>), Problem> {
+) -> Result<(PollResponse, Vec<RecordMemory>), Problem> {
     let (mut partitions, mut problem) = led_partitions(context, group_id, &request.topics).await?;
     let first = usize::try_from(clock::unix_ms()).unwrap_or(0) % partitions.len().max(1);
     partitions.rotate_left(first);
@@ -138,6 +137,7 @@ pub(super) async fn lease(
     // The locks of the first records start now. Reading the others takes time.
     let started_ms = context.partitions.services().wall_clock().now().ms;
     let mut poll = LeaderPoll {
+        context,
         request,
         guard: LeaseGuard { owner: owner(id), leased: Vec::new() },
         records: Vec::new(),
@@ -146,7 +146,7 @@ pub(super) async fn lease(
         bytes: 0,
     };
     for partition in &partitions {
-        if poll.records.len() >= request.max_records || poll.bytes >= POLL_BYTES {
+        if poll.is_full() {
             break;
         }
         if let Err(error) = poll.lease_partition(partition).await {
@@ -164,16 +164,22 @@ pub(super) async fn lease(
 
 /// A poll in progress.
 struct LeaderPoll<'a> {
+    context: &'a Context,
     request: &'a PollRequest,
     guard: LeaseGuard,
     records: Vec<PolledRecord>,
     lease: Lease,
-    memory: Vec<ReservedMemory>,
+    memory: Vec<RecordMemory>,
     /// Size of the batches that were converted.
     bytes: usize,
 }
 
 impl LeaderPoll<'_> {
+    fn is_full(&self) -> bool {
+        let has_large_record = matches!(self.memory.last(), Some(RecordMemory::Large { .. }));
+        has_large_record || self.records.len() >= self.request.max_records || self.bytes >= POLL_BYTES
+    }
+
     async fn lease_partition(&mut self, partition: &LedPartition) -> Result<(), Problem> {
         let LedPartition { topic, id, shared } = partition;
         let owner = self.guard.owner.clone();
@@ -192,12 +198,13 @@ impl LeaderPoll<'_> {
         let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else { return Ok(()) };
         self.guard.leased.push((shared.clone(), ranges.clone()));
         self.bytes += batches.iter().map(bytes::Bytes::len).sum::<usize>();
-        let range =
-            LeasedRange { partition: *id, first: first.first, last: last.last, format: self.request.format };
-        let converted = match records::convert_leased(shared.log(), batches, range).await {
-            Ok(converted) => converted,
-            Err(error) => return Err(give_up(shared, &owner, &ranges, error)),
-        };
+        let (format, is_first) = (self.request.format, self.records.is_empty());
+        let range = LeasedRange { partition: *id, first: first.first, last: last.last, format, is_first };
+        let converted =
+            match records::convert_leased(&self.context.records, shared.log(), batches, range).await {
+                Ok(converted) => converted,
+                Err(error) => return Err(give_up(shared, &owner, &ranges, error)),
+            };
         self.memory.extend(converted.memory);
         let is_leased = |offset: Offset| find(&ranges, offset).is_some();
         let offsets: Vec<Offset> = converted.records.iter().map(|record| record.offset).collect();
@@ -223,7 +230,7 @@ impl LeaderPoll<'_> {
     }
 }
 
-/// Ends the lease of records that cannot be converted. Unreadable records count as delivered, so
+/// Ends the lease of records that cannot be converted. Unreadable records are rejected, so
 /// that they become dead letters and do not stop the group.
 fn give_up(
     shared: &SharedPartition,
@@ -231,15 +238,19 @@ fn give_up(
     ranges: &[AcquiredRange],
     error: ConversionError,
 ) -> Problem {
-    let (problem, next) = match error {
-        ConversionError::Busy(problem) => (problem, Offset(0)),
-        ConversionError::Unreadable(problem, next) => (problem, next),
-    };
-    let split = LeasedOffsets::split(ranges, &[], next);
-    let release = |gap: &AcknowledgedRange| AcknowledgedRange { kind: AcknowledgeKind::Release, ..*gap };
-    shared.settle(owner, &split.gaps.iter().map(release).collect::<Vec<_>>());
-    shared.give_back(owner, &split.unread);
-    problem
+    match error {
+        ConversionError::Busy(problem) => {
+            shared.give_back(owner, ranges);
+            problem
+        }
+        ConversionError::Unreadable { problem, reason, next } => {
+            let split = LeasedOffsets::split(ranges, &[], next);
+            let unreadable = split.gaps.iter().map(|gap| OffsetRange { first: gap.first, last: gap.last });
+            shared.reject(owner, &unreadable.collect::<Vec<_>>(), &reason);
+            shared.give_back(owner, &split.unread);
+            problem
+        }
+    }
 }
 
 /// Returns the range that contains an offset.

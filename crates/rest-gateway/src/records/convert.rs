@@ -17,6 +17,13 @@ pub(super) const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a record in JSON, in bytes. Control characters take six times their size.
 const RECORD_JSON_BYTES_MAX: usize = 2 * RECORD_BYTES_MAX;
 
+/// Maximum size of a record that a poll returns alone, in bytes: a value of 64 MiB, a key and
+/// headers.
+const LARGE_RECORD_BYTES_MAX: usize = 65 << 20;
+
+/// Maximum size of such a record in JSON, in bytes.
+const LARGE_RECORD_JSON_BYTES_MAX: usize = 96 << 20;
+
 /// A page ends after the record that exceeds this size in JSON, in bytes.
 const PAGE_BYTES: usize = 8 << 20;
 
@@ -131,22 +138,64 @@ fn add(
     Ok(true)
 }
 
+/// Converts the record at `offset`, which is too large for a page. Returns `None` if the batches do
+/// not contain it.
+pub(super) fn convert_large(
+    pieces: &[Bytes],
+    offset: Offset,
+    partition: PartitionId,
+    format: RequestedFormat,
+) -> Result<Option<ReadRecord>, BatchError> {
+    let mut batches = pieces.iter().flat_map(|piece| Batch::all(piece)).flatten();
+    let Some(batch) = batches.find(|batch| batch.header().last_offset() >= offset) else { return Ok(None) };
+    let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?.with_record_bytes_max(LARGE_RECORD_BYTES_MAX);
+    records.skip_to(offset)?;
+    let Some(record) = records.next().transpose()? else { return Ok(None) };
+    let format = format_within(&record, format, LARGE_RECORD_JSON_BYTES_MAX)?;
+    Ok(Some(to_json(&record, partition, format)))
+}
+
+/// Returns the format in which a record has at most `limit` bytes in JSON. Text with many escapes
+/// is smaller in base64.
+fn format_within(
+    record: &Record<'_>,
+    requested: RequestedFormat,
+    limit: usize,
+) -> Result<RequestedFormat, BatchError> {
+    if json_size(record, text_size) <= limit {
+        return Ok(requested);
+    }
+    let size = json_size(record, |bytes| bytes.len() + bytes.len() / 3);
+    if size <= limit {
+        Ok(RequestedFormat::Base64)
+    } else {
+        Err(BatchError::RecordTooLarge { offset: record.offset, size, limit })
+    }
+}
+
 /// Returns an upper bound for the size of a record in JSON, or an error if it is too large.
 pub(super) fn check_size(record: &Record<'_>) -> Result<usize, BatchError> {
-    let text = |bytes: Option<&[u8]>| {
-        let bytes = bytes.unwrap_or_default();
-        let escaped = bytes.iter().filter(|byte| **byte < b' ' || matches!(byte, b'"' | b'\\')).count();
-        // Bytes that are not UTF-8 text are encoded in base64.
-        bytes.len() + (5 * escaped).max(bytes.len() / 3)
-    };
-    let headers =
-        record.headers.iter().map(|header| FIELDS_BYTES + text(Some(header.key)) + text(header.value));
-    let size = FIELDS_BYTES + text(record.key) + text(record.value) + headers.sum::<usize>();
+    let size = json_size(record, text_size);
     if size <= RECORD_JSON_BYTES_MAX {
         Ok(size)
     } else {
         Err(BatchError::RecordTooLarge { offset: record.offset, size, limit: RECORD_JSON_BYTES_MAX })
     }
+}
+
+/// Returns the size of a record in JSON. `data_size` returns that of a key or a value.
+fn json_size(record: &Record<'_>, data_size: impl Fn(&[u8]) -> usize) -> usize {
+    let data = |bytes: Option<&[u8]>| data_size(bytes.unwrap_or_default());
+    let headers =
+        record.headers.iter().map(|header| FIELDS_BYTES + text_size(header.key) + data(header.value));
+    FIELDS_BYTES + data(record.key) + data(record.value) + headers.sum::<usize>()
+}
+
+/// Returns an upper bound for the size of bytes in JSON.
+fn text_size(bytes: &[u8]) -> usize {
+    let escaped = bytes.iter().filter(|byte| **byte < b' ' || matches!(byte, b'"' | b'\\')).count();
+    // Bytes that are not UTF-8 text are encoded in base64.
+    bytes.len() + (5 * escaped).max(bytes.len() / 3)
 }
 
 /// Converts one record.
@@ -231,6 +280,21 @@ mod tests {
         assert_eq!(find(None, Some("two")), [5, 6]);
         assert_eq!(find(Some("a"), Some("two")), [5]);
         assert_eq!(find(Some("c"), Some("")), [0; 0]);
+    }
+
+    #[test]
+    fn a_large_record_with_many_escapes_is_encoded_in_base64() {
+        let format = |byte: u8, limit: usize| {
+            let bytes =
+                BatchBuilder::default().record(0, None, Some(&[byte; 3_000])).build(Offset(0)).unwrap();
+            let (batch, _) = Batch::split_first(&bytes).unwrap();
+            let mut records = batch.stream(DECOMPRESSED_BYTES_MAX).unwrap();
+            let record = records.next().unwrap().unwrap();
+            format_within(&record, RequestedFormat::Auto, limit).ok()
+        };
+        assert_eq!(format(b'x', 4_100), Some(RequestedFormat::Auto));
+        assert_eq!(format(0, 4_100), Some(RequestedFormat::Base64));
+        assert_eq!(format(0, 4_000), None);
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub struct RecordGateway {
     pub(super) body_bytes: Arc<Semaphore>,
     streams: Arc<Semaphore>,
     /// Held while a record that is too large for a page is in memory.
-    pub(super) large_records: tokio::sync::Mutex<()>,
+    pub(super) large_records: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// The decisions of the circuit breakers for one request.
@@ -94,7 +94,7 @@ impl RecordGateway {
             breakers: CircuitBreakers::default(),
             body_bytes: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
-            large_records: tokio::sync::Mutex::default(),
+            large_records: Arc::default(),
         }
     }
 

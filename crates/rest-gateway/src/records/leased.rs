@@ -1,14 +1,19 @@
 //! Converts batches to JSON for the polls of share groups.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use http_api::{
     Problem,
     records::{ReadRecord, RequestedFormat},
 };
+use record_batch::BatchError;
 use replica_manager::partition::{Partition, ReservedMemory};
+use runtime::blocking;
+use tokio::sync::OwnedMutexGuard;
 
-use super::{convert, problems, read::convert_on_thread};
+use super::{convert, gateway::RecordGateway, problems, read::convert_on_thread};
 
 /// The leased records of a partition that are converted.
 #[derive(Debug, Clone, Copy)]
@@ -18,6 +23,18 @@ pub(crate) struct LeasedRange {
     pub(crate) first: Offset,
     pub(crate) last: Offset,
     pub(crate) format: RequestedFormat,
+    /// Whether the response is still empty. Only then can it have a record that is too large for a
+    /// page.
+    pub(crate) is_first: bool,
+}
+
+/// The memory of converted records. It is in use until this is dropped.
+#[derive(Debug)]
+pub(crate) enum RecordMemory {
+    /// The memory of a page.
+    Page { _reserved: ReservedMemory },
+    /// The right to have a record in memory that is too large for a page.
+    Large { _turn: OwnedMutexGuard<()> },
 }
 
 /// Records in JSON.
@@ -27,7 +44,7 @@ pub(crate) struct ConvertedRecords {
     /// The offset of the next record. A page ends early if it is too large.
     pub(crate) next: Offset,
     /// Memory of the records.
-    pub(crate) memory: Option<ReservedMemory>,
+    pub(crate) memory: Option<RecordMemory>,
 }
 
 /// The reason why no record is converted.
@@ -35,8 +52,8 @@ pub(crate) struct ConvertedRecords {
 pub(crate) enum ConversionError {
     /// The broker is overloaded.
     Busy(Problem),
-    /// REST cannot return the records before this offset.
-    Unreadable(Problem, Offset),
+    /// REST cannot return the records before `next`. `reason` is the text for their dead letters.
+    Unreadable { problem: Problem, reason: String, next: Offset },
 }
 
 /// Converts the records from the first to the last offset.
@@ -44,11 +61,12 @@ pub(crate) enum ConversionError {
 /// # Errors
 /// Returns [`ConversionError`].
 pub(crate) async fn convert_leased(
+    gateway: &RecordGateway,
     log: &Partition,
     batches: Vec<Bytes>,
     range: LeasedRange,
 ) -> Result<ConvertedRecords, ConversionError> {
-    let LeasedRange { partition, first, last, format } = range;
+    let LeasedRange { partition, first, last, format, is_first } = range;
     let count = (last - first).saturating_add(1);
     let request = convert::PageRequest {
         partition,
@@ -58,15 +76,30 @@ pub(crate) async fn convert_leased(
         filter: convert::RecordFilter::default(),
         aborted: Vec::new(),
     };
-    let converted = convert_on_thread(log, batches, request).await;
+    let converted = convert_on_thread(log, batches.clone(), request).await;
     let (page, _, memory) =
         converted.map_err(|busy| ConversionError::Busy(problems::decompression_busy(&busy)))?;
-    match page {
-        Ok(page) => Ok(ConvertedRecords { records: page.records, next: page.next, memory }),
-        Err(unreadable) => {
-            let topic = log.name().topic.as_str();
-            let problem = problems::unreadable_record(&unreadable, topic, partition);
-            Err(ConversionError::Unreadable(problem, unreadable.next))
-        }
+    let memory = memory.map(|_reserved| RecordMemory::Page { _reserved });
+    let convert::UnreadableRecord { error, next } = match page {
+        Ok(page) => return Ok(ConvertedRecords { records: page.records, next: page.next, memory }),
+        Err(unreadable) => unreadable,
+    };
+    drop(memory);
+    let BatchError::RecordTooLarge { offset, .. } = error else { return Err(unreadable(log, error, next)) };
+    if !is_first {
+        return Ok(ConvertedRecords { records: Vec::new(), next: offset, memory: None });
     }
+    // The thread keeps the turn, also if the request ends.
+    let turn = Arc::clone(&gateway.large_records).lock_owned().await;
+    let convert = move || (convert::convert_large(&batches, offset, partition, format), turn);
+    let (record, _turn) = blocking::run(convert).await;
+    let records = record.map_err(|error| unreadable(log, error, next))?.into_iter().collect();
+    Ok(ConvertedRecords { records, next, memory: Some(RecordMemory::Large { _turn }) })
+}
+
+fn unreadable(log: &Partition, error: BatchError, next: Offset) -> ConversionError {
+    let (name, reason) = (log.name(), format!("a poll over REST cannot return the record: {error}"));
+    let unreadable = convert::UnreadableRecord { error, next };
+    let problem = problems::unreadable_record(&unreadable, name.topic.as_str(), name.partition);
+    ConversionError::Unreadable { problem, reason, next }
 }
