@@ -25,10 +25,10 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 runs=3 parts=share,jobs,delayed
-consumers="1 8 32" records=200000 seconds=10 delayed=1000000 delayed_seconds=600
+consumers="1 8 32" records=200000 sharing_records=1000000 seconds=10 delayed=1000000 delayed_seconds=600
 while getopts qr:p: option; do
     case $option in
-    q) runs=1 consumers=8 records=20000 seconds=3 delayed=10000 delayed_seconds=10 ;;
+    q) runs=1 consumers=8 records=20000 sharing_records=200000 seconds=3 delayed=10000 delayed_seconds=10 ;;
     r) chosen_runs=$OPTARG ;;
     p) parts=$OPTARG ;;
     *) sed -n '5,17s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
@@ -92,6 +92,8 @@ measure_share_groups() {
 # measure_sharing: the cost of sharing, compared with a plain consumer.
 measure_sharing() {
     measure_share_groups dmq
+    # With few records, both results would mostly contain the start of the consumers.
+    local records=$sharing_records
     measure_share_group dmq sharing 4
     "$dmq" bench produce --bootstrap "$servers" --topic plain --partitions 4 --records "$records" >>"$out/client.log" 2>&1
     "$dmq" bench consume --bootstrap "$servers" --topic plain --records "$records" -o json 2>>"$out/client.log" |

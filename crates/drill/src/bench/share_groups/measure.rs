@@ -249,13 +249,17 @@ async fn consume_until(
         let round_begun = Instant::now();
         let Ok(received) = timeout(CHECK_INTERVAL, consumer.next()).await else { continue };
         let received = received.map_err(DrillError::failed)?;
+        // As in the benchmark of plain consumers, checks the batches and decodes each record.
+        let mut count = 0;
+        for records in &received {
+            records.for_each_record(|_, _| count += 1).map_err(DrillError::failed)?;
+        }
         // Accepts the records.
         let results = consumer.commit().await;
         record(&mut consumed.rounds_us, round_begun);
         consumed.elapsed = begun.elapsed();
         consumed.refused += results.values().filter(|code| !code.is_none()).count() as u64;
         record_latencies(&mut consumed.latencies_us, &received)?;
-        let count: u64 = received.iter().map(AcquiredRecords::count).sum();
         acknowledged.fetch_add(count, Ordering::Relaxed);
     }
 }
