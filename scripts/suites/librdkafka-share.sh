@@ -8,9 +8,14 @@
 #   TIMEOUT=60 scripts/suites/librdkafka-share.sh 0171_share_consumer_consume \
 #       0172_share_consumer_acknowledge 0178_share_consumer_close 0180_share_consumer_config
 #
-# TIMEOUT is the maximum duration of a test in seconds, 900 by default. The result of each test is
-# printed at once. `run.sh --install librdkafka-share` only builds librdkafka, which takes a few
-# minutes. `cargo xtask test` does not run these tests.
+# TIMEOUT is the maximum duration of a test in seconds. The default is 1500, which is also the limit
+# that test 0174 sets for itself. The result of each test is printed at once. `run.sh --install
+# librdkafka-share` only builds librdkafka, which takes a few minutes. `cargo xtask test` does not
+# run these tests.
+#
+# Test 0174 needs an idle machine and a release build in DMQ. Its producers wait for the response
+# after one record for each partition, about 44,000 times in a row. Each of these writes is synced
+# on three brokers.
 #
 # The npm package of Confluent's JavaScript client contains the complete source of librdkafka with
 # the tests. The crate that librdkafka.sh uses has an older version without them. Tests that need no
@@ -46,7 +51,7 @@ run_test() {
     echo "$1" >"$out/tests/$1.tests"
     # With -p4, the runner uses longer timeouts. It aborts if the test fails.
     { (cd "$source/tests" && TESTS=${1%%_*} TEST_REPORT=$out/tests/$1.json LD_LIBRARY_PATH=../src:../src-cpp \
-        timeout "${TIMEOUT:-900}" ./test-runner -p4 -L >"$out/tests/$1.log" 2>&1) || true; } 2>/dev/null
+        timeout "${TIMEOUT:-1500}" ./test-runner -p4 -L >"$out/tests/$1.log" 2>&1) || true; } 2>/dev/null
     python3 "$here/results.py" librdkafka "$out/tests/$1.tests"
 }
 
