@@ -38,7 +38,7 @@ func connectDMQ(address, body string) (worker, error) {
 
 // call sends a request and parses the response.
 func (d *dmqWorker) call(method, path, body string, result any) error {
-	d.add("%s %s HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
+	d.add("%s %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
 		method, path, len(body), body)
 	if err := d.send(); err != nil {
 		return err
