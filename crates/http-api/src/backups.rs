@@ -1,6 +1,6 @@
-//! Requests of `dmq backup` and `dmq mirror` to brokers.
+//! Requests of `dmq backup` and `dmq mirror`.
 
-use common::{LeaderEpoch, Offset};
+use common::{LeaderEpoch, Offset, Revision};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
@@ -44,6 +44,14 @@ pub const PAUSE_MS_MAX: u64 = 60_000;
 pub struct PauseCompactionResponse {
     /// Whether the pause was not extended in time.
     pub expired: bool,
+}
+
+/// The request and the response of `POST /api/v1/metadata/key-revision`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct KeyRevision {
+    /// All later changes of the key-value store have a higher revision.
+    pub revision: Revision,
 }
 
 /// Parameters of `POST /api/v1/topics/{topic}/partitions/{p}/import`.

@@ -64,6 +64,10 @@ pub const LEADER_EPOCHS: &str = "/api/v1/metadata/leader-epochs";
 pub const TIERS: &str = "/api/v1/metadata/tiers";
 /// The complete metadata with the secrets of users, for backups.
 pub const SNAPSHOT: &str = "/api/v1/metadata/snapshot";
+/// All keys of the key-value store at one revision, for backups.
+pub const KEY_SNAPSHOT: &str = "/api/v1/metadata/key-snapshot";
+/// The revision of the key-value store, which a restoration raises.
+pub const KEY_REVISION: &str = "/api/v1/metadata/key-revision";
 /// Partition leader elections.
 pub const ELECTIONS: &str = "/api/v1/metadata/elections";
 /// Reassignments of replicas to other brokers.

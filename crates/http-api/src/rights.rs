@@ -91,6 +91,8 @@ pub static RIGHTS: &[(&str, &str, Right)] = &[
     ("POST", paths::TIERS, Right::Node),
     ("POST", paths::LEADER_EPOCHS, Right::Cluster(Alter)),
     ("GET", paths::SNAPSHOT, Right::Access),
+    ("GET", paths::KEY_SNAPSHOT, Right::Access),
+    ("POST", paths::KEY_REVISION, Right::Cluster(Alter)),
     ("POST", paths::ELECTIONS, Right::Cluster(Alter)),
     ("POST", paths::REASSIGNMENTS, Right::Cluster(Alter)),
     ("GET", paths::REASSIGNMENTS, Right::Cluster(Describe)),

@@ -7,6 +7,7 @@ use cluster_link::{changes::ChangeFeed, image::SharedImage};
 use common::{LeaderEpoch, PartitionId};
 use replica_manager::partition::{Partition, Partitions};
 use runtime::{StopSignal, TaskKind, lock::abort_if_poisoned};
+use settings::topic_config::is_read_only;
 use tokio::sync::{mpsc, watch};
 
 use super::{
@@ -119,9 +120,12 @@ impl<M: StateMachine> Host<M> {
     }
 }
 
-/// Returns the partitions of `topic` that this broker leads.
+/// Returns the partitions of `topic` that this broker leads. A read-only topic has none, because a
+/// restoration is still importing its records.
 fn led_partitions(topic: &str, image: &SharedImage, partitions: &Partitions) -> Led {
-    let id = image.read(|state| state.topic(topic).map(|topic| topic.topic_id));
+    let id = image.read(|state| {
+        state.topic(topic).filter(|topic| !is_read_only(&topic.configs)).map(|topic| topic.topic_id)
+    });
     let partitions = id.map(|id| partitions.of_topic(id)).unwrap_or_default();
     let led = partitions.into_iter().filter_map(|partition| {
         let (epoch, leads) = partition.leader_epoch()?;

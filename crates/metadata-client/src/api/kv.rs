@@ -1,9 +1,12 @@
 //! The calls of the key-value store. All metadata nodes and all brokers handle them. Writes have a
 //! new idempotency key, so they can be retried anywhere.
 
+use std::time::Duration;
+
 use common::{Revision, SessionId};
 use http::Method;
 use http_api::{
+    backups::KeyRevision,
     kv::{
         AddRequest, BatchRequest, BatchResult, ChangeList, ChangesQuery, DeleteKeyQuery, DeleteResult,
         KeyInfo, KeyList, KeyQuery, KeysQuery, KvStatus, PutKeyRequest, SessionInfo, StartSessionRequest,
@@ -13,6 +16,9 @@ use http_api::{
 };
 
 use crate::call::Call;
+
+/// The timeout for a snapshot, which can have more than 100 MB.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a key.
 pub fn get(key: &str, query: &KeyQuery) -> Call<KeyInfo> {
@@ -67,4 +73,14 @@ pub fn end_session(session: SessionId) -> Call<()> {
 /// Returns the size and the revision of the store.
 pub fn status() -> Call<KvStatus> {
     Call::read(paths::KV_STATUS)
+}
+
+/// Returns all keys at one revision. Only metadata nodes handle it.
+pub fn snapshot() -> Call<KeyList> {
+    Call::read(paths::KEY_SNAPSHOT).timeout(SNAPSHOT_TIMEOUT)
+}
+
+/// Gives all later changes a higher revision than this one. Only metadata nodes handle it.
+pub fn raise_revision(revision: Revision) -> Call<KeyRevision> {
+    Call::write(Method::POST, paths::KEY_REVISION).json(&KeyRevision { revision })
 }

@@ -99,7 +99,7 @@ pub(super) fn alter(
     configs: &BTreeMap<String, Option<String>>,
 ) -> Decision {
     let topic = existing(state, name)?;
-    check_not_internal(state, name, "altered")?;
+    check_alterable(state, topic)?;
     let mut altered = Topic::clone(topic);
     let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
     let mut events = Vec::new();
@@ -128,6 +128,8 @@ pub(super) fn alter(
     let rules = ElectionRules::new(&altered.configs, state.broker_configs().cluster_wide());
     let partitions = new_partitions(state, topic, growth, rules)?;
     if !partitions.is_empty() {
+        // The number of partitions determines the partition of a queue, also during a restoration.
+        check_not_internal(state, name, "altered")?;
         altered.partitions.extend_from_slice(&partitions);
         events.push(Event::PartitionsAdded { topic_name, topic_id, partitions });
     }
@@ -260,6 +262,14 @@ pub(super) fn expect_remote_storage(state: &State) -> Result<(), String> {
         "`false`, because broker {id} has no object storage; start all brokers with \
          `remote.storage.url`"
     ))
+}
+
+/// Refuses changes of internal topics, except of `__jobs` while it is restored from a backup.
+pub(super) fn check_alterable(state: &State, topic: &Topic) -> Result<(), Rejection> {
+    if topic.topic_name.as_str() == JOBS_TOPIC && topic_config::is_read_only(&topic.configs) {
+        return Ok(());
+    }
+    check_not_internal(state, &topic.topic_name, "altered")
 }
 
 pub(super) fn check_not_internal(state: &State, name: &TopicName, action: &str) -> Result<(), Rejection> {

@@ -40,15 +40,17 @@ struct Decision {
     keys: BTreeMap<Key, Option<Arc<KeyEntry>>>,
     started: Option<(SessionId, Session)>,
     ended: Vec<SessionId>,
+    /// The number of revisions to skip.
+    skipped: u64,
 }
 
 impl Decision {
     fn new(outcome: KvOutcome) -> Self {
-        Self { outcome, keys: BTreeMap::new(), started: None, ended: Vec::new() }
+        Self { outcome, keys: BTreeMap::new(), started: None, ended: Vec::new(), skipped: 0 }
     }
 
     fn has_effect(&self) -> bool {
-        !self.keys.is_empty() || self.started.is_some() || !self.ended.is_empty()
+        !self.keys.is_empty() || self.started.is_some() || !self.ended.is_empty() || self.skipped > 0
     }
 }
 
@@ -59,6 +61,7 @@ impl KeyValueStore {
     /// The caller gets the stored result if the command is the same, and
     /// [`KvRejection::IdempotencyKeyReused`] otherwise.
     pub fn apply(&mut self, index: Revision, proposal: &KvProposal) -> AppliedKvCommand {
+        let index = self.revision_at(index.0);
         let principal = proposal.principal.as_ref();
         let request = proposal.request_id.map(|id| (id, proposal.kv.fingerprint()));
         if let Some((request_id, fingerprint)) = request
@@ -88,7 +91,7 @@ impl KeyValueStore {
                 principal: proposal.principal.clone(),
                 time_ms: proposal.time_ms,
                 fingerprint,
-                revision: index,
+                revision: self.revision,
                 outcome: outcome.clone(),
             });
         }
@@ -119,6 +122,10 @@ impl KeyValueStore {
                 Ok(self.decide_expiry(&[], &[*session]))
             }
             KvCommand::Expire { keys, sessions } => Ok(self.decide_expiry(keys, sessions)),
+            KvCommand::RaiseRevision { revision } => {
+                let skipped = revision.0.saturating_sub(index.0);
+                Ok(Decision { skipped, ..Decision::new(KvOutcome::Done { results: [].into() }) })
+            }
         }
     }
 
@@ -178,7 +185,8 @@ impl KeyValueStore {
 
     fn perform(&mut self, index: Revision, decision: Decision) -> Vec<KeyChange> {
         if decision.has_effect() {
-            self.revision = index;
+            self.skipped_revisions = self.skipped_revisions.saturating_add(decision.skipped);
+            self.revision = Revision(index.0.saturating_add(decision.skipped));
         }
         if let Some((id, session)) = decision.started {
             self.insert_session(id, session);

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{
     JsonText, Key, KvRejection,
     apply::signed,
-    limits::{BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, KEY_TTL_MS, SESSION_TTL_MS},
+    limits::{BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, KEY_TTL_MS, RAISED_REVISION_MAX, SESSION_TTL_MS},
 };
 use crate::{RequestId, digest::DigestWriter};
 
@@ -64,6 +64,11 @@ pub enum KvCommand {
         /// The sessions.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         sessions: Vec<SessionId>,
+    },
+    /// Continues at a higher revision, so that fencing tokens exceed those of a lost cluster.
+    RaiseRevision {
+        /// The lowest revision of the store after the command.
+        revision: Revision,
     },
 }
 
@@ -207,6 +212,7 @@ impl KvCommand {
         match self {
             Self::Batch(batch) => batch.check(),
             Self::StartSession { ttl_ms, .. } => within("ttlMs of a session", *ttl_ms, &SESSION_TTL_MS),
+            Self::RaiseRevision { revision } => within("revision", revision.0, &(0..=RAISED_REVISION_MAX)),
             Self::EndSession { .. } | Self::Expire { .. } => Ok(()),
         }
     }
@@ -215,7 +221,10 @@ impl KvCommand {
     pub fn bytes(&self) -> usize {
         match self {
             Self::Batch(batch) => batch.bytes(),
-            Self::StartSession { .. } | Self::EndSession { .. } | Self::Expire { .. } => 0,
+            Self::StartSession { .. }
+            | Self::EndSession { .. }
+            | Self::Expire { .. }
+            | Self::RaiseRevision { .. } => 0,
         }
     }
 
@@ -228,7 +237,9 @@ impl KvCommand {
                 without_id = Self::StartSession { session: SessionId(Uuid::nil()), ttl_ms: *ttl_ms };
                 &without_id
             }
-            Self::Batch(_) | Self::EndSession { .. } | Self::Expire { .. } => self,
+            Self::Batch(_) | Self::EndSession { .. } | Self::Expire { .. } | Self::RaiseRevision { .. } => {
+                self
+            }
         };
         let mut digest = DigestWriter::new(20);
         serde_json::to_writer(&mut digest, request).expect("commands are JSON, and the digest takes any");

@@ -27,6 +27,8 @@ pub const SESSION_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=24 * 60 * 60 *
 pub const KEY_TTL_MS: std::ops::RangeInclusive<u64> = 100..=366 * 24 * 60 * 60 * 1_000;
 /// Largest absolute value of a counter. All integers up to it are exact in JavaScript.
 pub const COUNTER_MAX: i64 = (1 << 53) - 1;
+/// Highest value to which the revision can be raised. Later ones are still exact in JavaScript.
+pub const RAISED_REVISION_MAX: u64 = 1 << 52;
 
 /// Maximum number of requests that are remembered for idempotency.
 pub const REQUESTS_MAX: usize = 262_144;

@@ -16,6 +16,9 @@ pub enum KvRecord {
     Store {
         /// The revision of the last change.
         revision: Revision,
+        /// The difference between revisions and Raft indexes, if there is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        skipped_revisions: Option<u64>,
         /// The number of sessions.
         sessions: usize,
         /// The number of keys.
@@ -72,6 +75,7 @@ impl KeyValueStore {
     pub fn records(&self) -> impl Iterator<Item = KvRecord> {
         let header = KvRecord::Store {
             revision: self.revision(),
+            skipped_revisions: Some(self.skipped_revisions).filter(|skipped| *skipped > 0),
             sessions: self.session_count(),
             keys: self.len(),
             requests: self.request_count(),
@@ -107,13 +111,14 @@ impl KeyValueStore {
         let Some(first) = records.next().transpose().map_err(SnapshotError::Source)? else {
             return Ok(store);
         };
-        let KvRecord::Store { revision, sessions, keys, requests, digest } = first else {
+        let KvRecord::Store { revision, skipped_revisions, sessions, keys, requests, digest } = first else {
             return Err(SnapshotError::Misplaced {
                 position: 0,
                 expected: "the head of the key-value store",
             });
         };
         store.revision = revision;
+        store.skipped_revisions = skipped_revisions.unwrap_or(0);
         for (position, record) in (1..).zip(records) {
             store.restore(position, record.map_err(SnapshotError::Source)?)?;
         }

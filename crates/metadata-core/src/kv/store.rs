@@ -41,6 +41,8 @@ pub struct Session {
 #[derive(Debug, Clone, Default)]
 pub struct KeyValueStore {
     pub(super) revision: Revision,
+    /// The difference between revisions and Raft indexes.
+    pub(super) skipped_revisions: u64,
     entries: CowMap<Key, Arc<KeyEntry>>,
     /// The length of all keys and values, in bytes.
     bytes: usize,
@@ -54,15 +56,22 @@ pub struct KeyValueStore {
 }
 
 impl KeyValueStore {
-    /// The Raft index of the last change. 0: the store has never changed.
+    /// The revision of the last change. 0: the store has never changed.
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// Raises the revision without a change. Clients that know only lower revisions must read all
-    /// keys again.
+    /// Returns the revision of a change at a Raft index. Both are equal unless the store was
+    /// restored from a backup.
+    pub fn revision_at(&self, index: u64) -> Revision {
+        Revision(index.saturating_add(self.skipped_revisions))
+    }
+
+    /// Continues in a new Raft log, whose first index is `revision`. Clients that know only lower
+    /// revisions must read all keys again.
     pub fn raise_revision(&mut self, revision: Revision) {
         self.revision = self.revision.max(revision);
+        self.skipped_revisions = self.revision.0 - revision.0;
     }
 
     /// Returns the entry of a key.
@@ -136,7 +145,7 @@ impl KeyValueStore {
     /// A hash of the state. It is 0 for a store that was never used, and nodes with equal states
     /// have the same one.
     pub fn digest(&self) -> u64 {
-        self.digest.wrapping_add(self.requests.digest())
+        self.digest.wrapping_add(self.requests.digest()).wrapping_add(self.skipped_revisions)
     }
 
     /// Replaces or removes an entry, and updates the keys of its session. Returns the old entry.

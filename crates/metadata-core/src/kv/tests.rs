@@ -79,6 +79,21 @@ fn done(results: impl Into<Arc<[OperationResult]>>) -> Result<KvOutcome, KvRejec
 }
 
 #[test]
+fn revisions_continue_above_a_raised_one() {
+    let mut kv = Applier::default();
+    let raise = |revision| KvCommand::RaiseRevision { revision: Revision(revision) };
+    kv.apply(raise(1_000)).unwrap();
+    kv.apply(raise(500)).unwrap();
+    assert!(kv.apply(raise(u64::MAX)).is_err());
+    assert_eq!(kv.store.revision(), Revision(1_000));
+    kv.store = KeyValueStore::from_records(kv.store.records().map(Ok::<_, Infallible>)).unwrap();
+    kv.apply(batch(vec![], vec![put("a", "1")])).unwrap();
+    assert_eq!(kv.store.get("a").unwrap().revision, Revision(1_003));
+    kv.store.raise_revision(Revision(5_000));
+    assert_eq!(kv.store.revision_at(5_001), Revision(5_001), "a recovered quorum has a higher index");
+}
+
+#[test]
 fn a_batch_succeeds_completely_or_changes_nothing() {
     let mut kv = Applier::default();
     assert_eq!(kv.apply(batch(vec![at("a", 0)], vec![put("a", "1")])), done([OperationResult::Put]));

@@ -167,6 +167,8 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
         .routes(guarded(routes!(leader_epochs::post)))
         .routes(guarded(routes!(tiers::post)))
         .routes(guarded(routes!(snapshot::get)))
+        .routes(guarded(routes!(kv::key_snapshot)))
+        .routes(guarded(routes!(kv::raise_revision)))
         .routes(guarded(routes!(reassignments::post, reassignments::list)))
         .routes(guarded(routes!(producer_ids::allocate)))
         .routes(guarded(routes!(internal_topics::create)))

@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
-use access::ResourceType;
+use access::{Operation, ResourceType};
 use axum::{
     Json,
     extract::State,
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use common::{PartitionId, Topic, TopicId, TopicName, topic_name::CLUSTER_METADATA_TOPIC};
+use common::{
+    PartitionId, Topic, TopicId, TopicName,
+    topic_name::{CLUSTER_METADATA_TOPIC, JOBS_TOPIC},
+};
 use http_api::{
     AlterTopicRequest, CreateTopicRequest, ErrorCode, PartitionLeader, Problem, TopicInfo, paths,
     query::{ReadQuery, WriteQuery},
@@ -17,6 +20,7 @@ use http_api::{
 };
 use metadata_core::{Command, CommandOutcome, Rejection, command::TOPIC_RESTORE_LEVEL};
 use runtime::{Permissions, clock, http::JsonBody};
+use settings::topic_config::is_read_only;
 use uuid::Uuid;
 
 use super::{
@@ -69,6 +73,10 @@ pub(super) async fn create(
         None => usize::try_from(num_partitions).unwrap_or(0),
     };
     proposer.charge_partitions(added)?;
+    // A restoration creates the topic of job queues read-only, and then imports its records.
+    let internal = topic_name.as_str() == JOBS_TOPIC
+        && is_read_only(&request.configs)
+        && permissions.cluster(Operation::Alter);
     let command = Command::CreateTopic {
         topic_name,
         topic_id: TopicId(Uuid::new_v4()),
@@ -77,7 +85,7 @@ pub(super) async fn create(
         configs: request.configs,
         assignments: request.assignments,
         placement_seed: placement_seed(),
-        internal: false,
+        internal,
     };
     topic_response(proposer.propose(command).await?.0, StatusCode::CREATED, &permissions)
 }

@@ -156,12 +156,12 @@ impl KvService {
     ) -> Result<(), StateError> {
         let started = Instant::now();
         let mut progress = self.consensus().watch_progress();
-        let newest = progress.borrow().index;
+        let newest = progress.borrow().revision.0;
         // The controller has applied everything that was acknowledged.
         if newest < revision.0 && self.consensus().leader().is_self {
             return Err(StateError::UnknownRevision { revision, newest });
         }
-        let applied = progress.wait_for(|progress| progress.index >= revision.0);
+        let applied = progress.wait_for(|progress| progress.revision >= revision);
         match timeout_at(deadline, applied).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::ShuttingDown.into()),

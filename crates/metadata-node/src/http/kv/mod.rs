@@ -6,11 +6,13 @@
 //! | `POST /batch` | `batch` |
 //! | `/sessions`, `/sessions/{session}` | `sessions` |
 //! | `GET /changes`, `GET /stream` | `changes`, `stream` |
+//! | `/api/v1/metadata/key-snapshot`, `/api/v1/metadata/key-revision` | `backups` |
 //!
 //! Every node serves these requests. Unlike the requests of the metadata API, writes to a follower
 //! are forwarded to the controller. [`client`] identifies the user, even if a broker forwarded the
 //! request.
 
+mod backups;
 mod batch;
 mod changes;
 mod client;
@@ -18,6 +20,7 @@ mod keys;
 mod sessions;
 mod stream;
 
+pub(super) use backups::{__path_key_snapshot, __path_raise_revision, key_snapshot, raise_revision};
 pub(super) use batch::{__path_batch, batch};
 pub(super) use changes::{__path_changes, changes};
 pub(super) use keys::{

@@ -40,6 +40,8 @@ const PATHS: [&str; 57] = [
     paths::LEADER_EPOCHS,
     paths::TIERS,
     paths::SNAPSHOT,
+    paths::KEY_SNAPSHOT,
+    paths::KEY_REVISION,
     paths::PRODUCER_IDS,
     paths::INTERNAL_TOPICS,
     paths::FEATURES,

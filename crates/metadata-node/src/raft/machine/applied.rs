@@ -66,6 +66,8 @@ pub(crate) struct ApplyProgress {
     pub(crate) index: u64,
     /// The term of that entry.
     pub(crate) term: u64,
+    /// The revision of the key-value store that corresponds to that entry.
+    pub(crate) revision: Revision,
 }
 
 /// The recent changes, for readers that know an older state.
@@ -178,5 +180,6 @@ fn progress(applied: &AppliedState) -> ApplyProgress {
     applied.last_applied.map_or_else(ApplyProgress::default, |last| ApplyProgress {
         index: last.index,
         term: last.committed_leader_id().term,
+        revision: applied.kv.revision_at(last.index),
     })
 }

@@ -91,10 +91,15 @@ impl StateMachine {
         self.applied.update(|applied, history| {
             for (entry, responder) in batch {
                 self.log_bytes.fetch_add(payload_bytes(&entry.payload), Ordering::Relaxed);
+                let revision = applied.kv.revision_at(entry.log_id.index);
                 let EntryEffect { decided, changes, key_changes, unclean_elections } =
                     apply_entry(applied, entry.log_id, entry.payload)?;
                 history.metadata.push(&changes);
                 history.keys.push(key_changes);
+                if applied.kv.revision() > revision {
+                    // The revision was raised. The skipped ones belong to another cluster.
+                    history.keys.reset(applied.kv.revision());
+                }
                 projected.push(AppliedEntry { position: position(entry.log_id), changes });
                 // A responder exists only on the node that proposed the entry, so each election is
                 // counted once.
