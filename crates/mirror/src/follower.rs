@@ -15,12 +15,12 @@ use kafka_client::{
 use metadata_client::api;
 use runtime::clock::unix_ms;
 use settings::{TopicConfig, topic_config::is_read_only};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     Mirror, MirrorError,
     definition::{MirroredTopic, PartitionFailure, Phase, Report},
-    groups::{GroupCopier, LogEnds, source_positions},
+    groups::{GroupCopier, LogEnds, positions},
     offsets::MirrorOffsets,
     partition_copy::{PartitionPlan, raise_epochs},
     store::{Side, Stored},
@@ -29,6 +29,9 @@ use crate::{
 
 /// The interval for reading the state of the mirror, which changes with a promotion.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The shortest pause between two checks. Clients are stopped while a promotion waits for them.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// The interval for reading the topics and groups of the source.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
@@ -65,6 +68,10 @@ pub(crate) struct Follower<'a> {
     next_read: Instant,
     /// The pause before the next check. It is longer if there are many topics.
     pause: Duration,
+    /// Whether a promotion waits for the copier.
+    is_releasing: bool,
+    /// The revision of the store up to which changes of the topics are known.
+    revision: Revision,
     /// The ends of the source at the last read.
     earlier_ends: LogEnds,
 }
@@ -77,6 +84,8 @@ impl<'a> Follower<'a> {
             groups: GroupCopier::new(mirror, Side::Target),
             next_read: Instant::now(),
             pause: CHECK_INTERVAL,
+            is_releasing: false,
+            revision: Revision(0),
             earlier_ends: LogEnds::new(),
         }
     }
@@ -92,7 +101,24 @@ impl<'a> Follower<'a> {
                     tracing::warn!(event = "mirror.not_followed", %mirror, "{error}");
                 }
             }
-            sleep(self.pause).await;
+            self.wait().await;
+        }
+    }
+
+    /// Waits until the next check is due, or until the state of a topic changes.
+    async fn wait(&mut self) {
+        let Mirror { name, store, .. } = self.mirror;
+        let deadline = Instant::now() + self.pause;
+        sleep(PAUSE_MIN).await;
+        if std::mem::take(&mut self.is_releasing) {
+            return;
+        }
+        while Instant::now() < deadline {
+            match store.wait_for_topics(name, &mut self.revision, CHECK_INTERVAL).await {
+                Ok(true) => return,
+                Ok(false) => {}
+                Err(_) => sleep_until(deadline).await,
+            }
         }
     }
 
@@ -108,7 +134,8 @@ impl<'a> Follower<'a> {
         self.pause = CHECK_INTERVAL.max(started.elapsed() * 10);
         self.store_reports(&topics).await?;
         self.release(&topics).await?;
-        if Instant::now() >= self.next_read {
+        self.is_releasing = topics.values().any(|state| state.value.phase == Phase::Releasing);
+        if Instant::now() >= self.next_read && !self.is_releasing {
             self.next_read = Instant::now() + FOLLOW_INTERVAL;
             let mut topics = store.topics(name).await?;
             let followed = timeout(FOLLOW_TIMEOUT, self.follow(&mut topics)).await;
@@ -207,8 +234,7 @@ impl<'a> Follower<'a> {
         self.exchange.borrow_mut().plan = Some(plan);
         // An error with a group must not make the topics look as if they were behind.
         self.earlier_ends = offsets.source_ends;
-        let groups = source_positions(source, &names, &offsets.target_ends).await?;
-        self.groups.copy(groups).await?;
+        self.groups.copy(&|group| positions(group, &names, &offsets.target_ends)).await?;
         Ok(())
     }
 

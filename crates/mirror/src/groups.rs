@@ -1,4 +1,5 @@
-//! Copies the committed offsets of consumer groups to one of the two clusters.
+//! Copies the committed offsets of consumer groups, and the first unfinished offsets of share
+//! groups, to one of the two clusters.
 //!
 //! A group can begin to use that cluster at any time, and must then keep its offsets. This has
 //! happened if its offset there is not the last one that the mirror has written. The key-value
@@ -6,10 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup::cut::Source;
 use common::{Offset, Revision, hex};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use kafka_client::{Cluster, ClusterError, CommittedOffset, CommittedOffsets, TopicPartition};
+use kafka_client::{
+    Cluster, ClusterError, CommittedOffset, CommittedOffsets, ErrorCode, RequestError, TopicPartition,
+};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
@@ -36,12 +38,52 @@ pub(crate) struct CopiedGroups {
     pub(crate) copied: usize,
     /// The groups that use the receiving cluster, or have used it, and keep their offsets there.
     pub(crate) skipped: BTreeSet<String>,
+    /// The share groups that the receiving cluster cannot have.
+    pub(crate) unsupported: BTreeSet<String>,
 }
 
-/// Copies committed offsets, except those of groups that use the receiving cluster.
+/// Copies the offsets of all groups, except of those that use the receiving cluster.
 #[derive(Debug)]
 pub(crate) struct GroupCopier<'a> {
+    consumers: OffsetCopier<'a>,
+    shares: OffsetCopier<'a>,
+}
+
+impl<'a> GroupCopier<'a> {
+    /// `side` is the cluster that receives the offsets.
+    pub(crate) fn new(mirror: &'a Mirror, side: Side) -> Self {
+        let copier = |kind| OffsetCopier { mirror, kind, side, known: None, copied: BTreeMap::new() };
+        Self { consumers: copier(GroupKind::Consumer), shares: copier(GroupKind::Share) }
+    }
+
+    /// Writes the offsets that have changed since the last call. `translate` converts the offsets
+    /// of a group to those in the receiving cluster. If that cluster refuses a group, the others
+    /// are copied before the error is returned.
+    pub(crate) async fn copy(
+        &mut self,
+        translate: &dyn Fn(CommittedOffsets) -> CommittedOffsets,
+    ) -> Result<CopiedGroups, MirrorError> {
+        let (consumers, shares) = tokio::join!(self.consumers.copy(translate), self.shares.copy(translate));
+        let (mut all, shares) = (consumers?, shares?);
+        all.copied += shares.copied;
+        all.skipped.extend(shares.skipped);
+        all.unsupported = shares.unsupported;
+        Ok(all)
+    }
+}
+
+/// The type of a group. Each one has its own requests for offsets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum GroupKind {
+    Consumer,
+    Share,
+}
+
+/// Copies the offsets of the groups of one kind.
+#[derive(Debug)]
+struct OffsetCopier<'a> {
     mirror: &'a Mirror,
+    kind: GroupKind,
     /// The cluster that receives the offsets.
     side: Side,
     /// `None` before the first copy, and after an error.
@@ -58,19 +100,19 @@ struct GroupCopy {
     is_skipped: bool,
 }
 
-impl<'a> GroupCopier<'a> {
-    pub(crate) fn new(mirror: &'a Mirror, side: Side) -> Self {
-        Self { mirror, side, known: None, copied: BTreeMap::new() }
-    }
-
-    /// Writes the committed offsets that have changed since the last call. `groups` has the names
-    /// of the receiving cluster. If it refuses a group, the others are copied before the error is
-    /// returned.
-    pub(crate) async fn copy(
+impl<'a> OffsetCopier<'a> {
+    async fn copy(
         &mut self,
-        mut groups: BTreeMap<String, CommittedOffsets>,
+        translate: &dyn Fn(CommittedOffsets) -> CommittedOffsets,
     ) -> Result<CopiedGroups, MirrorError> {
-        let Mirror { name, store, .. } = self.mirror;
+        let Mirror { name, store, source, target, .. } = self.mirror;
+        let sender = if self.side == Side::Target { source } else { target };
+        let groups = match self.kind {
+            GroupKind::Consumer => sender.groups().await?,
+            GroupKind::Share => sender.share_groups().await?,
+        };
+        let mut groups: BTreeMap<String, CommittedOffsets> =
+            groups.into_iter().map(|(group, offsets)| (group, translate(offsets))).collect();
         let mut known = match self.known.take() {
             Some(known) => known,
             None => store.written_offsets(name, self.side).await?,
@@ -81,16 +123,20 @@ impl<'a> GroupCopier<'a> {
         let (copier, before) = (&*self, &known);
         let copies = stream::iter(groups).map(async |(group, offsets)| {
             let copy = match copier.copy_group(&group, &offsets, before).await {
-                Err(error) if !is_refusal(&error) => return Err(error),
+                Err(error) if !is_refusal(&error) && !is_unsupported(&error) => return Err(error),
                 copy => copy,
             };
             Ok::<_, MirrorError>((group, offsets, copy))
         });
         let copies: Vec<_> = copies.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await?;
-        let (mut skipped, mut refusal) = (BTreeSet::new(), None);
+        let (mut skipped, mut unsupported, mut refusal) = (BTreeSet::new(), BTreeSet::new(), None);
         for (group, offsets, copy) in copies {
             let copy = match copy {
                 Ok(copy) => copy,
+                Err(error) if self.kind == GroupKind::Share && is_unsupported(&error) => {
+                    unsupported.insert(group);
+                    continue;
+                }
                 Err(error) => {
                     refusal = Some(error);
                     continue;
@@ -107,8 +153,9 @@ impl<'a> GroupCopier<'a> {
         if let Some(error) = refusal {
             return Err(error);
         }
-        self.known = Some(known);
-        Ok(CopiedGroups { copied: self.copied.len(), skipped })
+        // A failed copy can have changed the stored offsets.
+        self.known = unsupported.is_empty().then_some(known);
+        Ok(CopiedGroups { copied: self.copied.len(), skipped, unsupported })
     }
 
     async fn copy_group(
@@ -118,7 +165,10 @@ impl<'a> GroupCopier<'a> {
         before: &KnownOffsets,
     ) -> Result<GroupCopy, MirrorError> {
         let (cluster, prefix) = self.receiver();
-        let current = cluster.committed_offsets(group).await?;
+        let current = match self.kind {
+            GroupKind::Consumer => cluster.committed_offsets(group).await?,
+            GroupKind::Share => cluster.share_offsets(group).await?,
+        };
         let plan = GroupPlan::new(group, prefix, offsets, &current, before);
         let ranges: Vec<String> = plan.written.keys().cloned().collect();
         let known = ranges.iter().filter_map(|range| Some((range.clone(), before.get(range)?.clone())));
@@ -128,7 +178,11 @@ impl<'a> GroupCopier<'a> {
         if plan.offsets.is_empty() {
             return Ok(copy);
         }
-        match cluster.set_committed_offsets(group, &plan.offsets).await {
+        let written = match self.kind {
+            GroupKind::Consumer => cluster.set_committed_offsets(group, &plan.offsets).await,
+            GroupKind::Share => cluster.set_share_offsets(group, &plan.offsets).await,
+        };
+        match written {
             Ok(()) => copy.known.values_mut().for_each(|stored| keep_last(&mut stored.value)),
             Err(error) if error.is_group_in_use() => {
                 // The members can commit the same offsets, which then belong to them.
@@ -172,6 +226,17 @@ impl<'a> GroupCopier<'a> {
 /// Whether a cluster refuses a group permanently. It may accept the others.
 fn is_refusal(error: &MirrorError) -> bool {
     matches!(error, MirrorError::Cluster(ClusterError::Refused { code, .. }) if !code.is_retriable())
+}
+
+/// Whether a cluster lacks a request, or has disabled it.
+fn is_unsupported(error: &MirrorError) -> bool {
+    matches!(
+        error,
+        MirrorError::Cluster(
+            ClusterError::Call(RequestError::Version { .. })
+                | ClusterError::Refused { code: ErrorCode::UNSUPPORTED_VERSION, .. }
+        )
+    )
 }
 
 /// The changes for a group.
@@ -234,51 +299,10 @@ fn keep_last(written: &mut WrittenOffsets) {
     }
 }
 
-/// Returns the committed offsets at the source in mirrored topics. `topics` has the names in this
-/// cluster by those at the source, and `ends` the ends of the logs in this cluster.
-pub(crate) async fn source_positions(
-    source: &Source,
-    topics: &BTreeMap<String, String>,
-    ends: &LogEnds,
-) -> Result<BTreeMap<String, CommittedOffsets>, MirrorError> {
-    let groups = source.groups().await?.into_iter();
-    Ok(groups.map(|(group, offsets)| (group, positions(offsets, topics, ends))).collect())
-}
-
-/// Lets share groups continue at their first unfinished records, in the partitions that they have
-/// not read in this cluster. Returns the groups that keep other offsets. The arguments are those of
-/// [`source_positions`].
-pub(crate) async fn copy_share_groups(
-    mirror: &Mirror,
-    topics: &BTreeMap<String, String>,
-    ends: &LogEnds,
-) -> Result<BTreeSet<String>, MirrorError> {
-    let (target, mut skipped) = (&mirror.target.cluster, BTreeSet::new());
-    for (group, offsets) in mirror.source.share_groups().await? {
-        let mut offsets = positions(offsets, topics, ends);
-        if offsets.is_empty() {
-            continue;
-        }
-        for (partition, current) in target.share_offsets(&group).await? {
-            if offsets.remove(&partition).is_some_and(|start| start != current) {
-                skipped.insert(group.clone());
-            }
-        }
-        if offsets.is_empty() {
-            continue;
-        }
-        match target.set_share_offsets(&group, &offsets).await {
-            Err(error) if error.is_group_in_use() => {
-                skipped.insert(group);
-            }
-            written => written?,
-        }
-    }
-    Ok(skipped)
-}
-
 /// Returns the committed offsets in mirrored topics, limited to the records that this cluster has.
-fn positions(
+/// `topics` has the names in this cluster by those at the source, and `ends` the ends of the logs
+/// in this cluster.
+pub(crate) fn positions(
     offsets: CommittedOffsets,
     topics: &BTreeMap<String, String>,
     ends: &LogEnds,

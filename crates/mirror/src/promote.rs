@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     Mirror, MirrorError,
     definition::{MirroredTopic, Phase, matches_pattern},
-    groups::{GroupCopier, copy_share_groups, source_positions},
+    groups::{GroupCopier, positions},
     offsets::{MirrorOffsets, read},
     partition_copy::raise_epochs,
     permissions::MissingPermissions,
@@ -42,10 +42,13 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(90);
 const FORCED_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause between two reads of the state.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The number of groups and partitions that are handled at the same time.
 const CONCURRENT_REQUESTS: usize = 16;
+
+/// The number of topics that are promoted at the same time.
+const CONCURRENT_TOPICS: usize = 8;
 
 /// The maximum number of users that a check names.
 const USERS_MAX: usize = 20;
@@ -117,8 +120,8 @@ impl<'a> Promotion<'a> {
             }
         };
         let before = self.offsets(&known).await;
-        sleep(quiet).await;
-        let offsets = self.offsets(&known).await;
+        let ((), permissions) = tokio::join!(sleep(quiet), self.check_permissions());
+        let (offsets, groups) = tokio::join!(self.offsets(&known), self.active_groups());
         let is_quiet = before.source_ends == offsets.source_ends;
         let seconds = quiet.as_secs();
         checks.push(match (is_quiet, self.has_open_transactions(&offsets).await) {
@@ -138,7 +141,7 @@ impl<'a> Promotion<'a> {
             }
         });
         checks.push(self.check_lag(&offsets));
-        match self.active_groups().await {
+        match groups {
             Ok(groups) => checks.extend(groups.into_iter().map(|(group, members)| {
                 let advice = "stop its consumers and run this command again";
                 let detail = format!("{} at the source; {advice}", count(members, "member"));
@@ -146,7 +149,7 @@ impl<'a> Promotion<'a> {
             })),
             Err(error) => checks.push(Check::new("groups", false, error.to_string())),
         }
-        checks.extend(self.check_permissions().await);
+        checks.extend(permissions);
         checks
     }
 
@@ -236,7 +239,13 @@ impl<'a> Promotion<'a> {
             let members = members_of(source, &group, &self.names).await?;
             Ok::<_, MirrorError>((group, members))
         });
-        let groups: Vec<_> = groups.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await?;
+        let mut groups: Vec<_> = groups.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await?;
+        let shares = stream::iter(source.share_group_ids().await?).map(async |group| {
+            let members = source.share_subscriptions(&group).await?;
+            let is_reader = |topics: &&Vec<String>| topics.iter().any(|topic| self.names.contains_key(topic));
+            Ok::<_, MirrorError>((group, members.iter().filter(is_reader).count()))
+        });
+        groups.extend(shares.buffer_unordered(CONCURRENT_REQUESTS).try_collect::<Vec<_>>().await?);
         Ok(groups.into_iter().filter(|(_, members)| *members > 0).collect())
     }
 
@@ -278,19 +287,23 @@ impl<'a> Promotion<'a> {
             promoted.unconfirmed_ends =
                 ends.map(|(partition, end)| (partition.clone(), end.unwrap_or_default())).collect();
         }
-        for (topic, state) in std::mem::take(&mut self.topics) {
-            self.promote_topic(&topic, &state.name, known.as_ref(), &offsets).await?;
-            promoted.topics.push(state.name);
-        }
+        let topics = stream::iter(&self.names).map(async |(topic, name)| {
+            self.promote_topic(topic, name, known.as_ref(), &offsets).await.map(|()| name.clone())
+        });
+        promoted.topics = topics.buffered(CONCURRENT_TOPICS).try_collect().await?;
         Ok(promoted)
     }
 
     /// Copies the committed offsets once more. Returns the groups that keep theirs.
     async fn copy_groups(&self, offsets: &MirrorOffsets) -> Result<BTreeSet<String>, MirrorError> {
-        let groups = source_positions(&self.mirror.source, &self.names, &offsets.target_ends).await?;
-        let mut skipped = GroupCopier::new(self.mirror, Side::Target).copy(groups).await?.skipped;
-        skipped.extend(copy_share_groups(self.mirror, &self.names, &offsets.target_ends).await?);
-        Ok(skipped)
+        let translate = |group| positions(group, &self.names, &offsets.target_ends);
+        let copied = GroupCopier::new(self.mirror, Side::Target).copy(&translate).await?;
+        match copied.unsupported.first() {
+            Some(group) => Err(MirrorError::Request(format!(
+                "this cluster does not support share group `{group}`; run `dmq cluster upgrade finalize`"
+            ))),
+            None => Ok(copied.skipped),
+        }
     }
 
     /// Waits until no process copies the topics.

@@ -9,15 +9,18 @@
 //!
 //! `CLUSTER` is `source` or `target`, `GROUP` a hash, and `RANGE` the partitions divided by 1,000.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use common::{Offset, PartitionId, Revision, SessionId};
 use http_api::{
     ErrorCode,
-    kv::{BatchOperation, BatchRequest, KeyInfo, KeyOperation, KeyQuery, KeysQuery, PutKeyRequest},
+    kv::{
+        BatchOperation, BatchRequest, ChangesQuery, KeyInfo, KeyOperation, KeyQuery, KeysQuery, PutKeyRequest,
+    },
     query::Consistency,
 };
 use metadata_client::{CallError, MetadataClient, api};
+use runtime::clock::as_ms;
 use serde::{
     Serialize,
     de::{DeserializeOwned, IgnoredAny},
@@ -107,6 +110,21 @@ impl MirrorStore {
     /// Returns the same errors as [`definitions`](Self::definitions).
     pub async fn topics(&self, mirror: &str) -> Result<BTreeMap<String, Stored<MirroredTopic>>, MirrorError> {
         self.list(&format!("{TOPICS}{mirror}/"), Consistency::Linearizable).await
+    }
+
+    /// Waits until the state of a topic has changed after the revision `since`, and advances it.
+    /// Returns `false` after `limit`.
+    pub(crate) async fn wait_for_topics(
+        &self,
+        mirror: &str,
+        since: &mut Revision,
+        limit: Duration,
+    ) -> Result<bool, MirrorError> {
+        let query =
+            ChangesQuery { prefix: format!("{TOPICS}{mirror}/"), since: *since, max_wait_ms: as_ms(limit) };
+        let found = self.metadata.call(&api::kv::changes(&query)).await?;
+        *since = found.revision;
+        Ok(found.reset || !found.changes.is_empty())
     }
 
     /// Writes a mirror, if it still has this revision. 0: if it does not exist.

@@ -48,6 +48,8 @@ pub struct ReturnedRecords {
     /// The groups that use the source, or have used it since the last copy, and therefore keep
     /// their offsets there.
     pub skipped_groups: BTreeSet<String>,
+    /// The share groups whose progress does not return, because the source has no share groups.
+    pub unsupported_groups: BTreeSet<String>,
 }
 
 /// The offsets at the source of the records that this cluster has received since the promotion.
@@ -234,15 +236,16 @@ impl<'a> SwitchBack<'a> {
     /// Writes the committed offsets of all groups that have not used the source since.
     async fn copy_groups(&mut self) -> Result<(), MirrorError> {
         let partitions = &self.partitions;
-        let groups = self.mirror.target.groups().await?.into_iter().map(|(group, offsets)| {
+        let translate = |offsets: CommittedOffsets| {
             let positions = offsets.into_iter().filter_map(|(here, committed)| {
                 let partition = partitions.get(&here)?;
                 let offset = partition.map.translate(committed.offset);
                 Some((partition.source.clone(), CommittedOffset { offset, metadata: committed.metadata }))
             });
-            (group, positions.collect::<CommittedOffsets>())
-        });
-        let copied = self.groups.copy(groups.collect()).await?;
+            positions.collect::<CommittedOffsets>()
+        };
+        let copied = self.groups.copy(&translate).await?;
+        self.returned.unsupported_groups = copied.unsupported;
         (self.returned.groups, self.returned.skipped_groups) = (copied.copied, copied.skipped);
         Ok(())
     }

@@ -293,6 +293,9 @@ fn print_progress(last: &ReturnedRecords, returned: &ReturnedRecords) {
     for group in returned.skipped_groups.difference(&last.skipped_groups) {
         say!("group `{group}` uses the source, or has used it since, and keeps its offsets there");
     }
+    for group in returned.unsupported_groups.difference(&last.unsupported_groups) {
+        say!("the source does not support share groups, so the progress of `{group}` does not return");
+    }
 }
 
 /// Parses a size with or without a unit.

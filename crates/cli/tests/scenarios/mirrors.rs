@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use common::{Offset, PartitionId};
 use kafka_client::{
     Consumer, ConsumerOptions, GroupMember, GroupOptions, GroupProtocol, NewRecord, OffsetSpec,
-    ProducerOptions, StartAt, TopicPartition, TransactionOptions, TransactionalProducer,
+    ProducerOptions, ShareConsumer, ShareConsumerOptions, StartAt, TopicPartition, TransactionOptions,
+    TransactionalProducer,
 };
 use metadata_client::api;
 use nix::{
@@ -14,7 +15,7 @@ use nix::{
     unistd::Pid,
 };
 use record_batch::Batch;
-use testkit::{Cluster, DEADLINE, Storage, eventually};
+use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
 use tokio::time::timeout;
 
 use crate::{
@@ -297,6 +298,20 @@ async fn copy_offset(old: &Cluster, new: &Cluster, group: &str, offset: i64) {
     .await;
 }
 
+/// Checks that a share consumer at the source prevents the promotion, and stops it at offset 1.
+async fn stop_share_group(old: &Cluster, new_shell: &Shell) {
+    let source = kafka(old);
+    source.set_share_offsets(SHARE_GROUP, &share_position("orders", 0)).await.unwrap();
+    let consumer =
+        ShareConsumer::join(kafka(old), ShareConsumerOptions::new(SHARE_GROUP), ["orders".to_owned()]);
+    let members = async || source.share_subscriptions(SHARE_GROUP).await.unwrap().len();
+    wait_until("the consumer has joined", DEADLINE, async || members().await == 1).await;
+    let refused = new_shell.run(&["mirror", "promote", "old", "--quiet", "1s"]).await;
+    assert!(refused.exit == 1 && refused.stdout.contains("FAIL  group mailer"), "{}", refused.stdout);
+    consumer.close().await.unwrap();
+    source.set_share_offsets(SHARE_GROUP, &share_position("orders", 1)).await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
@@ -336,7 +351,7 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     let kept = kafka(&new).committed_offsets("both").await.unwrap();
     assert_eq!(kept.get(&partition).map(|committed| committed.offset), Some(Offset(2)));
 
-    kafka(&old).set_share_offsets(SHARE_GROUP, &share_position("orders", 1)).await.unwrap();
+    stop_share_group(&old, &new_shell).await;
     let promoted = run(&new_shell, &["mirror", "promote", "old", "--quiet", "1s"]).await;
     assert_eq!(kafka(&new).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 1));
     assert!(promoted.stderr.contains("group `billing` uses this cluster"), "{}", promoted.stderr);
@@ -344,8 +359,10 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
 
     // On the way back, the same rule protects the offsets at the source.
     kafka(&new).set_committed_offsets("other", &position("orders", 3)).await.unwrap();
+    kafka(&new).set_share_offsets(SHARE_GROUP, &share_position("orders", 3)).await.unwrap();
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
     assert!(back.stderr.contains("group `billing` uses the source"), "{}", back.stderr);
+    assert_eq!(kafka(&old).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 3));
     assert_eq!(kafka(&old).committed_offsets(GROUP).await.unwrap(), position("orders", 2));
     assert_eq!(kafka(&old).committed_offsets("other").await.unwrap(), position("orders", 3));
 }

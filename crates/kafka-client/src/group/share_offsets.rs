@@ -7,7 +7,7 @@ use kafka_wire::{
     ErrorCode,
     messages::{
         AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest,
-        DescribeShareGroupOffsetsResponse,
+        DescribeShareGroupOffsetsResponse, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
         alter_share_group_offsets::{
             AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
         },
@@ -22,10 +22,24 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// The version of both requests. Later ones only add the lag.
+/// The version of both requests for offsets. Later ones only add the lag.
 const VERSION: i16 = 0;
 
 impl Cluster {
+    /// Returns the topics to which each member of a share group subscribes.
+    ///
+    /// # Errors
+    /// Returns an error if the coordinator does not respond or refuses.
+    pub async fn share_subscriptions(&self, group_id: &str) -> Result<Vec<Vec<String>>, ClusterError> {
+        let group_ids = vec![group_id.to_owned()];
+        let request = ShareGroupDescribeRequest { group_ids, include_authorized_operations: false };
+        let action = format!("describing share group `{group_id}`");
+        let link = CoordinatorLink::new(self.clone(), CoordinatorKey::Group(group_id.to_owned()));
+        let response = link.call_with_retries(&action, &request, i16::MAX, members_code).await?;
+        let members = response.groups.into_iter().flat_map(|group| group.members);
+        Ok(members.map(|member| member.subscribed_topic_names).collect())
+    }
+
     /// Returns the first offset that a share group has not finished, in each partition that it
     /// reads. Later records can be finished. Returns none if the group does not exist.
     ///
@@ -86,6 +100,14 @@ fn describe_code(response: &DescribeShareGroupOffsetsResponse) -> ErrorCode {
     let mut codes = [group.error_code].into_iter().chain(partitions.map(|partition| partition.error_code));
     let harmless = [ErrorCode::NONE, ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
     codes.find(|code| !harmless.contains(code)).unwrap_or_default()
+}
+
+/// Returns the error. A deleted group is none: it has no members.
+fn members_code(response: &ShareGroupDescribeResponse) -> ErrorCode {
+    match response.groups.first().map(|group| group.error_code) {
+        Some(ErrorCode::GROUP_ID_NOT_FOUND) => ErrorCode::NONE,
+        code => code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
+    }
 }
 
 fn alter_code(response: &AlterShareGroupOffsetsResponse) -> ErrorCode {
