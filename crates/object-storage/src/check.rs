@@ -46,7 +46,9 @@ impl ObjectStorage {
         let content: Vec<u8> = (0..=250).cycle().take(PART_BYTES * 2 + 5).collect();
         let mut writer = self.writer(large);
         for piece in content.chunks(3_000_001) {
-            writer.write(piece).await.map_err(text)?;
+            let (copied, shared) = piece.split_at(piece.len() / 2);
+            writer.write(copied).await.map_err(text)?;
+            writer.write_shared(Bytes::copy_from_slice(shared)).await.map_err(text)?;
         }
         expect(self.get(large).await.is_err(), "an unfinished object does not exist")?;
         writer.finish().await.map_err(text)?;

@@ -74,8 +74,8 @@ impl RemoteStorage {
         path
     }
 
-    pub(crate) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), StorageError> {
-        let put = self.store.put(&self.path(name), PutPayload::from(bytes)).await;
+    pub(crate) async fn put(&self, name: &str, pieces: Vec<Bytes>) -> Result<(), StorageError> {
+        let put = self.store.put(&self.path(name), PutPayload::from_iter(pieces)).await;
         put.map(drop).map_err(|error| from_error(name, &error))
     }
 
@@ -125,8 +125,8 @@ pub(crate) struct Upload {
 
 impl Upload {
     /// Uploads the next part. The library repeats this after temporary errors.
-    pub(crate) async fn put_part(&mut self, part: Bytes) -> Result<(), StorageError> {
-        let put = self.upload.put_part(PutPayload::from(part)).await;
+    pub(crate) async fn put_part(&mut self, pieces: Vec<Bytes>) -> Result<(), StorageError> {
+        let put = self.upload.put_part(PutPayload::from_iter(pieces)).await;
         put.map_err(|error| from_error(&self.name, &error))
     }
 

@@ -55,7 +55,7 @@ impl ObjectStorage {
     /// Returns [`StorageError`]. If it is temporary, the object may exist.
     pub async fn put(&self, name: &str, bytes: Bytes) -> Result<(), StorageError> {
         match &self.backend {
-            Backend::Remote(remote) => remote.put(name, bytes).await,
+            Backend::Remote(remote) => remote.put(name, vec![bytes]).await,
             Backend::Simulated(simulated) => simulated.put(name, &bytes),
         }
     }

@@ -12,17 +12,26 @@ pub const PART_BYTES: usize = 16 << 20;
 pub struct ObjectWriter {
     storage: ObjectStorage,
     name: String,
-    /// The bytes of the next part.
+    /// The beginning of the next part. A simulated upload keeps all parts here.
+    pieces: Vec<Bytes>,
+    /// The copied bytes after `pieces`.
     buffer: BytesMut,
+    /// The size of the next part so far.
+    part_bytes: usize,
     /// Started with the first full part.
     upload: Option<Upload>,
-    /// The parts of a simulated upload.
-    simulated: Vec<Bytes>,
 }
 
 impl ObjectWriter {
     pub(crate) fn new(storage: ObjectStorage, name: &str) -> Self {
-        Self { storage, name: name.to_owned(), buffer: BytesMut::new(), upload: None, simulated: Vec::new() }
+        Self {
+            storage,
+            name: name.to_owned(),
+            pieces: Vec::new(),
+            buffer: BytesMut::new(),
+            part_bytes: 0,
+            upload: None,
+        }
     }
 
     /// Appends bytes to the object.
@@ -31,23 +40,45 @@ impl ObjectWriter {
     /// Returns [`StorageError`]. The object then has to be written again, with another name.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), StorageError> {
         while !bytes.is_empty() {
-            let room = PART_BYTES - self.buffer.len();
-            let (now, later) = bytes.split_at(room.min(bytes.len()));
+            let (now, later) = bytes.split_at(bytes.len().min(PART_BYTES - self.part_bytes));
             self.buffer.extend_from_slice(now);
+            self.part_bytes += now.len();
             bytes = later;
-            if self.buffer.len() == PART_BYTES {
-                let part = self.buffer.split().freeze();
-                self.put_part(part).await?;
-            }
+            self.put_full_part().await?;
         }
         Ok(())
     }
 
-    async fn put_part(&mut self, part: Bytes) -> Result<(), StorageError> {
-        let Backend::Remote(remote) = &self.storage.backend else {
-            self.simulated.push(part);
+    /// Like [`write`](Self::write), but without a copy. Use it for large pieces.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`write`](Self::write).
+    pub async fn write_shared(&mut self, mut bytes: Bytes) -> Result<(), StorageError> {
+        while !bytes.is_empty() {
+            let now = bytes.split_to(bytes.len().min(PART_BYTES - self.part_bytes));
+            self.end_buffer();
+            self.part_bytes += now.len();
+            self.pieces.push(now);
+            self.put_full_part().await?;
+        }
+        Ok(())
+    }
+
+    fn end_buffer(&mut self) {
+        if !self.buffer.is_empty() {
+            self.pieces.push(self.buffer.split().freeze());
+        }
+    }
+
+    /// Uploads the next part if it is full.
+    async fn put_full_part(&mut self) -> Result<(), StorageError> {
+        if self.part_bytes < PART_BYTES {
             return Ok(());
-        };
+        }
+        self.end_buffer();
+        self.part_bytes = 0;
+        let Backend::Remote(remote) = &self.storage.backend else { return Ok(()) };
+        let part = std::mem::take(&mut self.pieces);
         let mut upload = match self.upload.take() {
             Some(upload) => upload,
             None => remote.start_upload(&self.name).await?,
@@ -65,14 +96,12 @@ impl ObjectWriter {
     /// # Errors
     /// Returns [`StorageError`].
     pub async fn finish(mut self) -> Result<(), StorageError> {
-        let last = self.buffer.split().freeze();
-        if !self.simulated.is_empty() {
-            self.simulated.push(last);
-            return self.storage.put(&self.name, self.simulated.concat().into()).await;
-        }
-        let Some(mut upload) = self.upload.take() else {
-            return self.storage.put(&self.name, last).await;
+        self.end_buffer();
+        let last = self.pieces;
+        let Backend::Remote(remote) = &self.storage.backend else {
+            return self.storage.put(&self.name, last.concat().into()).await;
         };
+        let Some(mut upload) = self.upload else { return remote.put(&self.name, last).await };
         if !last.is_empty()
             && let Err(error) = upload.put_part(last).await
         {
