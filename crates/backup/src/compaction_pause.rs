@@ -1,35 +1,52 @@
 //! Pauses compaction from before the cut until the compacted topics are copied.
 //!
 //! Otherwise, compaction can remove a record because its key has a newer one after the cut. The
-//! backup would then lack the key.
+//! backup would then lack the key. A broker can miss the pause or forget it, so each copy with gaps
+//! between its offsets needs one of two proofs:
+//!
+//! - All brokers have paused for the whole time.
+//! - The partition had one leader for the whole time, which has paused. Other replicas do not
+//!   matter, because the leader of a compacted log never takes records from them.
 
-use std::{pin::pin, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
 
-use common::BrokerStatus;
+use common::{BrokerEpoch, BrokerId, BrokerStatus, PartitionId, Topic};
 use futures_util::future::{Either, join_all, select};
 use http_api::backups::{PAUSE_MS_MAX, PauseCompactionRequest};
+use kafka_client::Leader;
 use metadata_client::api;
-use tokio::time::{sleep, timeout};
+use metadata_core::Record;
+use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::cut::Controllers;
+use crate::{BackupError, cut::Controllers};
 
-/// The time between two requests. A broker forgets the pause when it restarts, but by default waits
-/// 15 s before its first compaction.
+/// The time between two requests.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(4);
 
 /// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs `work` while no broker begins a compaction. Also returns whether the pause has expired in
-/// the meantime. Clusters without `controllers` cannot pause.
+/// How long a confirmed request is trusted. The clock of a broker can run faster.
+const CONFIRMED_TIME: Duration = Duration::from_millis(PAUSE_MS_MAX / 10 * 9);
+
+/// The registrations of the brokers that have not lost the pause, unless they have restarted.
+#[derive(Debug, Default)]
+pub(crate) struct PausedBrokers(BTreeMap<BrokerId, BrokerEpoch>);
+
+/// Runs `work` while no broker should begin a compaction. Clusters without `controllers` cannot
+/// pause.
 pub(crate) async fn during_pause<T>(
     controllers: Option<&Controllers>,
-    work: impl Future<Output = T>,
-) -> (T, bool) {
-    let Some(controllers) = controllers else { return (work.await, false) };
-    let mut pause =
-        CompactionPause { controllers, id: Uuid::new_v4(), brokers: Vec::new(), has_expired: false };
+    work: impl Future<Output = Result<T, BackupError>>,
+) -> Result<(T, PausedBrokers), BackupError> {
+    let Some(controllers) = controllers else { return Ok((work.await?, PausedBrokers::default())) };
+    let mut pause = CompactionPause::new(controllers).await?;
     pause.send(PAUSE_MS_MAX).await;
     let mut work = pin!(work);
     let result = loop {
@@ -43,30 +60,164 @@ pub(crate) async fn during_pause<T>(
         }
     };
     pause.send(0).await;
-    (result, pause.has_expired)
+    let paused = pause.brokers.iter().filter(|broker| matches!(broker.state, PauseState::Until(_)));
+    Ok((result?, PausedBrokers(paused.map(|broker| (broker.id, broker.epoch)).collect())))
 }
 
 struct CompactionPause<'a> {
     controllers: &'a Controllers,
     id: Uuid,
-    /// The URLs of the brokers that were online at the last response of the controllers.
-    brokers: Vec<String>,
-    has_expired: bool,
+    /// The brokers that were not offline at the beginning.
+    brokers: Vec<PausedBroker>,
 }
 
-impl CompactionPause<'_> {
+struct PausedBroker {
+    id: BrokerId,
+    epoch: BrokerEpoch,
+    url: String,
+    state: PauseState,
+}
+
+/// The knowledge about the pause of one broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PauseState {
+    /// The first request has not ended.
+    Requested,
+    /// The pause has begun before the cut, and lasts at least until this time.
+    Until(Instant),
+    /// The broker may have begun a compaction.
+    Lost,
+}
+
+impl PauseState {
+    /// Returns the state at `now`, after a request. `expired` is the response, if there is one.
+    fn after_request(self, sent: Instant, expired: Option<bool>, now: Instant) -> Self {
+        match (self, expired) {
+            (Self::Until(end), _) if end <= now => Self::Lost,
+            (Self::Requested | Self::Until(_), Some(false)) => Self::Until(sent + CONFIRMED_TIME),
+            (Self::Until(_), None) => self,
+            _ => Self::Lost,
+        }
+    }
+}
+
+impl<'a> CompactionPause<'a> {
+    async fn new(controllers: &'a Controllers) -> Result<Self, BackupError> {
+        let brokers = controllers.metadata.call(&api::brokers()).await?;
+        let online = brokers.iter().filter(|broker| broker.status != BrokerStatus::Offline);
+        let brokers = online.map(|broker| PausedBroker {
+            id: broker.broker_id,
+            epoch: broker.broker_epoch,
+            url: broker.url(),
+            state: PauseState::Requested,
+        });
+        Ok(Self { controllers, id: Uuid::new_v4(), brokers: brokers.collect() })
+    }
+
     /// Sets the duration of the pause at all brokers that respond.
     async fn send(&mut self, limit_ms: u64) {
-        let Controllers { metadata, http } = self.controllers;
-        let list = api::brokers();
-        // The cut needs the controllers as well, so only later requests can do without them.
-        let limit = if self.brokers.is_empty() { Duration::MAX } else { REQUEST_TIMEOUT };
-        if let Ok(Ok(brokers)) = timeout(limit, metadata.call(&list)).await {
-            let online = brokers.iter().filter(|broker| broker.status != BrokerStatus::Offline);
-            self.brokers = online.map(http_api::BrokerInfo::url).collect();
-        }
+        let (http, sent) = (&self.controllers.http, Instant::now());
         let call = api::pause_compaction(&PauseCompactionRequest { id: self.id, limit_ms });
-        let responses = join_all(self.brokers.iter().map(|url| call.send_within(http, url, REQUEST_TIMEOUT)));
-        self.has_expired |= responses.await.into_iter().flatten().any(|response| response.expired);
+        let requests = self.brokers.iter().map(|broker| call.send_within(http, &broker.url, REQUEST_TIMEOUT));
+        let responses = join_all(requests).await;
+        for (broker, response) in self.brokers.iter_mut().zip(responses) {
+            let expired = response.ok().map(|response| response.expired);
+            broker.state = broker.state.after_request(sent, expired, Instant::now());
+        }
+    }
+}
+
+/// Shows which partitions were safe from compaction during a pause.
+#[derive(Debug, Default)]
+pub(crate) struct PauseProof {
+    /// The brokers that have paused for the whole time.
+    paused: BTreeSet<BrokerId>,
+    /// The other brokers.
+    others: BTreeSet<BrokerId>,
+    /// The topics after the pause, by id.
+    topics: BTreeMap<Uuid, Arc<Topic>>,
+}
+
+impl PauseProof {
+    /// Compares the brokers with the current metadata. A broker that has restarted has another
+    /// registration, or has not led a partition since.
+    pub(crate) async fn read(controllers: &Controllers, paused: &PausedBrokers) -> Result<Self, BackupError> {
+        let mut proof = Self::default();
+        for record in controllers.metadata.call(&api::snapshot()).await? {
+            match serde_json::from_str(record.get()) {
+                Ok(Record::Broker { broker }) => {
+                    let has_paused = paused.0.get(&broker.broker_id) == Some(&broker.broker_epoch);
+                    let brokers = if has_paused { &mut proof.paused } else { &mut proof.others };
+                    brokers.insert(broker.broker_id);
+                }
+                Ok(Record::Topic { topic }) => {
+                    proof.topics.insert(topic.topic_id.0, topic);
+                }
+                _ => {}
+            }
+        }
+        Ok(proof)
+    }
+
+    /// Whether only brokers that have paused can have sent the records of a partition. `leader` is
+    /// its leader before the cut.
+    pub(crate) fn covers(&self, topic_id: Uuid, partition: PartitionId, leader: Option<Leader>) -> bool {
+        let Some(leader) = leader.filter(|leader| self.paused.contains(&leader.broker)) else { return false };
+        let topic = self.topics.get(&topic_id);
+        let current = topic.and_then(|topic| topic.partitions.get(usize::try_from(partition.0).ok()?));
+        self.others.is_empty() || current.is_some_and(|current| current.leader_epoch == leader.epoch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::{LeaderEpoch, Partition, TopicId, TopicName};
+
+    use super::*;
+
+    /// Whether a pause lasts, after requests with their time in seconds and their response.
+    fn lasts(requests: &[(u64, Option<bool>)]) -> bool {
+        let start = Instant::now();
+        let state = requests.iter().fold(PauseState::Requested, |state, (seconds, expired)| {
+            let sent = start + Duration::from_secs(*seconds);
+            state.after_request(sent, *expired, sent)
+        });
+        state != PauseState::Lost
+    }
+
+    #[test]
+    fn a_pause_counts_only_without_interruptions() {
+        let (confirmed, failed) = (Some(false), None);
+        assert!(lasts(&[(0, confirmed), (50, confirmed), (100, confirmed)]));
+        assert!(lasts(&[(0, confirmed), (4, failed), (8, failed)]), "the broker has died since");
+        assert!(!lasts(&[(0, failed), (4, confirmed)]), "the pause began after the cut");
+        assert!(!lasts(&[(0, confirmed), (4, failed), (70, failed)]), "the broker may still run");
+        assert!(!lasts(&[(0, confirmed), (70, confirmed)]), "the report of the expiry can be lost");
+        assert!(!lasts(&[(0, confirmed), (4, Some(true)), (8, confirmed)]));
+    }
+
+    #[test]
+    fn brokers_without_a_pause_must_not_have_led_the_partition() {
+        let topic = Topic {
+            topic_name: TopicName::new("state").unwrap(),
+            topic_id: TopicId(Uuid::nil()),
+            replication_factor: 3,
+            configs: BTreeMap::new(),
+            partitions: vec![Partition { leader_epoch: LeaderEpoch(5), ..Partition::default() }],
+        };
+        let mut proof = PauseProof {
+            paused: [BrokerId(1), BrokerId(2)].into(),
+            others: [BrokerId(3)].into(),
+            topics: [(Uuid::nil(), Arc::new(topic))].into(),
+        };
+        let covers = |proof: &PauseProof, broker, epoch| {
+            let leader = Leader { broker: BrokerId(broker), epoch: LeaderEpoch(epoch) };
+            proof.covers(Uuid::nil(), PartitionId(0), Some(leader))
+        };
+        assert!(covers(&proof, 1, 5), "broker 3 is dead, or only a follower");
+        assert!(!covers(&proof, 3, 5));
+        assert!(!covers(&proof, 1, 3), "broker 3 can have led in epoch 4");
+        proof.others.clear();
+        assert!(covers(&proof, 1, 3), "all leaders have paused");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use commit_log::tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction};
 use common::{LeaderEpoch, Offset, PartitionId};
 use kafka_client::{
@@ -18,8 +19,7 @@ use crate::{
     manifest::{MissingRange, OBJECTS, ObjectRef, PartitionBackup},
 };
 
-/// The size at which a new object begins. Verification and restoration hold a whole object in
-/// memory.
+/// The size at which a new object begins. Verification holds a whole object in memory.
 const OBJECT_BYTES: u64 = 64 << 20;
 
 /// A last object below this size is written again together with new records, so that frequent
@@ -49,6 +49,9 @@ pub(crate) struct CopiedPartition {
     pub(crate) backup: PartitionBackup,
     /// The size of the new objects.
     pub(crate) new_bytes: u64,
+    /// Whether the leader has skipped offsets. If not, compaction has removed none of the new
+    /// records.
+    pub(crate) has_gaps: bool,
 }
 
 impl PartitionCopy<'_> {
@@ -95,10 +98,11 @@ impl PartitionCopy<'_> {
                 position = next.max(position);
             }
         }
+        let has_gaps = writer.has_gaps;
         let (objects, new_bytes) = writer.finish().await?;
         let partition = self.partition.partition;
         let backup = PartitionBackup { partition, start, end, copied_since_ms, objects, missing };
-        Ok(CopiedPartition { backup, new_bytes })
+        Ok(CopiedPartition { backup, new_bytes, has_gaps })
     }
 
     async fn earliest(&self) -> Result<Offset, BackupError> {
@@ -145,6 +149,8 @@ struct LogWriter<'a> {
     /// The transactions that are open at the end of the last object.
     open: Vec<ObjectTransaction>,
     new_bytes: u64,
+    /// Whether fetched records lack offsets.
+    has_gaps: bool,
 }
 
 struct CurrentObject {
@@ -168,6 +174,7 @@ impl<'a> LogWriter<'a> {
             current: None,
             open: Vec::new(),
             new_bytes: 0,
+            has_gaps: false,
         };
         if let Some(before) = writer.finished.last() {
             writer.open = read_footer(copy.storage, before).await?.open;
@@ -177,9 +184,7 @@ impl<'a> LogWriter<'a> {
             let damaged = |source| BackupError::Damaged { object: last.name.clone(), source };
             let (footer, batches) = LogObjectFooter::split(&object).map_err(damaged)?;
             footer.check(batches).map_err(damaged)?;
-            for batch in Batch::all(batches).flatten() {
-                writer.push(&batch).await?;
-            }
+            writer.push(object.slice_ref(batches)).await?;
         }
         Ok(writer)
     }
@@ -194,22 +199,33 @@ impl<'a> LogWriter<'a> {
     async fn push_all(
         &mut self,
         records: &FetchedRecords,
-        position: Offset,
+        mut position: Offset,
         end: Offset,
     ) -> Result<Offset, BackupError> {
+        let mut selected = 0..0;
         for batch in Batch::all(records.batches()).flatten() {
             let header = batch.header();
             if header.base_offset >= end {
-                return Ok(end);
+                break;
             }
+            selected.end += batch.bytes().len();
             if header.next_offset() > position {
-                self.push(&batch).await?;
+                self.has_gaps |=
+                    header.base_offset > position || header.record_count <= header.last_offset_delta;
+                position = header.next_offset();
+            } else if selected.len() == batch.bytes().len() {
+                // An earlier object has the first batches.
+                selected.start = selected.end;
             }
         }
+        self.push(records.batches().slice(selected)).await?;
+        self.has_gaps |= position < records.next.min(end);
         Ok(records.next)
     }
 
-    async fn push(&mut self, batch: &Batch<'_>) -> Result<(), BackupError> {
+    /// Adds consecutive batches to one object. They are not copied.
+    async fn push(&mut self, batches: Bytes) -> Result<(), BackupError> {
+        let Some(batch) = Batch::all(&batches).flatten().next() else { return Ok(()) };
         if self.current.as_ref().is_some_and(|current| current.builder.data_bytes() >= OBJECT_BYTES) {
             self.finish_object().await?;
         }
@@ -221,8 +237,10 @@ impl<'a> LogWriter<'a> {
         });
         let partition = &self.partition;
         let invalid = |source| BackupError::Records { partition: partition.clone(), source };
-        current.builder.push(batch).map_err(invalid)?;
-        Ok(current.writer.write(batch.bytes()).await?)
+        for batch in Batch::all(&batches).flatten() {
+            current.builder.push(&batch).map_err(invalid)?;
+        }
+        Ok(current.writer.write_shared(batches).await?)
     }
 
     async fn finish_object(&mut self) -> Result<(), BackupError> {
@@ -255,7 +273,10 @@ pub(crate) fn name_of(topic: &str, partition: PartitionId) -> String {
 }
 
 /// Reads only the footer of an object.
-async fn read_footer(storage: &ObjectStorage, object: &ObjectRef) -> Result<LogObjectFooter, BackupError> {
+pub(crate) async fn read_footer(
+    storage: &ObjectStorage,
+    object: &ObjectRef,
+) -> Result<LogObjectFooter, BackupError> {
     use commit_log::tier::{TRAILER_BYTES, Trailer};
     let damaged = |source| BackupError::Damaged { object: object.name.clone(), source };
     let end = object.bytes.saturating_sub(TRAILER_BYTES as u64);
@@ -302,7 +323,7 @@ mod tests {
         };
         let mut writer = LogWriter::new(&copy, objects.to_vec()).await?;
         for bytes in batches(offsets) {
-            writer.push(&Batch::split_first(&bytes).unwrap().0).await?;
+            writer.push(bytes.into()).await?;
         }
         Ok(writer.finish().await?.0)
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use http_api::paths::COMPACTION_PAUSE;
 use kafka_client::{Cluster, TopicPartition};
 use object_storage::{ObjectStorage, StorageError};
 use serde::{Deserialize, Serialize};
@@ -13,9 +14,10 @@ use uuid::Uuid;
 
 use crate::{
     BackupError, BackupTask, MetadataKey,
-    compaction_pause::during_pause,
+    compaction_pause::{PauseProof, during_pause},
     copy::{CopiedPartition, PartitionCopy},
     cut::{Cut, CutTopic, Source},
+    keys,
     manifest::{
         self, BACKUPS, Manifest, MissingRange, OBJECTS, PartitionBackup, RUNNING, StoredFile, TopicBackup,
     },
@@ -23,6 +25,9 @@ use crate::{
 
 /// The number of partitions that are copied at the same time. Each needs up to 40 MiB.
 const CONCURRENT_COPIES: usize = 4;
+
+/// The number of cuts after which a backup fails because compaction was not paused.
+const ATTEMPTS: usize = 3;
 
 /// Options of a backup.
 #[derive(Debug, Default)]
@@ -98,31 +103,104 @@ async fn write(
     options: &CreateOptions,
     id: &str,
 ) -> Result<CreatedBackup, BackupError> {
-    let copy_compacted = async {
-        let cut = source.cut(&options.topics).await?;
-        let previous = if options.full { BTreeMap::new() } else { previous(storage, &cut).await? };
-        let stored = storage.list(OBJECTS).await?.into_iter().map(|it| (it.name, it.bytes)).collect();
-        let copier =
-            PartitionCopier { cluster: &source.cluster, storage, previous, stored, now_ms: options.now_ms };
-        let copied = copier.copy_topics(&cut, |topic| topic.config.cleanup_policy.compact).await?;
-        Ok::<_, BackupError>((cut, copier, copied))
-    };
-    let (compacted, has_expired) = during_pause(source.controllers.as_ref(), Box::pin(copy_compacted)).await;
-    let (cut, copier, mut copied) = compacted?;
-    if has_expired && !copied.is_empty() {
-        let reason = "the brokers have resumed compaction, so keys could be missing; repeat the backup";
-        return Err(BackupError::Request(reason.to_owned()));
+    let mut attempts = Attempts::default();
+    for _ in 0..ATTEMPTS {
+        if let Some((cut, topics)) = attempts.copy(source, storage, options).await? {
+            let manifest = describe(storage, options, id, cut, topics).await?;
+            manifest.store(storage).await?;
+            return Ok(CreatedBackup { manifest, new_bytes: attempts.new_bytes });
+        }
     }
-    copied.extend(copier.copy_topics(&cut, |topic| !topic.config.cleanup_policy.compact).await?);
-    let new_bytes: u64 = copied.iter().map(|(_, copied)| copied.new_bytes).sum();
-    let mut partitions: BTreeMap<usize, Vec<PartitionBackup>> = BTreeMap::new();
-    for (index, copied) in copied {
-        partitions.entry(index).or_default().push(copied.backup);
-    }
-    let manifest = describe(storage, options, id, cut, partitions).await?;
-    manifest.store(storage).await?;
-    Ok(CreatedBackup { manifest, new_bytes })
+    let topics: Vec<&str> = attempts.at_risk.iter().map(String::as_str).collect();
+    Err(BackupError::Request(format!(
+        "compaction was not paused in {ATTEMPTS} attempts, so keys could be missing in: {}; check that all \
+         brokers accept `POST {COMPACTION_PAUSE}` from this machine, and repeat the backup",
+        topics.join(", ")
+    )))
 }
+
+/// The results of earlier attempts to copy all topics.
+#[derive(Default)]
+struct Attempts {
+    /// The topics that compaction may have changed during a copy, whatever their settings say.
+    at_risk: BTreeSet<String>,
+    /// The copies that the next attempt continues.
+    copied: BTreeMap<String, TopicBackup>,
+    new_bytes: u64,
+}
+
+impl Attempts {
+    /// Makes a cut and copies its records. `None`: compaction may have removed some of them, which
+    /// requires a new cut.
+    async fn copy(
+        &mut self,
+        source: &Source,
+        storage: &ObjectStorage,
+        options: &CreateOptions,
+    ) -> Result<Option<(Cut, Vec<TopicBackup>)>, BackupError> {
+        let (controllers, at_risk) = (source.controllers.as_ref(), self.at_risk.clone());
+        let needs_pause =
+            |topic: &CutTopic| topic.config.cleanup_policy.compact || at_risk.contains(&topic.name);
+        let copy_compacted = async {
+            let cut = source.cut(&options.topics).await?;
+            let mut previous = if options.full { BTreeMap::new() } else { previous(storage, &cut).await? };
+            previous.extend(self.copied.clone());
+            let stored = storage.list(OBJECTS).await?.into_iter().map(|it| (it.name, it.bytes)).collect();
+            let (cluster, now_ms) = (&source.cluster, options.now_ms);
+            let copier = PartitionCopier { cluster, storage, previous, stored, now_ms };
+            let copied = copier.copy_topics(&cut, &needs_pause).await?;
+            Ok((cut, copier, copied))
+        };
+        let ((cut, copier, copied), paused) = during_pause(controllers, Box::pin(copy_compacted)).await?;
+        let has_gaps = copied.values().flatten().any(|partition| partition.has_gaps);
+        let proof = match controllers {
+            Some(controllers) if has_gaps => Some(PauseProof::read(controllers, &paused).await?),
+            _ => None,
+        };
+        if !self.accept(&cut, copied, proof.as_ref()) {
+            return Ok(None);
+        }
+        let copied = copier.copy_topics(&cut, &|topic| !needs_pause(topic)).await?;
+        // Compaction can have been enabled after the cut, or by the settings of single brokers.
+        if !self.accept(&cut, copied, controllers.map(|_| PauseProof::default()).as_ref()) {
+            return Ok(None);
+        }
+        let topics = cut.topics.iter().filter_map(|topic| self.copied.remove(&topic.name)).collect();
+        Ok(Some((cut, topics)))
+    }
+
+    /// Keeps the topics from which compaction has removed no needed record. Returns whether these
+    /// are all. `proof` is `None` if there is nothing to check, or if the cluster cannot pause.
+    fn accept(&mut self, cut: &Cut, mut copied: CopiedTopics, proof: Option<&PauseProof>) -> bool {
+        let mut is_complete = true;
+        for (index, topic) in cut.topics.iter().enumerate() {
+            let Some(mut partitions) = copied.remove(&index) else { continue };
+            partitions.sort_by_key(|copied| copied.backup.partition);
+            let is_safe = partitions.iter().zip(&topic.leaders).all(|(copied, leader)| {
+                !copied.has_gaps
+                    || proof.is_none_or(|proof| proof.covers(topic.id, copied.backup.partition, *leader))
+            });
+            if !is_safe {
+                self.at_risk.insert(topic.name.clone());
+                is_complete = false;
+                continue;
+            }
+            self.new_bytes += partitions.iter().map(|copied| copied.new_bytes).sum::<u64>();
+            let backup = TopicBackup {
+                name: topic.name.clone(),
+                id: topic.id,
+                replication_factor: topic.replication_factor,
+                configs: topic.configs.clone(),
+                partitions: partitions.into_iter().map(|copied| copied.backup).collect(),
+            };
+            self.copied.insert(topic.name.clone(), backup);
+        }
+        is_complete
+    }
+}
+
+/// The copied partitions, by the index of their topic in the cut.
+type CopiedTopics = BTreeMap<usize, Vec<CopiedPartition>>;
 
 /// Copies partitions.
 struct PartitionCopier<'a> {
@@ -136,12 +214,12 @@ struct PartitionCopier<'a> {
 }
 
 impl PartitionCopier<'_> {
-    /// Copies the selected topics. Returns each partition with the index of its topic in the cut.
+    /// Copies the selected topics.
     async fn copy_topics(
         &self,
         cut: &Cut,
-        is_selected: fn(&CutTopic) -> bool,
-    ) -> Result<Vec<(usize, CopiedPartition)>, BackupError> {
+        is_selected: &dyn Fn(&CutTopic) -> bool,
+    ) -> Result<CopiedTopics, BackupError> {
         let topics = cut.topics.iter().enumerate().filter(|(_, topic)| is_selected(topic));
         let partitions = topics.flat_map(|(index, topic)| {
             let partitions = (0..).map(PartitionId).zip(&topic.partitions);
@@ -150,7 +228,12 @@ impl PartitionCopier<'_> {
         let copied = stream::iter(partitions).map(async |(index, topic, partition, range)| {
             Ok::<_, BackupError>((index, self.copy(topic, partition, range).await?))
         });
-        copied.buffer_unordered(CONCURRENT_COPIES).try_collect().await
+        let copied: Vec<_> = copied.buffer_unordered(CONCURRENT_COPIES).try_collect().await?;
+        let mut topics = CopiedTopics::new();
+        for (index, partition) in copied {
+            topics.entry(index).or_default().push(partition);
+        }
+        Ok(topics)
     }
 
     /// Whether no object of a backup was deleted or truncated. All later backups would lack it.
@@ -187,7 +270,11 @@ impl PartitionCopier<'_> {
                 }
             }
         };
-        Ok(CopiedPartition { backup: without_new_records(partition, last, reason), new_bytes: 0 })
+        Ok(CopiedPartition {
+            backup: without_new_records(partition, last, reason),
+            new_bytes: 0,
+            has_gaps: false,
+        })
     }
 }
 
@@ -241,13 +328,13 @@ fn can_continue(last: &PartitionBackup, topic: &CutTopic, now_ms: u64) -> bool {
     !topic.config.cleanup_policy.compact || age_ms < topic.config.delete_retention_ms
 }
 
-/// Writes the metadata and the group offsets, and returns the manifest.
+/// Writes the metadata, the group offsets and the keys, and returns the manifest.
 async fn describe(
     storage: &ObjectStorage,
     options: &CreateOptions,
     id: &str,
     cut: Cut,
-    mut partitions: BTreeMap<usize, Vec<PartitionBackup>>,
+    topics: Vec<TopicBackup>,
 ) -> Result<Manifest, BackupError> {
     let key = options.key.as_ref();
     let metadata = match &cut.metadata {
@@ -278,12 +365,10 @@ async fn describe(
     });
     let groups =
         StoredFile::write(storage, format!("{BACKUPS}/{id}/groups.ndjson.zst"), offsets, None).await?;
-    let topics = cut.topics.into_iter().enumerate().map(|(index, topic)| {
-        let mut partitions = partitions.remove(&index).unwrap_or_default();
-        partitions.sort_by_key(|partition| partition.partition);
-        let CutTopic { name, id, replication_factor, configs, .. } = topic;
-        TopicBackup { name, id, replication_factor, configs, partitions }
-    });
+    let keys = match cut.keys {
+        Some(keys) => keys::write(storage, id, keys, key).await?,
+        None => None,
+    };
     Ok(Manifest {
         format: Manifest::FORMAT,
         id: id.to_owned(),
@@ -293,7 +378,8 @@ async fn describe(
         has_whole_transactions: cut.has_whole_transactions,
         metadata,
         groups,
-        topics: topics.collect(),
+        keys,
+        topics,
     })
 }
 
@@ -345,6 +431,7 @@ mod tests {
             has_whole_transactions: true,
             metadata: None,
             groups: StoredFile { name: String::new(), bytes: 0, crc32c: 0, encrypted: false },
+            keys: None,
             topics,
         };
         manifest.store(storage).await.unwrap();
@@ -358,11 +445,13 @@ mod tests {
             configs: BTreeMap::new(),
             config: TopicConfig::default(),
             partitions: vec![None],
+            leaders: vec![None],
         };
         Cut {
             cluster_id: None,
             has_whole_transactions: true,
             metadata: None,
+            keys: None,
             groups: BTreeMap::new(),
             share_groups: BTreeMap::new(),
             topics: topics.iter().map(topic).collect(),

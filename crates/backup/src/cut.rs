@@ -2,10 +2,11 @@
 //!
 //! The order of the steps makes the backup consistent without stopping writes:
 //!
-//! 1. Read the names of the topics, the metadata, and the offsets of share groups.
+//! 1. Read the names of the topics, the metadata, the keys, and the offsets of share groups.
 //! 2. Delay the markers of new transactions, and wait for those of earlier ones.
 //! 3. Read the offsets of all consumer groups.
-//! 4. Read the high watermarks. No group offset is above them, because step 3 came first.
+//! 4. Read the high watermarks. No group offset is above them, because step 3 came first. For
+//!    the same reason, `__jobs` comes before the other topics: it has the positions in delay topics.
 //! 5. Release the markers. The records are copied later.
 
 use std::{
@@ -13,14 +14,18 @@ use std::{
     time::Duration,
 };
 
-use common::{Offset, PartitionId, topic_name::INTERNAL_TOPICS};
+use common::{
+    Offset, PartitionId,
+    topic_name::{INTERNAL_TOPICS, JOBS_TOPIC},
+};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use http_api::{
     BrokerInfo,
     backups::{HOLD_MS_MAX, HoldMarkersRequest},
+    kv::KeyList,
 };
 use kafka_client::{
-    Address, Cluster, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, IsolationLevel,
+    Address, Cluster, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, IsolationLevel, Leader,
     OffsetSpec, TopicConfigs, TopicPartition,
 };
 use metadata_client::{CallError, HttpClient, MetadataClient, api};
@@ -82,6 +87,8 @@ pub(crate) struct Cut {
     pub(crate) has_whole_transactions: bool,
     /// The records of a metadata snapshot.
     pub(crate) metadata: Option<Vec<Box<RawValue>>>,
+    /// The key-value store, in backups of all topics.
+    pub(crate) keys: Option<KeyList>,
     pub(crate) groups: BTreeMap<String, CommittedOffsets>,
     pub(crate) share_groups: BTreeMap<String, CommittedOffsets>,
     pub(crate) topics: Vec<CutTopic>,
@@ -98,6 +105,8 @@ pub(crate) struct CutTopic {
     pub(crate) config: TopicConfig,
     /// The first offset and the high watermark of each partition. `None` without a leader.
     pub(crate) partitions: Vec<Option<(Offset, Offset)>>,
+    /// The leader of each partition before the cut.
+    pub(crate) leaders: Vec<Option<Leader>>,
 }
 
 type Ends = BTreeMap<TopicPartition, Option<Offset>>;
@@ -123,8 +132,8 @@ impl Source {
             None => None,
         };
         let is_requested = |name: &str| only.is_empty() || only.contains(name);
-        let topics =
-            cluster.topics.values().filter(|it| is_requested(&it.name) && !is_internal_topic(&it.name));
+        let is_copied = |name: &str| !is_internal_topic(name) || (name == JOBS_TOPIC && metadata.is_some());
+        let topics = cluster.topics.values().filter(|it| is_requested(&it.name) && is_copied(&it.name));
         let topics: Vec<_> = topics.cloned().collect();
         if let Some(missing) = only.iter().find(|name| !topics.iter().any(|topic| *topic.name == ***name)) {
             return Err(BackupError::Request(format!("topic `{missing}` does not exist")));
@@ -133,6 +142,10 @@ impl Source {
             .iter()
             .flat_map(|topic| topic.partition_ids().map(|id| TopicPartition::new(topic.name.to_string(), id)))
             .collect();
+        let keys = match self.controllers.as_ref().filter(|_| only.is_empty()) {
+            Some(controllers) => Some(controllers.metadata.call(&api::kv::snapshot()).await?),
+            None => None,
+        };
         // Their acknowledgements are never part of a transaction.
         let share_groups = self.share_groups().await?;
         let (groups, ends, has_whole_transactions) = self.read_offsets(&partitions).await?;
@@ -157,6 +170,7 @@ impl Source {
                 configs,
                 config: TopicConfig::new(&effective),
                 partitions: topic.partition_ids().map(range).collect(),
+                leaders: topic.partitions.iter().map(|partition| partition.leader).collect(),
             }
         });
         let topics = topics.collect();
@@ -164,6 +178,7 @@ impl Source {
             cluster_id: cluster.cluster_id,
             has_whole_transactions,
             metadata,
+            keys,
             groups,
             share_groups,
             topics,
@@ -176,12 +191,15 @@ impl Source {
         &self,
         partitions: &[TopicPartition],
     ) -> Result<(BTreeMap<String, CommittedOffsets>, Ends, bool), BackupError> {
+        let (jobs, others): (Vec<_>, Vec<_>) =
+            partitions.iter().cloned().partition(|partition| partition.topic == JOBS_TOPIC);
         let mut attempt = 1;
         loop {
             let since = Instant::now();
             let is_held = self.hold_markers(HOLD_MS_MAX).await;
             let groups = self.groups().await;
-            let ends = self.offsets(partitions, OffsetSpec::Latest).await;
+            let mut ends = self.offsets(&jobs, OffsetSpec::Latest).await;
+            ends.extend(self.offsets(&others, OffsetSpec::Latest).await);
             let in_time = since.elapsed() < Duration::from_millis(HOLD_MS_MAX);
             // Another backup can have ended the delay.
             let is_whole = self.hold_markers(0).await && is_held && in_time;
@@ -275,7 +293,7 @@ impl Source {
     }
 }
 
-/// Whether a cluster creates the topic for itself. Such topics are not copied.
+/// Whether a cluster creates the topic for itself. Backups copy only `__jobs` of these topics.
 pub fn is_internal_topic(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name) || name == KAFKA_INTERNAL_TOPIC
 }

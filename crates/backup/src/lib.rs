@@ -6,6 +6,7 @@
 //! | [`cut`] | finds the end of the backup in each partition without stopping writes |
 //! | `compaction_pause` | keeps compaction from removing records below the cut |
 //! | [`copy`] | copies the new records of a partition |
+//! | `keys` | copies and restores the key-value store |
 //! | [`import`] | sends record batches to a topic, where they keep their offsets |
 //! | [`create`], [`verify`], [`expire`], [`restore`] | the operations of `dmq backup` |
 //!
@@ -20,6 +21,7 @@ mod encryption;
 mod error;
 pub mod expire;
 pub mod import;
+mod keys;
 pub mod manifest;
 pub mod restore;
 pub mod verify;

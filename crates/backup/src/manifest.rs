@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use common::{LeaderEpoch, Offset, PartitionId};
+use common::{LeaderEpoch, Offset, PartitionId, Revision};
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 use record_batch::Compression;
@@ -51,8 +51,23 @@ pub struct Manifest {
     pub metadata: Option<StoredFile>,
     /// The offsets of all groups.
     pub groups: StoredFile,
-    /// The topics, sorted by name.
+    /// The key-value store. Absent if it was never used, and if the backup is partial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<StoredKeys>,
+    /// The topics, sorted by name. `__jobs` is the only internal one.
     pub topics: Vec<TopicBackup>,
+}
+
+/// The key-value store in a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoredKeys {
+    /// The revision of the store.
+    pub revision: Revision,
+    /// The number of keys in the file.
+    pub count: usize,
+    /// The keys with their values.
+    pub file: StoredFile,
 }
 
 /// A file next to the manifest: JSON lines, compressed with zstd.
@@ -142,9 +157,10 @@ impl Manifest {
         self.partitions().all(|partition| partition.missing.is_empty())
     }
 
-    /// Whether the backup can replace a lost cluster. New clusters have backups without topics.
+    /// Whether the backup can replace a lost cluster. New clusters have backups without topics
+    /// and keys.
     pub fn covers_cluster(&self) -> bool {
-        !self.partial && !self.topics.is_empty()
+        !self.partial && (!self.topics.is_empty() || self.keys.as_ref().is_some_and(|keys| keys.count > 0))
     }
 
     /// All partitions of all topics.
@@ -159,7 +175,7 @@ impl Manifest {
 
     /// The files next to the manifest.
     pub fn files(&self) -> impl Iterator<Item = &StoredFile> {
-        self.metadata.iter().chain([&self.groups])
+        self.metadata.iter().chain([&self.groups]).chain(self.keys.iter().map(|keys| &keys.file))
     }
 
     /// Returns the topic with this name.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use commit_log::tier::LogObjectFooter;
 use futures_util::{StreamExt as _, stream};
+use http_api::kv::KeyInfo;
 use object_storage::ObjectStorage;
 
 use crate::{
@@ -60,6 +61,7 @@ pub fn verify<'a>(
         verified
             .damage
             .extend(damage_of(manifest.groups.read::<GroupOffset>(storage, None).await.map(drop))?);
+        verified.damage.extend(damage_of(check_keys(storage, manifest, key).await)?);
         verified.damage.sort();
         Ok(verified)
     })
@@ -73,6 +75,18 @@ async fn check_metadata(
     match &manifest.metadata {
         Some(file) if file.encrypted && key.is_none() => file.read_bytes(storage).await.map(drop),
         _ => manifest.metadata(storage, key).await.map(drop),
+    }
+}
+
+async fn check_keys(
+    storage: &ObjectStorage,
+    manifest: &Manifest,
+    key: Option<&MetadataKey>,
+) -> Result<(), BackupError> {
+    match manifest.keys.as_ref().map(|keys| &keys.file) {
+        Some(file) if file.encrypted && key.is_none() => file.read_bytes(storage).await.map(drop),
+        Some(file) => file.read::<KeyInfo>(storage, key).await.map(drop),
+        None => Ok(()),
     }
 }
 

@@ -58,6 +58,7 @@ async fn store_with(storage: &ObjectStorage, day: u64, objects: &[&str], partial
         has_whole_transactions: true,
         metadata: None,
         groups: StoredFile { name: groups, bytes: 1, crc32c: 0, encrypted: false },
+        keys: None,
         topics: if objects.is_empty() { Vec::new() } else { vec![topic] },
     };
     let json = serde_json::to_vec(&manifest).unwrap();

@@ -2,12 +2,16 @@
 //!
 //! - [`plan`]: finds conflicts before the first write.
 //! - `topic`: creates a read-only topic and imports its records.
+//! - `reader`: reads the records from the objects.
 //! - `groups`: sets the committed offsets of groups.
+//! - `jobs`: lets restored queues continue in their delay topics.
 //! - `metadata`: settings, users, ACLs and quotas.
 
 mod groups;
+mod jobs;
 mod metadata;
 pub mod plan;
+mod reader;
 mod topic;
 
 use std::collections::BTreeMap;
@@ -15,7 +19,7 @@ use std::collections::BTreeMap;
 use object_storage::ObjectStorage;
 
 use self::plan::RestorePlan;
-use crate::{BackupError, BackupTask, MetadataKey, cut::Source, manifest::Manifest};
+use crate::{BackupError, BackupTask, MetadataKey, cut::Source, keys, manifest::Manifest};
 
 /// Options of a restoration.
 #[derive(Debug, Default)]
@@ -33,6 +37,8 @@ pub struct RestoreOptions {
     pub read_only: bool,
     /// The key of encrypted metadata.
     pub key: Option<MetadataKey>,
+    /// The current time, in ms since 1970.
+    pub now_ms: u64,
 }
 
 /// The result of a restoration.
@@ -42,6 +48,8 @@ pub struct RestoredBackup {
     pub topics: usize,
     /// The size of their records.
     pub bytes: u64,
+    /// The number of restored keys of the key-value store.
+    pub keys: usize,
     /// The groups whose offsets were set.
     pub groups: Vec<String>,
     /// The groups that have members and therefore keep their offsets.
@@ -75,10 +83,11 @@ pub fn restore<'a>(
             // The settings of all brokers apply to new topics.
             restored.skipped_metadata =
                 metadata::restore(controllers, storage, manifest, options.key.as_ref()).await?;
+            keys::restore(controllers, storage, manifest, options, &mut restored).await?;
         }
         for topic in &plan.topics {
             report(&topic.name);
-            topic::restore(controllers, storage, topic).await?;
+            topic::restore(controllers, storage, manifest, topic).await?;
             restored.topics += 1;
             restored.bytes = restored.bytes.saturating_add(topic.bytes);
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::topic_name::JOBS_TOPIC;
 use http_api::TopicInfo;
 use metadata_client::api;
 use settings::{broker_config, topic_config};
@@ -66,7 +67,7 @@ impl RestorePlan {
         let is_encrypted = manifest.metadata.as_ref().is_some_and(|metadata| metadata.encrypted);
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =
-                "users, ACLs, quotas and settings are encrypted and will be missing without --key-file";
+                "users, ACLs, quotas, settings and keys are encrypted and will be missing without --key-file";
             plan.warnings.push(warning.to_owned());
         }
         if !manifest.has_whole_transactions {
@@ -90,6 +91,11 @@ impl RestorePlan {
         }
         if options.topics.is_empty() {
             topics.extend(&manifest.topics);
+            // Queues refer to their delay topics, and deliver as soon as they are writable.
+            topics.sort_by_key(|topic| topic.name == JOBS_TOPIC);
+        } else if options.topics.iter().any(|name| name == JOBS_TOPIC) {
+            let reason = "job queues are restored together with all topics; replace --topic with --resume";
+            return Err(BackupError::Request(reason.to_owned()));
         }
         if options.new_name.is_some() && topics.len() != 1 {
             return Err(BackupError::Request("a new name needs exactly one topic".to_owned()));
@@ -107,6 +113,10 @@ impl RestorePlan {
                 Some(_) if options.resume => {
                     plan.warnings.push(format!("topic `{name}` accepts records and is not changed"));
                     continue;
+                }
+                Some(_) if name == JOBS_TOPIC => {
+                    let advice = "with --resume, it keeps them and does not get those of the backup";
+                    plan.conflicts.push(format!("the cluster has job queues in topic `{name}`; {advice}"));
                 }
                 Some(_) => plan.conflicts.push(format!("topic `{name}` exists")),
                 None => {}
@@ -142,7 +152,9 @@ impl RestorePlan {
                     .push(format!("topic `{}`: setting `{name}={value}` is not supported", topic.name));
             }
         }
-        configs.extend(replaced.iter().map(|(name, value)| (name.clone(), value.clone())));
+        if topic.name != JOBS_TOPIC {
+            configs.extend(replaced.iter().map(|(name, value)| (name.clone(), value.clone())));
+        }
         configs
     }
 }
@@ -186,6 +198,7 @@ mod tests {
             has_whole_transactions: true,
             metadata: None,
             groups,
+            keys: None,
             topics: vec![topic("a"), topic("b")],
         }
     }

@@ -1,9 +1,8 @@
 //! Restores a topic: creates it read-only, imports its records, and makes it writable at the end.
 
 use bytes::Bytes;
-use commit_log::tier::LogObjectFooter;
-use common::{LeaderEpoch, Offset};
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use common::{LeaderEpoch, Offset, topic_name::JOBS_TOPIC};
+use futures_util::{StreamExt as _, TryStreamExt as _, future::join, stream};
 use http_api::{
     AlterTopicRequest, CreateTopicRequest,
     backups::{ImportQuery, ImportResponse},
@@ -13,22 +12,24 @@ use metadata_client::api;
 use object_storage::ObjectStorage;
 use settings::topic_config::READ_ONLY;
 
-use super::plan::PlannedTopic;
+use super::{jobs::DelayTopics, plan::PlannedTopic, reader::BatchReader};
 use crate::{
     BackupError,
     copy::name_of,
     cut::Controllers,
     import::{ImportBatches, ImportTarget},
-    manifest::{ObjectRef, PartitionBackup},
+    manifest::{Manifest, ObjectRef, PartitionBackup},
 };
 
-/// The number of partitions that are restored at the same time.
-const CONCURRENT_IMPORTS: usize = 4;
+/// The number of partitions that are restored at the same time. Each needs about 8 MiB. Followers
+/// fetch all of them together, so more partitions need fewer round trips.
+const CONCURRENT_IMPORTS: usize = 16;
 
 /// Creates a read-only topic and imports all records, or continues this.
 pub(super) async fn restore(
     controllers: &Controllers,
     storage: &ObjectStorage,
+    manifest: &Manifest,
     topic: &PlannedTopic,
 ) -> Result<(), BackupError> {
     if !topic.exists {
@@ -40,9 +41,19 @@ pub(super) async fn restore(
         epochs.map(|object| object.leader_epoch).max().map_or(LeaderEpoch(0), LeaderEpoch::next);
     let request = RaiseLeaderEpochsRequest { topic_name: topic.name.clone(), leader_epoch };
     controllers.metadata.call(&api::raise_leader_epochs(&request)).await?;
+    let delay_topics =
+        if topic.name == JOBS_TOPIC { Some(DelayTopics::find(controllers, manifest).await?) } else { None };
     let imports = stream::iter(&topic.partitions).map(async |partition| {
         let target = ImportTarget::new(controllers, &topic.name, partition.partition);
-        PartitionImport { storage, topic: &topic.name, partition, target }.run().await
+        PartitionImport {
+            storage,
+            topic: &topic.name,
+            partition,
+            target,
+            delay_topics: delay_topics.as_ref(),
+        }
+        .run()
+        .await
     });
     imports.buffer_unordered(CONCURRENT_IMPORTS).try_collect::<Vec<()>>().await?;
     Ok(())
@@ -81,6 +92,8 @@ struct PartitionImport<'a> {
     topic: &'a str,
     partition: &'a PartitionBackup,
     target: ImportTarget,
+    /// Only for `__jobs`.
+    delay_topics: Option<&'a DelayTopics>,
 }
 
 /// Whether a log without all records of `objects` can be continued with them. The batch that ends
@@ -102,8 +115,14 @@ impl PartitionImport<'_> {
             )));
         }
         let mut end = log.log_end;
+        let positions = self.delay_positions().await?;
         loop {
-            let expected = self.import_objects(end).await?;
+            let mut expected = self.import_objects(end).await?;
+            if let Some(positions) = positions.as_ref().filter(|positions| positions.end > expected) {
+                let query = ImportQuery { end: expected, ..ImportQuery::default() };
+                self.target.send(&query, &positions.records).await?;
+                expected = positions.end;
+            }
             let finish = ImportQuery {
                 end: expected,
                 finish_at: Some(self.partition.end),
@@ -117,38 +136,39 @@ impl PartitionImport<'_> {
         }
     }
 
+    /// Returns the records that follow those of a partition of `__jobs`, if it needs any.
+    async fn delay_positions(&self) -> Result<Option<ImportBatches>, BackupError> {
+        let Some(delay_topics) = self.delay_topics else { return Ok(None) };
+        let mut positions = delay_topics.positions();
+        let partition = name_of(self.topic, self.partition.partition);
+        let invalid = |reason| BackupError::Request(format!("{partition}: {reason}"));
+        let mut reader = BatchReader::new(self.storage, &self.partition.objects, Offset(0));
+        while let Some(batches) = reader.next().await? {
+            positions.replay(&batches.records).map_err(invalid)?;
+        }
+        positions.into_batch(self.partition.end).map_err(invalid)
+    }
+
     /// Imports all records from `end` on. Returns the new end of the log.
     async fn import_objects(&mut self, mut end: Offset) -> Result<Offset, BackupError> {
-        let partition = self.partition;
-        let mut objects = partition.objects.iter();
-        while let Some(object) = objects.next() {
-            if object.end_offset <= end {
+        let (storage, partition) = (self.storage, self.partition);
+        let mut reader = BatchReader::new(storage, &partition.objects, end);
+        let mut next = reader.next().await?;
+        while let Some(request) = next {
+            if request.end <= end {
+                next = reader.next().await?;
                 continue;
             }
-            for request in self.read(object).await? {
-                if request.end <= end {
-                    continue;
-                }
-                let query = ImportQuery { end, ..ImportQuery::default() };
-                let log_end = self.target.send(&query, &request.records).await?.log_end;
-                end = log_end;
-                if log_end < request.end {
-                    // A new leader lacks some of the records.
-                    objects = partition.objects.iter();
-                    break;
-                }
+            let query = ImportQuery { end, ..ImportQuery::default() };
+            let (sent, read) = join(self.target.send(&query, &request.records), reader.next()).await;
+            (end, next) = (sent?.log_end, read?);
+            if end < request.end {
+                // A new leader lacks some of the records.
+                reader = BatchReader::new(storage, &partition.objects, end);
+                next = reader.next().await?;
             }
         }
         Ok(end)
-    }
-
-    /// Returns the records of an object, divided into requests.
-    async fn read(&self, object: &ObjectRef) -> Result<Vec<ImportBatches>, BackupError> {
-        let bytes = self.storage.get(&object.name).await?;
-        let damaged = |source| BackupError::Damaged { object: object.name.clone(), source };
-        let (footer, batches) = LogObjectFooter::split(&bytes).map_err(damaged)?;
-        footer.check(batches).map_err(damaged)?;
-        Ok(ImportBatches::divide(&bytes.slice_ref(batches)))
     }
 }
 

@@ -39,7 +39,7 @@ const RESTORED_BYTES_PER_SECOND: u64 = 100_000_000;
 /// Commands for backups.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Back up all topics, settings, users and group offsets; copies only new records
+    /// Back up all topics, jobs, keys, settings, users and group offsets; copies only new records
     Create {
         #[command(flatten)]
         storage: StorageArgs,
@@ -92,7 +92,7 @@ pub(crate) struct StorageArgs {
     /// the usual environment variables, such as AWS_ACCESS_KEY_ID
     #[arg(value_name = "URL")]
     url: String,
-    /// File with 64 hexadecimal digits that encrypt users and settings; without it, a backup
+    /// File with 64 hexadecimal digits that encrypt users, settings and keys; without it, a backup
     /// contains no passwords
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
@@ -106,8 +106,8 @@ pub(crate) struct RestoreArgs {
     /// Id of the backup; `latest` is the newest backup of all topics
     #[arg(default_value = "latest")]
     id: String,
-    /// Restore only this topic; can be repeated [default: all topics, settings, users, ACLs and
-    /// quotas]
+    /// Restore only this topic; can be repeated [default: all topics, jobs, keys, settings, users,
+    /// ACLs and quotas]
     #[arg(long = "topic", value_name = "NAME")]
     topics: Vec<String>,
     /// New name of the topic
@@ -238,6 +238,7 @@ impl RestoreArgs {
             resume: self.resume,
             read_only: self.read_only,
             key: self.storage.key()?,
+            now_ms: clock::unix_ms(),
         };
         let target = own_cluster(connection).await?;
         let manifest = Manifest::load(&storage, &self.id).await.map_err(failure)?;
@@ -267,6 +268,9 @@ impl RestoreArgs {
         let (topics, groups) = (count(restored.topics, "topic"), count(restored.groups.len(), "group"));
         let size = byte_size(restored.bytes);
         say!("restored {topics} with {size} and the committed offsets of {groups}");
+        if restored.keys > 0 {
+            say!("restored {} of the key-value store", count(restored.keys, "key"));
+        }
         Ok(())
     }
 }

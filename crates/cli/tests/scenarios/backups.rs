@@ -6,10 +6,15 @@ use std::{path::Path, pin::pin, process::Stdio, time::Duration};
 use backup::{
     create::{CreateOptions, create},
     cut::{Controllers, Source},
+    manifest::{self, Manifest},
+    restore::{RestoreOptions, plan::RestorePlan, restore},
     verify::verify,
 };
-use metadata_client::HttpClient;
-use object_storage::{ObjectStorage, SimulatedStorage};
+
+use http_api::kv::ChangesQuery;
+use metadata_client::{HttpClient, HttpRequest, api};
+use object_storage::{Fault, ObjectStorage, SimulatedStorage};
+use reqwest::Method;
 use serde_json::{Value, json};
 use testkit::{Cluster, DEADLINE, Storage, cluster::node_name, eventually, wait_until};
 use tokio::{
@@ -21,6 +26,7 @@ use crate::{
     dmq,
     lost_cluster::{GROUP, position},
     replication::kafka,
+    rest::Rest,
     shell::{FORMAT, Shell, produce, records, run},
 };
 
@@ -65,6 +71,99 @@ async fn a_deleted_topic_is_restored_with_its_records_and_positions() {
     .await;
 }
 
+/// Creates the topic `state`. If its policy is `compact`, old records disappear at once.
+async fn create_state(shell: &Shell, policy: &str) {
+    let policy = format!("cleanup.policy={policy}");
+    let settings = [policy.as_str(), "segment.ms=1", "min.cleanable.dirty.ratio=0"];
+    let settings = settings.into_iter().flat_map(|setting| ["-c", setting]);
+    let command = ["topic", "create", "state", "-p", "1", "--replication-factor", "1"];
+    run(shell, &command.into_iter().chain(settings).collect::<Vec<_>>()).await;
+}
+
+/// Writes a new value of the only key in `state`.
+async fn write_state(shell: &Shell, value: &str) {
+    let record = json!({"key": "k", "value": value}).to_string();
+    let output = shell.run_with_input(&["produce", "state", "--json"], &record).await;
+    assert_eq!(output.exit, 0, "{}", output.stderr);
+}
+
+/// Creates a backup that stops after its cut while `meanwhile` runs. The storage must have a backup.
+async fn back_up_slowly(
+    source: &Source,
+    simulated: &SimulatedStorage,
+    now_ms: u64,
+    meanwhile: impl Future<Output = ()>,
+) -> Manifest {
+    let (storage, listed) = (ObjectStorage::from(simulated.clone()), simulated.requests() + 2);
+    let options = CreateOptions { now_ms, ..CreateOptions::default() };
+    simulated.set_read_latency(Duration::from_secs(3));
+    let mut backup = pin!(create(source, &storage, &options));
+    tokio::select! {
+        _ = &mut backup => panic!("the backup did not wait for the storage"),
+        () = wait_until("the cut is read", DEADLINE, async || simulated.requests() >= listed) => {}
+    }
+    simulated.set_read_latency(Duration::ZERO);
+    meanwhile.await;
+    backup.await.unwrap().manifest
+}
+
+/// Returns the offset after the last record that the objects of a backup contain.
+fn last_offset(manifest: &Manifest) -> Option<i64> {
+    manifest.objects().map(|object| object.end_offset.0).max()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_begins_again_if_compaction_was_not_paused() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        (spec.nodes, spec.brokers) = (1, 2);
+        spec.settings.push("log.cleaner.backoff.ms=100".to_owned());
+    })
+    .await;
+    let shell = Shell::new(&mut cluster);
+    create_state(&shell, "delete").await;
+    let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
+    let source = Source::find(controllers).await.unwrap();
+    let simulated = SimulatedStorage::new();
+    let storage = ObjectStorage::from(simulated.clone());
+    create(&source, &storage, &CreateOptions::default()).await.unwrap();
+    let replace = async |old: &str| {
+        for _ in 0..3 {
+            write_state(&shell, "new").await;
+        }
+        wait_until("the value is removed", DEADLINE, async || !records(&shell, "state").await.contains(old))
+            .await;
+    };
+
+    // Compaction is enabled after the cut. The restart ends the pause, which such a topic misses.
+    write_state(&shell, "first").await;
+    let leader = cluster.client().call(&api::topic("state")).await.unwrap().partitions[0].leader;
+    let leader = format!("broker-{}", leader.unwrap());
+    let enable = async {
+        run(&shell, &["topic", "config", "state", "-c", "cleanup.policy=compact"]).await;
+        cluster.kill(&leader).await;
+        cluster.restart(&leader).await;
+        replace("first").await;
+    };
+    let manifest = back_up_slowly(&source, &simulated, 1, enable).await;
+    assert_eq!(last_offset(&manifest), Some(4), "the key has a value");
+
+    // The leader forgets the pause.
+    write_state(&shell, "second").await;
+    let restart = async {
+        cluster.kill(&leader).await;
+        cluster.restart(&leader).await;
+        replace("second").await;
+    };
+    let manifest = back_up_slowly(&source, &simulated, 2, restart).await;
+    assert_eq!(last_offset(&manifest), Some(8), "the key has a value");
+
+    // A dead broker cannot pause, but it cannot send records either.
+    cluster.kill(if leader == "broker-101" { "broker-102" } else { "broker-101" }).await;
+    let options = CreateOptions { full: true, now_ms: 3, ..CreateOptions::default() };
+    let manifest = create(&source, &storage, &options).await.unwrap().manifest;
+    assert!(manifest.is_complete() && last_offset(&manifest) == Some(8), "{manifest:?}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_are_complete_despite_compaction_and_lost_objects() {
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
@@ -73,13 +172,8 @@ async fn backups_are_complete_despite_compaction_and_lost_objects() {
     })
     .await;
     let shell = Shell::new(&mut cluster);
-    let settings = ["cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
-    let settings = settings.iter().flat_map(|setting| ["-c", setting]);
-    run(&shell, &["topic", "create", "state"].into_iter().chain(settings).collect::<Vec<_>>()).await;
-    let write = async |value: &str| {
-        let record = json!({"key": "k", "value": value}).to_string();
-        assert_eq!(shell.run_with_input(&["produce", "state", "--json"], &record).await.exit, 0);
-    };
+    create_state(&shell, "compact").await;
+    let write = async |value: &str| write_state(&shell, value).await;
     let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
     let source = Source::find(controllers).await.unwrap();
     let simulated = SimulatedStorage::new();
@@ -89,21 +183,15 @@ async fn backups_are_complete_despite_compaction_and_lost_objects() {
 
     // The second backup stops after its cut, while it reads the first manifest.
     write("old").await;
-    simulated.set_read_latency(Duration::from_secs(3));
-    let (second, listed) = (options(2), simulated.requests() + 2);
-    let mut backup = pin!(create(&source, &storage, &second));
-    tokio::select! {
-        _ = &mut backup => panic!("the backup did not wait for the storage"),
-        () = wait_until("the cut is read", DEADLINE, async || simulated.requests() >= listed) => {}
-    }
-    simulated.set_read_latency(Duration::ZERO);
-    for _ in 0..3 {
-        write("new").await;
-    }
-    // Ten rounds of compaction.
-    sleep(Duration::from_secs(1)).await;
-    assert!(records(&shell, "state").await.contains("old"));
-    let manifest = backup.await.unwrap().manifest;
+    let replace = async {
+        for _ in 0..3 {
+            write("new").await;
+        }
+        // Ten rounds of compaction.
+        sleep(Duration::from_secs(1)).await;
+        assert!(records(&shell, "state").await.contains("old"));
+    };
+    let manifest = back_up_slowly(&source, &simulated, 2, replace).await;
     let object = manifest.objects().next().unwrap();
     assert_eq!((object.first_offset.0, object.end_offset.0), (0, 1));
     wait_until("compaction continues", DEADLINE, async || !records(&shell, "state").await.contains("old"))
@@ -118,6 +206,142 @@ async fn backups_are_complete_despite_compaction_and_lost_objects() {
     assert!(simulated.lose(&full.objects().next().unwrap().name));
     let next = create(&source, &storage, &options(6)).await.unwrap().manifest;
     assert!(verify(&storage, &next, None, false).await.unwrap().damage.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["topic", "create", "orders", "-p", "2"]).await;
+    for partition in ["0", "1"] {
+        let output = shell.run_with_input(&["produce", "orders", "--partition", partition], "a\nb\n").await;
+        assert_eq!(output.exit, 0, "{}", output.stderr);
+    }
+    kafka(&cluster).set_committed_offsets(GROUP, &position("orders", 1)).await.unwrap();
+    let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
+    let source = Source::find(controllers).await.unwrap();
+    let simulated = SimulatedStorage::new();
+    let storage = ObjectStorage::from(simulated.clone());
+    let mut stop = 0;
+    let manifest = loop {
+        simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
+        let options = CreateOptions { full: true, now_ms: stop, ..CreateOptions::default() };
+        let created = create(&source, &storage, &options).await;
+        simulated.recover();
+        for id in manifest::ids(&storage).await.unwrap() {
+            let manifest = Manifest::read(&storage, &id).await.unwrap();
+            let damage = verify(&storage, &manifest, None, false).await.unwrap().damage;
+            assert!(damage.is_empty() && manifest.objects().count() == 2, "request {stop}: {damage:?}");
+        }
+        match created {
+            Ok(created) => break created.manifest,
+            Err(_) => stop += 1,
+        }
+    };
+    assert!(stop > 5, "the storage has failed");
+
+    let read = async |topic: &str| {
+        let output = run(&shell, &["consume", topic, "--format", "%p %o %T %s\\n"]).await;
+        output.sorted().join("\n")
+    };
+    // It reads two objects and the offsets of the groups.
+    for stop in 0..3 {
+        let name = format!("copy-{stop}");
+        let attempt = async |resume| {
+            let (topics, new_name) = (vec!["orders".to_owned()], Some(name.clone()));
+            let options = RestoreOptions { topics, new_name, resume, ..RestoreOptions::default() };
+            let plan = RestorePlan::new(&source, &manifest, &options).await.unwrap();
+            restore(&source, &storage, &manifest, &plan, &options, &|_| {}).await
+        };
+        simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
+        assert!(attempt(false).await.is_err(), "request {stop} fails");
+        let configs = cluster.client().call(&api::topic(&name)).await.unwrap().configs;
+        assert_eq!(configs["read.only"], "true", "clients cannot write to an incomplete topic");
+        simulated.recover();
+        attempt(true).await.unwrap();
+        assert_eq!(read(&name).await, read("orders").await);
+        let offsets = kafka(&cluster).committed_offsets(GROUP).await.unwrap();
+        assert!(position(&name, 1).iter().all(|(partition, it)| offsets.get(partition) == Some(it)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn jobs_and_keys_of_a_lost_cluster_are_restored() {
+    let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
+    let directory = tempfile::tempdir().unwrap();
+    let (url, body) = (directory.path().to_str().unwrap(), "x".repeat(100_000));
+    let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let shell = Shell::new(&mut old);
+    add_jobs(&shell, &body).await;
+    run(&shell, &["kv", "put", "app/db", "1"]).await;
+    run(&shell, &["kv", "put", "app/mode", "1"]).await;
+    run(&shell, &["kv", "put", "app/cache", "1", "--ttl", "1h"]).await;
+    let session = old.client().call(&api::kv::start_session(600_000)).await.unwrap().session;
+    let lock = serde_json::from_str(&json!({"value": 1, "session": session}).to_string()).unwrap();
+    old.client().call(&api::kv::put("lock", &lock)).await.unwrap();
+    run(&shell, &["backup", "create", url]).await;
+    run(&shell, &["backup", "verify", url]).await;
+    let last_token = old.client().call(&api::kv::add("later", 1)).await.unwrap().revision;
+    drop(old);
+
+    let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let shell = Shell::new(&mut new);
+    run(&shell, &["kv", "put", "app/mode", "2"]).await;
+    run(&shell, &["backup", "restore", url]).await;
+    let store = new.client().call(&api::kv::snapshot()).await.unwrap();
+    let keys: Vec<_> = store.keys.iter().map(|it| (&*it.key, it.value.get(), it.ttl_ms)).collect();
+    assert_eq!(keys, [("app/cache", "1", Some(3_600_000)), ("app/db", "1", None), ("app/mode", "2", None)]);
+    let token = new.client().call(&api::kv::add("later", 1)).await.unwrap().revision;
+    assert!(token.0 > last_token.0 + 1_000_000, "the old cluster can have continued for a while");
+    let changes = async |since| {
+        let query = ChangesQuery { since, ..ChangesQuery::default() };
+        new.client().call(&api::kv::changes(&query)).await.unwrap()
+    };
+    assert!(changes(last_token).await.reset, "clients of the old cluster read all keys again");
+    assert_eq!(changes(store.revision).await.changes.len(), 1);
+
+    let rest = Rest::new(&mut new);
+    let queue = eventually("the queue is loaded", DEADLINE, async || {
+        let (status, queue) = rest.send(0, Method::GET, "queues/mail", &Value::Null).await;
+        if status == 200 { Ok(queue) } else { Err(queue) }
+    })
+    .await;
+    assert_eq!((&queue["ready"], &queue["dead"]), (&json!(1), &json!(1)), "{queue}");
+    let broker = new.client().call(&api::brokers()).await.unwrap()[0].url();
+    let request = HttpRequest::get(format!("{broker}/api/v1/queues/mail/jobs/large/body"));
+    assert!(HttpClient::default().send(request).await.unwrap().body == body.as_bytes());
+    assert!(run(&shell, &["job", "schedules", "mail"]).await.stdout.contains("daily"));
+    produce(&shell, "orders.later", "after\n").await;
+    let delivered = async || run(&shell, &["consume", "orders"]).await.stdout;
+    wait_until("the queue continues", DEADLINE, async || delivered().await.contains("after")).await;
+    assert_eq!(delivered().await, "now\nafter\n", "each message is delivered once");
+    let waiting = run(&shell, &["job", "jobs", "orders.later"]).await.stdout;
+    assert_eq!(waiting.matches("tomorrow").count(), 1, "{waiting}");
+    let refused = shell.run(&["topic", "config", "__jobs", "-c", "read.only=true"]).await;
+    assert_ne!(refused.exit, 0, "the topic is an internal one again");
+}
+
+/// Adds a dead job, one with a large body, a schedule, a delivered message and a waiting one.
+async fn add_jobs(shell: &Shell, body: &str) {
+    run(shell, &["job", "add", "mail", "1", "--create"]).await;
+    let taken = run(shell, &["job", "take", "mail", "--wait", "20s", "-o", "json"]).await.json();
+    run(shell, &["job", "fail", "mail", taken["lease"].as_str().unwrap(), "--error", "no", "--dead"]).await;
+    run(shell, &["job", "add", "mail", body, "--id", "large"]).await;
+    run(shell, &["job", "schedule", "mail", "daily", "--cron", "0 0 29 2 *", "1"]).await;
+    for topic in ["orders", "orders.later"] {
+        run(shell, &["topic", "create", topic, "-p", "1"]).await;
+    }
+    run(shell, &["job", "queue", "orders.later", "--deliver-to", "orders"]).await;
+    produce(shell, "orders.later", "now\n").await;
+    let later =
+        ["produce", "orders.later", "--header", "dmq-delay-ms=86400000", "--header", "dmq-id=tomorrow"];
+    assert_eq!(shell.run_with_input(&later, "later\n").await.exit, 0);
+    wait_until("only one message waits", DEADLINE, async || {
+        let waiting = run(shell, &["job", "jobs", "orders.later"]).await.stdout;
+        waiting.contains("tomorrow") && !waiting.contains("0-0")
+    })
+    .await;
 }
 
 /// Gives the metadata nodes new ids and empty databases, and returns the ids.

@@ -1,6 +1,6 @@
 //! Manifests of backups and of tiered storage, which come from object storage.
 
-use backup::manifest::{Manifest, ObjectRef, PartitionBackup, StoredFile, TopicBackup};
+use backup::manifest::{Manifest, ObjectRef, PartitionBackup, StoredFile, StoredKeys, TopicBackup};
 use common::{LeaderEpoch, Offset, PartitionId};
 use tiered_storage::{TierManifest, TierObject, TierRetention};
 use uuid::Uuid;
@@ -62,6 +62,7 @@ fn backup_manifests() -> Vec<Vec<u8>> {
         has_whole_transactions: true,
         metadata: Some(file.clone()),
         groups: file.clone(),
+        keys: Some(StoredKeys { revision: common::Revision(7), count: 1, file: file.clone() }),
         topics,
     };
     let manifests = [manifest(Vec::new()), manifest(vec![topic])];

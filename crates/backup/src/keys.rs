@@ -1,0 +1,132 @@
+//! Copies and restores the key-value store.
+
+use std::collections::BTreeSet;
+
+use common::Revision;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use http_api::kv::{
+    BatchCondition, BatchOperation, BatchRequest, KeyInfo, KeyList, MIRROR_KEYS, PutOperation,
+};
+use metadata_client::api;
+use metadata_core::kv::limits::{BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX};
+use object_storage::ObjectStorage;
+use serde_json::value::to_raw_value;
+
+use crate::{
+    BackupError, MetadataKey,
+    cut::Controllers,
+    manifest::{BACKUPS, Manifest, StoredFile, StoredKeys},
+    restore::{RestoreOptions, RestoredBackup},
+};
+
+/// More revisions than a quorum commits in a millisecond.
+const REVISIONS_PER_MS: u64 = 100;
+
+/// Additional revisions in case of a wrong clock: those of 12 hours.
+const REVISION_MARGIN: u64 = 12 * 3_600_000 * REVISIONS_PER_MS;
+
+/// The number of batches that are written at the same time.
+const CONCURRENT_BATCHES: usize = 8;
+
+/// Writes the keys of a backup. Sessions end with their cluster, and so do their keys, such as
+/// locks. Restored topics cannot continue a mirror, so its state is omitted as well.
+pub(crate) async fn write(
+    storage: &ObjectStorage,
+    id: &str,
+    store: KeyList,
+    key: Option<&MetadataKey>,
+) -> Result<Option<StoredKeys>, BackupError> {
+    let KeyList { mut keys, revision, .. } = store;
+    if revision == Revision(0) {
+        return Ok(None);
+    }
+    keys.retain(|info| info.session.is_none() && !info.key.starts_with(MIRROR_KEYS));
+    let file = StoredFile::write(storage, format!("{BACKUPS}/{id}/keys.ndjson.zst"), &keys, key).await?;
+    Ok(Some(StoredKeys { revision, count: keys.len(), file }))
+}
+
+/// Restores the keys that the cluster lacks.
+pub(crate) async fn restore(
+    controllers: &Controllers,
+    storage: &ObjectStorage,
+    manifest: &Manifest,
+    options: &RestoreOptions,
+    restored: &mut RestoredBackup,
+) -> Result<(), BackupError> {
+    let Some(StoredKeys { revision, file, .. }) = &manifest.keys else { return Ok(()) };
+    let (metadata, age_ms) = (&controllers.metadata, options.now_ms.saturating_sub(manifest.created_ms));
+    metadata.call(&api::kv::raise_revision(unused_revision(*revision, age_ms))).await?;
+    if file.encrypted && options.key.is_none() {
+        let advice = "repeat this with --resume and --key-file";
+        restored.skipped_metadata.push(format!("the keys of `dmq kv` are encrypted; {advice}"));
+        return Ok(());
+    }
+    let mut keys: Vec<KeyInfo> = file.read(storage, options.key.as_ref()).await?;
+    // The time of the last write is not known, so the other keys get their full time again.
+    keys.retain(|info| info.ttl_ms.is_none_or(|ttl_ms| ttl_ms > age_ms));
+    let existing = metadata.call(&api::kv::snapshot()).await?.keys;
+    let existing: BTreeSet<String> = existing.into_iter().map(|info| info.key).collect();
+    let count = keys.len();
+    keys.retain(|info| !existing.contains(&info.key));
+    if keys.len() < count {
+        let kept = count - keys.len();
+        restored.skipped_metadata.push(format!("keys of `dmq kv` that exist and keep their values: {kept}"));
+    }
+    restored.keys = keys.len();
+    let invalid =
+        |error: serde_json::Error| BackupError::File { file: file.name.clone(), reason: error.to_string() };
+    let writes = stream::iter(batches(keys).map_err(invalid)?)
+        .map(async |batch| metadata.call(&api::kv::batch(&batch)).await.map(drop));
+    Ok(writes.buffer_unordered(CONCURRENT_BATCHES).try_collect().await?)
+}
+
+/// Returns a revision that the lost cluster cannot have reached since its backup. Revisions are
+/// fencing tokens, which other systems remember.
+fn unused_revision(in_backup: Revision, age_ms: u64) -> Revision {
+    let possible = age_ms.saturating_mul(REVISIONS_PER_MS).saturating_add(REVISION_MARGIN);
+    Revision(in_backup.0.saturating_add(possible))
+}
+
+/// Returns requests that create the keys. They fail if a client has created one in the meantime.
+fn batches(keys: Vec<KeyInfo>) -> Result<Vec<BatchRequest>, serde_json::Error> {
+    let (mut batches, mut batch, mut batch_bytes) = (Vec::new(), BatchRequest::default(), 0);
+    for KeyInfo { key, value, ttl_ms, .. } in keys {
+        let bytes = 2 * key.len() + value.get().len();
+        if batch.operations.len() == BATCH_OPERATIONS_MAX / 2 || batch_bytes + bytes > BATCH_BYTES_MAX {
+            batches.push(std::mem::take(&mut batch));
+            batch_bytes = 0;
+        }
+        batch_bytes += bytes;
+        batch.conditions.push(BatchCondition { key: key.clone(), revision: Some(Revision(0)), value: None });
+        let value = to_raw_value(&value)?;
+        batch.operations.push(BatchOperation::Put(PutOperation { key, value, session: None, ttl_ms }));
+    }
+    batches.extend((!batch.operations.is_empty()).then_some(batch));
+    Ok(batches)
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::kv::{JsonText, KvBatch, KvCommand};
+
+    use super::*;
+
+    #[test]
+    fn batches_stay_within_the_limits_of_the_store() {
+        let key = |number: usize| KeyInfo {
+            key: number.to_string(),
+            value: JsonText::new(&format!("\"{}\"", "a".repeat(if number < 20 { 60_000 } else { 1 })))
+                .unwrap(),
+            revision: Revision(1),
+            created_revision: Revision(1),
+            session: None,
+            ttl_ms: None,
+            stale_ms: None,
+        };
+        let batches = batches((0..200).map(key).collect()).unwrap();
+        assert_eq!(batches.iter().map(|batch| batch.operations.len()).sum::<usize>(), 200);
+        for batch in batches {
+            KvCommand::Batch(KvBatch::try_from(batch).unwrap()).check().unwrap();
+        }
+    }
+}

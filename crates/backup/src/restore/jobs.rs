@@ -1,0 +1,91 @@
+//! Lets restored queues continue in their delay topics.
+//!
+//! `__jobs` is restored like any other topic. But the key of a position contains the id of the delay
+//! topic, which changes with a restoration. Without a position for the new id, the queue would
+//! deliver all records again.
+
+use std::collections::BTreeMap;
+
+use common::{LeaderEpoch, Offset};
+use metadata_client::api;
+use record_batch::{Batch, BatchBuilder};
+use uuid::Uuid;
+
+use crate::{BackupError, cut::Controllers, import::ImportBatches, manifest::Manifest};
+
+/// The beginning of the key of a position in `__jobs`. `QUEUE/TOPIC ID/PARTITION` follows.
+const POSITION_KEY: [u8; 2] = 4_u16.to_be_bytes();
+
+/// The maximum size of a record after decompression.
+const RECORD_BYTES_MAX: usize = 100 << 20;
+
+/// The topics that can be delay topics: their ids in this cluster by those in the backup.
+#[derive(Debug)]
+pub(super) struct DelayTopics(BTreeMap<Uuid, Uuid>);
+
+impl DelayTopics {
+    /// Reads the ids, after all other topics are restored.
+    pub(super) async fn find(controllers: &Controllers, manifest: &Manifest) -> Result<Self, BackupError> {
+        let existing = controllers.metadata.call(&api::latest_topics()).await?;
+        let existing: BTreeMap<&str, Uuid> =
+            existing.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id.0)).collect();
+        let ids = manifest.topics.iter().filter_map(|topic| Some((topic.id, *existing.get(&*topic.name)?)));
+        Ok(Self(ids.collect()))
+    }
+
+    /// Begins to collect the positions in a partition of `__jobs`.
+    pub(super) fn positions(&self) -> DelayPositions<'_> {
+        DelayPositions { topics: self, values: BTreeMap::new(), last_batch: (LeaderEpoch(0), 0) }
+    }
+
+    /// Returns the key with the new topic id, if this is the key of a position.
+    fn new_key(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let (queue, rest) = std::str::from_utf8(key.strip_prefix(&POSITION_KEY)?).ok()?.split_once('/')?;
+        let (id, partition) = rest.split_once('/')?;
+        let id = self.0.get(&id.parse().ok()?)?;
+        Some([POSITION_KEY.as_slice(), format!("{queue}/{id}/{partition}").as_bytes()].concat())
+    }
+}
+
+/// The last positions in a partition of `__jobs`.
+#[derive(Debug)]
+pub(super) struct DelayPositions<'a> {
+    topics: &'a DelayTopics,
+    /// The values by their new keys.
+    values: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The leader epoch and the time in ms of the last batch.
+    last_batch: (LeaderEpoch, i64),
+}
+
+impl DelayPositions<'_> {
+    /// Reads the next batches of the partition.
+    pub(super) fn replay(&mut self, batches: &[u8]) -> Result<(), String> {
+        for batch in Batch::all(batches).flatten().filter(|batch| !batch.header().attributes.is_control()) {
+            self.last_batch = (batch.header().leader_epoch, batch.header().max_timestamp_ms);
+            let mut records = batch.stream(RECORD_BYTES_MAX).map_err(|error| error.to_string())?;
+            while let Some(record) = records.next() {
+                let record = record.map_err(|error| error.to_string())?;
+                let Some(key) = record.key.and_then(|key| self.topics.new_key(key)) else { continue };
+                match record.value {
+                    Some(value) => self.values.insert(key, value.to_vec()),
+                    None => self.values.remove(&key),
+                };
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a batch at `offset` with the positions for the new topic ids, if there are any.
+    pub(super) fn into_batch(self, offset: Offset) -> Result<Option<ImportBatches>, String> {
+        if self.values.is_empty() {
+            return Ok(None);
+        }
+        let (epoch, time_ms) = self.last_batch;
+        let mut builder = BatchBuilder::default().leader_epoch(epoch);
+        for (key, value) in &self.values {
+            builder.record(time_ms, Some(key), Some(value));
+        }
+        let batch = builder.build(offset).map_err(|error| format!("positions in delay topics: {error}"))?;
+        Ok(ImportBatches::divide(&batch.into()).pop())
+    }
+}
