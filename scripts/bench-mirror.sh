@@ -83,10 +83,10 @@ await() {
     done
 }
 
-# await_first TOPIC PID...: waits for the first record, at most 2 minutes. Sets `began` and `cpu` to
+# await_first TOPIC PID...: waits for the first record, at most 5 minutes. Sets `began` and `cpu` to
 # the time and the CPU time of the last check that found none.
 await_first() {
-    local topic=$1 deadline=$((SECONDS + 120)) now used
+    local topic=$1 deadline=$((SECONDS + 300)) now used
     shift
     while true; do
         now=$(date +%s%3N) used=$(cpu_ms "$@")
