@@ -5,8 +5,8 @@
 //! 1. Read the names of the topics, the metadata, the keys, and the offsets of share groups.
 //! 2. Delay the markers of new transactions, and wait for those of earlier ones.
 //! 3. Read the offsets of all consumer groups.
-//! 4. Read the high watermarks. No group offset is above them, because step 3 came first. For
-//!    the same reason, `__jobs` comes before the other topics: it has the positions in delay topics.
+//! 4. Read the high watermarks. No group offset is above them, because step 3 came first.
+//!    `__jobs` comes before the other topics, because it has the positions in delay topics.
 //! 5. Release the markers. The records are copied later.
 
 use std::{

@@ -1,8 +1,8 @@
 //! Lets restored queues continue in their delay topics.
 //!
-//! `__jobs` is restored like any other topic. But the key of a position contains the id of the delay
-//! topic, which changes with a restoration. Without a position for the new id, the queue would
-//! deliver all records again.
+//! `__jobs` is restored like any other topic. But the key of a position contains the id of the
+//! delay topic, which changes with a restoration. Without a position for the new id, the queue
+//! would deliver all records again.
 
 use std::collections::BTreeMap;
 

@@ -59,8 +59,8 @@ impl<'a> BatchReader<'a> {
         Ok(self.ready.pop_front())
     }
 
-    /// Reads the part that begins at index entry `first`. The index has a checksum of all bytes, and
-    /// the brokers check each batch.
+    /// Reads the part that begins at index entry `first`. The index has a checksum of all bytes,
+    /// and the brokers check each batch.
     async fn read_part(
         &self,
         object: &ObjectRef,

@@ -87,7 +87,7 @@ async fn write_state(shell: &Shell, value: &str) {
     assert_eq!(output.exit, 0, "{}", output.stderr);
 }
 
-/// Creates a backup that stops after its cut while `meanwhile` runs. The storage must have a backup.
+/// Creates a backup that stops after its cut while `meanwhile` runs. It must not be the first.
 async fn back_up_slowly(
     source: &Source,
     simulated: &SimulatedStorage,

@@ -167,8 +167,6 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
         .routes(guarded(routes!(leader_epochs::post)))
         .routes(guarded(routes!(tiers::post)))
         .routes(guarded(routes!(snapshot::get)))
-        .routes(guarded(routes!(kv::key_snapshot)))
-        .routes(guarded(routes!(kv::raise_revision)))
         .routes(guarded(routes!(reassignments::post, reassignments::list)))
         .routes(guarded(routes!(producer_ids::allocate)))
         .routes(guarded(routes!(internal_topics::create)))
@@ -183,16 +181,9 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
         .routes(guarded(routes!(members::list, members::add)))
         .routes(guarded(routes!(members::remove)))
         .routes(guarded(routes!(members::transfer)))
-        .routes(guarded(routes!(kv::list)))
-        .routes(guarded(routes!(kv::batch)))
-        .routes(guarded(routes!(kv::changes)))
-        .routes(guarded(routes!(kv::stream)))
-        .routes(guarded(routes!(kv::start_session)))
-        .routes(guarded(routes!(kv::renew_session, kv::end_session)))
-        .routes(guarded(routes!(kv::status)))
         .routes(routes!(health::readyz))
         .routes(routes!(health::metrics));
-    router = with_keys(router, guarded(routes!(kv::get, kv::put, kv::add, kv::delete)));
+    router = with_keys(router, guarded);
     let only_described: [Routes; 2] = [routes!(livez), routes!(openapi)];
     for (_, described, _) in only_described {
         router.get_openapi_mut().paths.paths.extend(described.paths);
@@ -200,10 +191,20 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
     router
 }
 
-/// Adds the requests for a single key. The OpenAPI document uses `{key}` in their path, but the
-/// router needs a different pattern to match keys with slashes.
-fn with_keys(router: OpenApiRouter<Arc<Api>>, routes: Routes) -> OpenApiRouter<Arc<Api>> {
-    let (schemas, described, handlers) = routes;
+/// Adds the requests of the key-value store.
+fn with_keys(router: OpenApiRouter<Arc<Api>>, guarded: impl Fn(Routes) -> Routes) -> OpenApiRouter<Arc<Api>> {
+    let router = router
+        .routes(guarded(routes!(kv::list)))
+        .routes(guarded(routes!(kv::batch)))
+        .routes(guarded(routes!(kv::changes)))
+        .routes(guarded(routes!(kv::stream)))
+        .routes(guarded(routes!(kv::start_session)))
+        .routes(guarded(routes!(kv::renew_session, kv::end_session)))
+        .routes(guarded(routes!(kv::status)))
+        .routes(guarded(routes!(kv::key_snapshot)))
+        .routes(guarded(routes!(kv::raise_revision)));
+    // The document names the path of a key `{key}`. The router needs another form for slashes.
+    let (schemas, described, handlers) = guarded(routes!(kv::get, kv::put, kv::add, kv::delete));
     let mut router = router.route(paths::KV_KEY_ROUTE, handlers);
     let document = router.get_openapi_mut();
     document.components.get_or_insert_default().schemas.extend(schemas);

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::http::document;
 
 /// All paths of the API of metadata nodes. The RPCs between nodes are not part of it.
-const PATHS: [&str; 57] = [
+const PATHS: [&str; 59] = [
     paths::CONTROLLER,
     paths::CLUSTER,
     paths::TOPICS,
