@@ -64,6 +64,14 @@ pub struct HistoryQuery {
     pub topic: Option<String>,
     /// Return only events about this broker.
     pub broker: Option<BrokerId>,
+    /// Return only events whose author contains this text, such as `alice` or `broker:101`.
+    pub author: Option<String>,
+    /// Return only events of this kind, such as `TOPIC_CONFIGS_CHANGED`.
+    pub kind: Option<String>,
+    /// Return only events at this time or later, in Unix milliseconds.
+    pub from_time: Option<u64>,
+    /// Return only events before this time, in Unix milliseconds.
+    pub to_time: Option<u64>,
     /// Return only events after this version, oldest first. Default: the newest events, newest
     /// first.
     pub since: Option<MetadataVersion>,

@@ -183,16 +183,13 @@ impl HistoryArgs {
     /// if routine changes were omitted.
     async fn fetch(&self, client: &MetadataClient) -> Result<(Vec<HistoryEntry>, bool), Failure> {
         let limit = usize::try_from(self.limit()).unwrap_or(usize::MAX);
-        // The nodes select by topic, broker and version. This command selects by author, time and
-        // kind.
-        let page_size = if self.author.is_some() || !self.all {
-            HISTORY_LIMIT_MAX
-        } else {
-            (self.limit() + 1).min(HISTORY_LIMIT_MAX)
-        };
+        // This command omits routine changes. It also compares the times itself, because it can
+        // stop at the first older event.
+        let page_size = if self.all { (self.limit() + 1).min(HISTORY_LIMIT_MAX) } else { HISTORY_LIMIT_MAX };
         let mut query = HistoryQuery {
             topic: self.topic.clone(),
             broker: self.broker,
+            author: self.author.clone(),
             limit: Some(page_size),
             ..HistoryQuery::default()
         };
@@ -218,8 +215,7 @@ impl HistoryArgs {
     }
 
     fn selects(&self, entry: &HistoryEntry) -> bool {
-        let has_author = self.author.as_ref().is_none_or(|author| entry.author.contains(author));
-        has_author && self.is_in_time(entry) && (self.all || !is_routine(entry))
+        self.is_in_time(entry) && (self.all || !is_routine(entry))
     }
 
     fn is_in_time(&self, entry: &HistoryEntry) -> bool {

@@ -41,8 +41,15 @@ pub(super) async fn get(
         })?;
     }
     let since = query.since.map(|since| since.min(MetadataVersion(INDEX_MAX)));
-    let HistoryQuery { topic, broker, before, .. } = query;
-    let query = store::HistoryQuery { topic, broker, since, before, limit };
+    for (name, text) in [("author", &query.author), ("kind", &query.kind)] {
+        // PostgreSQL refuses the character NUL.
+        if text.as_ref().is_some_and(|text| text.contains(char::is_control)) {
+            let detail = format!("query: {name} contains a control character");
+            return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", name).into());
+        }
+    }
+    let HistoryQuery { topic, broker, author, kind, from_time: from_ms, to_time: to_ms, before, .. } = query;
+    let query = store::HistoryQuery { topic, broker, author, kind, from_ms, to_ms, since, before, limit };
     let entries = api.consensus.history(query).await?;
     entries.into_iter().map(history_entry).collect::<ApiResult<_>>().map(Json)
 }

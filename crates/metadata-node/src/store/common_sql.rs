@@ -72,19 +72,28 @@ FROM raft_snapshot WHERE complete = 1 ORDER BY id DESC LIMIT 1";
 
 pub(super) const SELECT_CHUNK: &str = "SELECT data FROM raft_snapshot_chunk WHERE id = $1 AND seq = $2";
 
+/// Begins a query of the history. An empty author or kind selects all events. `replace` finds a
+/// text in both databases, and has no wildcards.
+macro_rules! select_events {
+    ($rest:literal) => {
+        concat!(
+            "SELECT version, seq, time_ms, author, request_id, kind, subject, CAST(before AS TEXT), \
+             CAST(after AS TEXT) FROM metadata_events WHERE version < $2 \
+             AND ($3 = '' OR replace(author, $3, '') <> author) AND ($4 = '' OR kind = $4) \
+             AND time_ms >= $5 AND time_ms < $6 ",
+            $rest,
+            " LIMIT $1"
+        )
+    };
+}
+
 /// The history has four queries, so that each of them can use an index.
-pub(super) const SELECT_EVENTS_NEWEST: &str = "
-SELECT version, seq, time_ms, author, request_id, kind, subject, CAST(before AS TEXT), CAST(after AS TEXT)
-FROM metadata_events WHERE version < $2 ORDER BY version DESC, seq DESC LIMIT $1";
-pub(super) const SELECT_EVENTS_SINCE: &str = "
-SELECT version, seq, time_ms, author, request_id, kind, subject, CAST(before AS TEXT), CAST(after AS TEXT)
-FROM metadata_events WHERE version < $2 AND version > $3 ORDER BY version, seq LIMIT $1";
-pub(super) const SELECT_EVENTS_NEWEST_OF: &str = "
-SELECT version, seq, time_ms, author, request_id, kind, subject, CAST(before AS TEXT), CAST(after AS TEXT)
-FROM metadata_events WHERE version < $2 AND subject = $3 ORDER BY version DESC, seq DESC LIMIT $1";
-pub(super) const SELECT_EVENTS_SINCE_OF: &str = "
-SELECT version, seq, time_ms, author, request_id, kind, subject, CAST(before AS TEXT), CAST(after AS TEXT)
-FROM metadata_events WHERE version < $2 AND subject = $3 AND version > $4 ORDER BY version, seq LIMIT $1";
+pub(super) const SELECT_EVENTS_NEWEST: &str = select_events!("ORDER BY version DESC, seq DESC");
+pub(super) const SELECT_EVENTS_SINCE: &str = select_events!("AND version > $7 ORDER BY version, seq");
+pub(super) const SELECT_EVENTS_NEWEST_OF: &str =
+    select_events!("AND subject = $7 ORDER BY version DESC, seq DESC");
+pub(super) const SELECT_EVENTS_SINCE_OF: &str =
+    select_events!("AND subject = $7 AND version > $8 ORDER BY version, seq");
 
 pub(super) const INSERT_NODE: &str = "INSERT INTO raft_node (one, cluster_id, node_id, storage_id, \
                                       schema_version, owner_epoch, owner) VALUES (1, $1, $2, $3, $4, 0, '')";
@@ -485,9 +494,9 @@ macro_rules! common_sql {
 
             async fn read_history(&self, query: &HistoryQuery) -> Result<Vec<HistoryEntry>, DatabaseError> {
                 let limit = i64::try_from(query.limit).unwrap_or(i64::MAX);
-                let bound = |version: common::MetadataVersion| i64::try_from(version.0).unwrap_or(i64::MAX);
-                let since = query.since.map(bound);
-                let before = query.before.map_or(i64::MAX, bound);
+                let bound = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+                let since = query.since.map(|version| bound(version.0));
+                let before = query.before.map_or(i64::MAX, |version| bound(version.0));
                 let of_topic = query.topic.as_ref().map(|name| format!("topic:{name}"));
                 let of_broker = query.broker.map(|id| format!("broker:{id}"));
                 let subject = match (of_topic, of_broker) {
@@ -496,7 +505,13 @@ macro_rules! common_sql {
                     (topic, broker) => topic.or(broker),
                 };
                 let select = |text: &'static str| {
-                    sqlx::query_as::<$sqlx_database, EventColumns>(text).bind(limit).bind(before)
+                    sqlx::query_as::<$sqlx_database, EventColumns>(text)
+                        .bind(limit)
+                        .bind(before)
+                        .bind(query.author.clone().unwrap_or_default())
+                        .bind(query.kind.clone().unwrap_or_default())
+                        .bind(query.from_ms.map_or(i64::MIN, bound))
+                        .bind(query.to_ms.map_or(i64::MAX, bound))
                 };
                 let query = match (subject, since) {
                     (None, None) => select(sql::SELECT_EVENTS_NEWEST),

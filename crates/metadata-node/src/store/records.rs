@@ -109,6 +109,14 @@ pub struct HistoryQuery {
     pub topic: Option<String>,
     /// Return only events of this broker.
     pub broker: Option<BrokerId>,
+    /// Return only events whose author contains this text.
+    pub author: Option<String>,
+    /// Return only events of this kind.
+    pub kind: Option<String>,
+    /// Return only events at this time or later, in Unix milliseconds.
+    pub from_ms: Option<u64>,
+    /// Return only events before this time, in Unix milliseconds.
+    pub to_ms: Option<u64>,
     /// Return only events after this version, oldest first, so that a reader can continue.
     pub since: Option<MetadataVersion>,
     /// Return only events before this version.

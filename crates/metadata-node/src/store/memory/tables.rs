@@ -153,6 +153,10 @@ impl Tables {
         };
         let is_selected = |event: &&EventRow| {
             subject.as_ref().is_none_or(|subject| *subject == event.subject)
+                && query.author.as_ref().is_none_or(|author| event.author.contains(author.as_str()))
+                && query.kind.as_ref().is_none_or(|kind| kind.is_empty() || kind.as_str() == event.kind)
+                && query.from_ms.is_none_or(|from_ms| i128::from(event.time_ms) >= i128::from(from_ms))
+                && query.to_ms.is_none_or(|to_ms| i128::from(event.time_ms) < i128::from(to_ms))
                 && query.since.is_none_or(|since| i128::from(event.version) > i128::from(since.0))
                 && query.before.is_none_or(|before| i128::from(event.version) < i128::from(before.0))
         };

@@ -305,6 +305,15 @@ async fn history_is_filtered_by_topic_broker_and_version(database: TestDatabase)
     assert_eq!(named(&[(3, "TOPIC_CREATED")]), versions(&running, of_a_before).await);
     let of_broker = HistoryQuery { broker: Some(BrokerId(102)), ..query(10) };
     assert_eq!(named(&[(2, "BROKER_REGISTERED")]), versions(&running, of_broker).await);
+    let of_kind = HistoryQuery { kind: Some("TOPIC_CREATED".into()), ..query(1) };
+    assert_eq!(named(&[(4, "TOPIC_CREATED")]), versions(&running, of_kind).await);
+    let (from_ms, to_ms) = (Some(1_700_000_000_005), Some(1_700_000_000_006));
+    let in_time = HistoryQuery { from_ms, to_ms, ..query(10) };
+    assert_eq!(named(&[(5, "TOPIC_CONFIGS_CHANGED")]), versions(&running, in_time.clone()).await);
+    for (author, count) in [("st:te", 1), ("", 1), ("TEST", 0), ("%", 0)] {
+        let of_author = HistoryQuery { author: Some(author.into()), ..in_time.clone() };
+        assert_eq!(count, versions(&running, of_author).await.len(), "{author}");
+    }
 
     let changed = running.store.history(HistoryQuery { topic: Some("a".into()), ..query(2) }).await.unwrap();
     let changed = &changed[1];
