@@ -409,6 +409,11 @@ pub struct ReadRecordsQuery {
     pub key: Option<String>,
     /// Return only records whose value contains this text. See `key`.
     pub contains: Option<String>,
+    /// Return only records that meet this condition, such as `value.total>100`. It compares `key`,
+    /// `value`, a field of their JSON, or `header.NAME` with `=`, `!=`, `<`, `<=`, `>` or `>=`. See
+    /// `key`.
+    #[serde(rename = "where")]
+    pub condition: Option<String>,
     /// Which transactional records to return.
     #[serde(default)]
     #[param(inline, required = false)]

@@ -96,6 +96,12 @@ async fn check_formats(rest: &Rest) {
         assert_eq!((&page["nextOffset"], &page["highWatermark"]), (&json!(3), &json!(3)));
         let (_, page) = rest.get(broker, "orders/partitions/1/records?offset=1&maxRecords=1").await;
         assert_eq!((&page["records"][0]["offset"], &page["nextOffset"]), (&json!(1), &json!(2)));
+        for (condition, offset) in [("value.n%3E1", 0), ("header.h%3D1", 1)] {
+            let (_, page) = rest.get(broker, &format!("orders/partitions/1/records?where={condition}")).await;
+            assert_eq!(page["records"], json!([records[offset]]), "{condition}");
+        }
+        let (status, problem) = rest.get(broker, "orders/partitions/1/records?where=n").await;
+        assert_eq!((status.as_u16(), &problem["parameter"]), (400, &json!("where")));
         let (status, trace) = rest.get(broker, "orders/partitions/1/records/1/trace").await;
         assert_eq!(status, 200, "{trace}");
         let client_id = trace["producer"]["clientId"].as_str().unwrap();

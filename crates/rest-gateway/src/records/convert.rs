@@ -6,6 +6,8 @@ use common::{Offset, PartitionId};
 use http_api::records::{JsonBytes, ReadRecord, RecordHeader, RequestedFormat};
 use record_batch::{AbortedFilter, Batch, BatchError, Record};
 
+use super::condition::Condition;
+
 /// Maximum size of a batch after decompression, in bytes. It bounds the duration of a read, not its
 /// memory usage.
 pub(super) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
@@ -45,17 +47,18 @@ pub(super) struct PageRequest {
 }
 
 /// Selects records.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct RecordFilter {
     /// The key.
     pub(super) key: Option<String>,
     /// A part of the value.
     pub(super) contains: Option<String>,
+    pub(super) condition: Option<Condition>,
 }
 
 impl RecordFilter {
     pub(super) fn is_set(&self) -> bool {
-        self.key.is_some() || self.contains.is_some()
+        self.key.is_some() || self.contains.is_some() || self.condition.is_some()
     }
 
     fn selects(&self, record: &Record<'_>) -> bool {
@@ -65,6 +68,7 @@ impl RecordFilter {
         };
         self.key.as_ref().is_none_or(|key| record.key == Some(key.as_bytes()))
             && self.contains.as_ref().is_none_or(has_text)
+            && self.condition.as_ref().is_none_or(|condition| condition.selects(record))
     }
 }
 
@@ -268,7 +272,8 @@ mod tests {
         }
         let pieces = [Bytes::from(builder.build(Offset(5)).unwrap())];
         let find = |key: Option<&str>, contains: Option<&str>| {
-            let filter = RecordFilter { key: key.map(str::to_owned), contains: contains.map(str::to_owned) };
+            let (key, contains) = (key.map(str::to_owned), contains.map(str::to_owned));
+            let filter = RecordFilter { key, contains, condition: None };
             let (partition, from, records_max) = (PartitionId(0), Offset(5), 100);
             let (format, aborted) = (RequestedFormat::Auto, Vec::new());
             let request = PageRequest { partition, from, records_max, format, filter, aborted };

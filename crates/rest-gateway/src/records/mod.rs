@@ -7,6 +7,7 @@
 //! | the same with `application/x-ndjson`, of any length | [`bulk`] |
 //! | `POST /api/v1/transactions`: records for several topics | [`transaction`] |
 //! | `GET /api/v1/topics/{topic}/partitions/{p}/records` | [`read`] |
+//! | the same with `where` | [`condition`] |
 //! | `GET .../partitions/{p}/records/{offset}/trace`: the client that wrote a record | [`trace`] |
 //! | `GET /api/v1/topics/{topic}/writers`: the clients that write to a topic | [`writers`] |
 //! | `GET /api/v1/topics/{topic}/stream`, server-sent events | [`stream`] |
@@ -19,6 +20,7 @@
 //! [`decoded_record`].
 
 mod bulk;
+mod condition;
 mod convert;
 mod decoded_record;
 mod gateway;

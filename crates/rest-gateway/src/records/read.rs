@@ -33,7 +33,7 @@ use runtime::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-use super::{convert, gateway::RecordGateway, problems};
+use super::{condition::Condition, convert, gateway::RecordGateway, problems};
 use crate::context::Context;
 
 /// Maximum size of the batches that are read for one page, in bytes.
@@ -87,14 +87,17 @@ pub(crate) async fn read(
 ) -> Result<Response, ProblemResponse> {
     let gateway = &context.records;
     let query = check(query)?;
+    let filter = filter_of(&query)?;
     let deadline = Instant::now() + LEADER_TIMEOUT;
     let is_forwarded = request_headers.contains_key(headers::FORWARDED_BY);
     loop {
         let topic = gateway.topic(&topic).await?;
         let result = match RecordGateway::leader(&topic, partition) {
-            Ok(leader) if leader == gateway.broker_id => read_local(gateway, &topic, partition, &query)
-                .await
-                .map(|(page, memory)| respond(&page, &request_headers, memory)),
+            Ok(leader) if leader == gateway.broker_id => {
+                read_local(gateway, &topic, partition, &query, &filter)
+                    .await
+                    .map(|(page, memory)| respond(&page, &request_headers, memory))
+            }
             Ok(leader) if !is_forwarded => {
                 forward(gateway, leader, &uri, &request_headers, query.max_wait_ms).await
             }
@@ -140,12 +143,21 @@ fn check(query: ReadRecordsQuery) -> Result<ReadRecordsQuery, Problem> {
     }
 }
 
+fn filter_of(query: &ReadRecordsQuery) -> Result<convert::RecordFilter, Problem> {
+    let condition = query.condition.as_deref().map(Condition::parse).transpose().map_err(|reason| {
+        let detail = format!("query: `where` {reason}; an example is `value.total>100`");
+        Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", "where")
+    })?;
+    Ok(convert::RecordFilter { key: query.key.clone(), contains: query.contains.clone(), condition })
+}
+
 /// Reads a partition that this broker leads. Also returns the memory that the page uses.
 async fn read_local(
     gateway: &RecordGateway,
     topic: &Topic,
     partition: PartitionId,
     query: &ReadRecordsQuery,
+    filter: &convert::RecordFilter,
 ) -> Result<(RecordPage, Option<ReservedMemory>), Problem> {
     let name = topic.topic_name.as_str();
     let problem = |error: PartitionError| problems::from_partition_error(&error, name, partition);
@@ -161,7 +173,7 @@ async fn read_local(
         from,
         records_max: query.max_records.unwrap_or(PAGE_RECORDS),
         format: query.format,
-        filter: convert::RecordFilter { key: query.key.clone(), contains: query.contains.clone() },
+        filter: filter.clone(),
         aborted: Vec::new(),
     };
     let deadline = Instant::now() + Duration::from_millis(query.max_wait_ms);
