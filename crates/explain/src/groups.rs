@@ -128,15 +128,17 @@ fn find_cause(group: &GroupInfo, slowest: &GroupOffset, now_ms: u64) -> (String,
     ("; it commits, but has not caught up yet".to_owned(), vec![format!("{describe} --watch")])
 }
 
-/// Names the member that has not committed the slowest partition for a long time. Also returns the
-/// first of its stuck partitions, because the slowest of them changes with each request.
+/// Names the member whose offset in the slowest partition has not changed for a long time. Also
+/// returns the first of its stuck partitions, because the slowest of them varies between requests.
 fn stuck_member<'a>(
     group: &'a GroupInfo,
     slowest: &GroupOffset,
     now_ms: u64,
 ) -> Option<(String, &'a GroupOffset)> {
     let stuck_ms = |offset: &GroupOffset| {
-        let age_ms = now_ms.saturating_sub(u64::try_from(offset.committed_at?).ok()?);
+        // Brokers of earlier releases return only the time of the last commit.
+        let since = offset.unchanged_since.or(offset.committed_at)?;
+        let age_ms = now_ms.saturating_sub(u64::try_from(since).ok()?);
         (offset.lag_ms? > LAG_MS_MAX && age_ms > LAG_MS_MAX.unsigned_abs()).then_some(age_ms)
     };
     stuck_ms(slowest)?;
@@ -152,7 +154,10 @@ fn stuck_member<'a>(
     if stuck.len() > 1 {
         partitions += &format!(" and {}", count(stuck.len() - 1, "other partition"));
     }
-    Some((format!(" because member {name} is stuck; it has not committed {partitions} for {age}"), first))
+    // Clients that commit automatically repeat their offset while their application hangs.
+    let is_repeated = first.unchanged_since.is_some_and(|since| Some(since) < first.committed_at);
+    let evidence = if is_repeated { "has not changed its offset in" } else { "has not committed" };
+    Some((format!(" because member {name} is stuck; it {evidence} {partitions} for {age}"), first))
 }
 
 /// The shortest name that identifies a member. Member ids have a long random part.

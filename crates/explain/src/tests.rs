@@ -411,6 +411,21 @@ fn a_stuck_member_is_explained_with_its_first_partition() {
 }
 
 #[test]
+fn a_member_that_repeats_its_commit_is_stuck() {
+    let explain = |unchanged_ms: u64| {
+        let mut group = slow_group(1_000);
+        group.offsets[0].unchanged_since = i64::try_from(NOW_MS - unchanged_ms).ok();
+        groups::explain(&group, NOW_MS).text
+    };
+    let stuck = explain(300_000);
+    assert!(
+        stuck.ends_with("worker is stuck; it has not changed its offset in orders:0 for 5 min"),
+        "{stuck}"
+    );
+    assert!(explain(20_000).ends_with("it commits, but has not caught up yet"));
+}
+
+#[test]
 fn a_cluster_without_brokers_does_not_work() {
     let mut cluster = TestCluster::healthy();
     cluster.topics.clear();

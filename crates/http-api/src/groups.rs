@@ -142,6 +142,10 @@ pub struct GroupOffset {
     /// Time of the commit in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed_at: Option<i64>,
+    /// Time since which all commits had this offset, in Unix milliseconds. It can be later after a
+    /// change of the coordinator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchanged_since: Option<i64>,
     /// First offset of the partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_start_offset: Option<i64>,

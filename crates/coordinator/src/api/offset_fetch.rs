@@ -50,4 +50,6 @@ pub struct FetchedPartition {
     /// The committed offset. `None`: there is none, or it has expired. Kafka returns -1 without an
     /// error.
     pub result: Result<Option<OffsetCommitValue>, GroupError>,
+    /// The time since which all commits had this offset, in ms since 1970.
+    pub unchanged_since_ms: Option<i64>,
 }

@@ -6,7 +6,6 @@ use super::store::{Entry, Offsets};
 use crate::{
     GroupError, GroupId, Topics,
     api::{FetchedPartition, FetchedTopic, OffsetFetchTopic, PartitionOffset},
-    records::OffsetCommitValue,
 };
 
 impl Offsets {
@@ -21,13 +20,18 @@ impl Offsets {
         let requested = requested.unwrap_or_else(|| self.all_partitions(group_id, require_stable));
         let results = requested.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|partition| {
+                let entry = self.live(topics, group_id, &topic.name, partition);
                 let result =
                     if require_stable && self.transactions.is_pending(group_id, &topic.name, partition) {
                         Err(GroupError::UnstableOffsetCommit)
                     } else {
-                        Ok(self.live(topics, group_id, &topic.name, partition))
+                        Ok(entry.map(|entry| entry.value.clone()))
                     };
-                FetchedPartition { partition, result }
+                FetchedPartition {
+                    partition,
+                    result,
+                    unchanged_since_ms: entry.map(|entry| entry.unchanged_since_ms),
+                }
             });
             let partitions = partitions.collect();
             FetchedTopic { name: topic.name, partitions }
@@ -49,19 +53,13 @@ impl Offsets {
     }
 
     /// Returns an offset, unless it was committed for an earlier topic with the same name.
-    fn live(
-        &self,
-        topics: &Topics,
-        group_id: &GroupId,
-        topic: &TopicName,
-        partition: i32,
-    ) -> Option<OffsetCommitValue> {
-        let Entry { value, .. } = self.get(group_id, topic, partition)?;
-        let is_former = match (value.topic_id, topics.get(topic.as_str())) {
+    fn live(&self, topics: &Topics, group_id: &GroupId, topic: &TopicName, partition: i32) -> Option<&Entry> {
+        let entry = self.get(group_id, topic, partition)?;
+        let is_former = match (entry.value.topic_id, topics.get(topic.as_str())) {
             (Some(committed_for), Some(current)) => committed_for != current.id,
             _ => false,
         };
-        (!is_former).then(|| value.clone())
+        (!is_former).then_some(entry)
     }
 
     /// All partitions with an offset. With `require_stable`, this includes partitions whose only

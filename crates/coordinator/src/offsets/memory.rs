@@ -81,12 +81,16 @@ pub(super) fn insert(
     offsets: &mut GroupOffsets,
     topic: TopicName,
     partition: i32,
-    entry: Entry,
+    mut entry: Entry,
     share: &mut MemoryShare,
 ) {
     let partitions = offsets.entry(topic).or_default();
     let topic_bytes = if partitions.is_empty() { OFFSET_TOPIC_BYTES } else { 0 };
     let added = topic_bytes + entry.bytes();
+    let position = |entry: &Entry| (entry.value.topic_id, entry.value.offset);
+    if let Some(same) = partitions.get(&partition).filter(|known| position(known) == position(&entry)) {
+        entry.unchanged_since_ms = same.unchanged_since_ms;
+    }
     let replaced = partitions.insert(partition, entry);
     share.replace(replaced.as_ref().map_or(0, Entry::bytes), added);
 }

@@ -28,6 +28,15 @@ pub(crate) struct Entry {
     pub(crate) value: OffsetCommitValue,
     /// The position in the log, relative to other offsets.
     pub(crate) sequence: u64,
+    /// The time of the first of the consecutive commits of this offset, in ms since 1970. It is not
+    /// stored, so it is later after a replay of a compacted log.
+    pub(crate) unchanged_since_ms: i64,
+}
+
+impl Entry {
+    pub(super) fn new(value: OffsetCommitValue, sequence: u64) -> Self {
+        Self { unchanged_since_ms: value.commit_timestamp_ms, value, sequence }
+    }
 }
 
 impl Offsets {
@@ -50,7 +59,7 @@ impl Offsets {
         match value {
             Some(value) => {
                 let sequence = self.take_sequence();
-                self.put(group_id, topic, partition, Entry { value, sequence });
+                self.put(group_id, topic, partition, Entry::new(value, sequence));
             }
             None => {
                 self.transactions.forget(&group_id, &topic, partition, &mut self.memory);

@@ -141,7 +141,7 @@ impl Offsets {
     ) {
         let Some(value) = value else { return self.apply(group_id, topic, partition, None) };
         let sequence = self.take_sequence();
-        let entry = Entry { value, sequence };
+        let entry = Entry::new(value, sequence);
         self.transactions.put(producer_id, (group_id, topic, partition), entry, &mut self.memory);
     }
 

@@ -14,5 +14,6 @@ mod memory;
 mod random;
 mod random_consumer;
 mod rebalance_time;
+mod repeated_commits;
 mod support;
 mod transcripts;

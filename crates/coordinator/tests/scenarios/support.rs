@@ -202,8 +202,14 @@ fn logged_state(coordinator: &mut Coordinator, now: Now) -> Vec<(GroupId, Logged
             topics: None,
             require_stable,
         };
-        let offsets = ask(coordinator, fetch(false), now);
-        let stable = ask(coordinator, fetch(true), now);
+        let [offsets, stable] = [false, true].map(|require_stable| {
+            let mut reply = ask(coordinator, fetch(require_stable), now);
+            // A compacted log has only the last commit.
+            for fetched in reply.iter_mut().flatten().flat_map(|topic| &mut topic.partitions) {
+                fetched.unchanged_since_ms = None;
+            }
+            reply
+        });
         (group_id.clone(), LoggedState { group, consumer_group, offsets, stable })
     });
     states.collect()

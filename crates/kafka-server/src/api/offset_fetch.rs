@@ -127,7 +127,7 @@ fn response(context: &RequestContext, by_id: bool, topic: FetchedTopic) -> Optio
     })
 }
 
-fn offset(FetchedPartition { partition, result }: FetchedPartition) -> OffsetFetchResponsePartitions {
+fn offset(FetchedPartition { partition, result, .. }: FetchedPartition) -> OffsetFetchResponsePartitions {
     match result {
         Ok(Some(OffsetCommitValue { offset, leader_epoch, metadata, .. })) => OffsetFetchResponsePartitions {
             partition_index: partition,

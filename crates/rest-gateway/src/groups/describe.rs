@@ -190,6 +190,7 @@ fn merge_partitions(committed: Vec<FetchedTopic>, members: &[GroupMember]) -> Ve
             offset.offset = Some(value.offset.0);
             offset.metadata = value.metadata;
             offset.committed_at = Some(value.commit_timestamp_ms);
+            offset.unchanged_since = fetched.unchanged_since_ms;
         }
     }
     for member in members {

@@ -46,6 +46,7 @@ const VARYING: &[&str] = &[
     "\"lastHeartbeat\":",
     "\"lastCaughtUp\":",
     "\"committedAt\":",
+    "\"unchangedSince\":",
     "\"stateText\":",
     "\"lagMs\":",
     "\"staleMs\":",
