@@ -137,6 +137,8 @@ pub struct DrillOptions {
     pub soak: SoakOptions,
     /// Options of [`Drill::Upgrade`].
     pub upgrade: UpgradeOptions,
+    /// Whether the progress messages include the records of each outage, as lines of JSON.
+    pub shows_outages: bool,
 }
 
 impl DrillOptions {
@@ -144,7 +146,7 @@ impl DrillOptions {
     pub fn times(times: usize) -> Self {
         let (storm, soak, upgrade) =
             (StormOptions::default(), SoakOptions::default(), UpgradeOptions::default());
-        Self { times, pause: None, storm, soak, upgrade }
+        Self { times, pause: None, storm, soak, upgrade, shows_outages: false }
     }
 }
 
@@ -334,6 +336,7 @@ impl Drill {
     ) -> Result<(), DrillError> {
         let violations = observations.count_violations();
         let mut run = DrillRun::start(cluster, observations, self.record_load(), options.pause).await?;
+        run.shows_outages = options.shows_outages;
         let result = self.execute(options, &mut run).await;
         // Acknowledged writes are checked even if the drill ended early.
         let finished = run.finish(result.is_ok()).await;

@@ -11,10 +11,11 @@ use local_cluster::{
     ClusterSpec, ControlClient, ControlError, Fault, LocalCluster, Member, Observer, Role,
     process::describe_exit, wait_for, wait_until_ready,
 };
+use metadata_client::api;
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::{error::DrillError, object_store::ObjectStore};
+use crate::{error::DrillError, object_store::ObjectStore, run::patient_client, topics};
 
 /// How long a process may take to exit.
 const EXIT_DEADLINE: Duration = Duration::from_secs(15);
@@ -239,6 +240,30 @@ impl DrillCluster {
             Ok::<(), ControlError>(())
         });
         repaired.await.map_err(DrillError::failed)
+    }
+
+    /// The names of the topics that drills have created.
+    ///
+    /// # Errors
+    /// Returns an error if the controller does not respond.
+    pub async fn drill_topics(&self) -> Result<Vec<String>, DrillError> {
+        let all = patient_client(&self.observer()?).call(&api::topics()).await?;
+        let names = all.into_iter().map(|topic| topic.topic_name.to_string());
+        Ok(names.filter(|name| topics::is_of_drill(name)).collect())
+    }
+
+    /// Deletes the topics of an interrupted drill. `earlier` are those that existed before it.
+    ///
+    /// # Errors
+    /// Returns an error if the controller does not respond.
+    pub async fn delete_drill_topics(&self, earlier: &[String]) -> Result<(), DrillError> {
+        let client = patient_client(&self.observer()?);
+        let mut own = self.drill_topics().await?;
+        own.retain(|name| !earlier.contains(name));
+        for name in &own {
+            client.call(&api::delete_topic(name)).await?;
+        }
+        Ok(topics::purge(&client, |deleted| own.iter().any(|name| name == deleted)).await?)
     }
 
     /// Waits until every member is ready.

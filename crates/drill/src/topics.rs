@@ -19,6 +19,13 @@ pub(crate) async fn log_ends(
     Ok(ends.into_iter().map(|(partition, end)| (partition, end.unwrap_or_default())).collect())
 }
 
+/// Whether a drill has chosen the name of this topic: `drill-`, and a random hexadecimal part.
+pub(crate) fn is_of_drill(name: &str) -> bool {
+    let is_random =
+        |part: &str| matches!(part.len(), 8 | 32) && part.bytes().all(|it| it.is_ascii_hexdigit());
+    name.strip_prefix("drill-").is_some_and(|rest| rest.split('-').any(is_random))
+}
+
 /// Deletes a topic and its records. A deleted topic can usually be restored, and uses disk space
 /// until then.
 pub(crate) async fn delete(client: &MetadataClient, name: &str) -> Result<(), CallError> {

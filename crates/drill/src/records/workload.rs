@@ -19,16 +19,21 @@ use common::{Offset, PartitionId};
 use futures_util::FutureExt as _;
 use kafka_client::{Address, Cluster, Delivery, NewRecord, Producer, ProducerOptions};
 use runtime::clock;
+use serde_json::json;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
 use super::{
-    history::{PartitionVerdict, RecordHistory, RecordId, SendOutcome, SentRecord, StoredRecord},
+    failover::{Failover, Outage},
+    history::{
+        HistoryMark, PartitionVerdict, RecordHistory, RecordId, SendOutcome, SentRecord, StoredRecord,
+    },
     reader,
     rest_writer::RestWriter,
 };
 use crate::{
     client::{self, DELIVERY_TIMEOUT},
     error::DrillError,
+    progress::progress,
 };
 
 /// The rate and concurrency at which records are written.
@@ -56,12 +61,17 @@ impl RecordLoad {
 /// Default pause between two rounds of a writer.
 const ROUND_PAUSE: Duration = Duration::from_millis(10);
 
+/// Time between two progress messages with the records of an outage.
+const OUTAGE_INTERVAL: Duration = Duration::from_millis(100);
+
 /// A running workload. Dropping it stops all clients.
 pub struct RecordWorkload {
     state: Arc<WorkloadState>,
     progress: watch::Receiver<u64>,
     writers: JoinSet<()>,
     reader: JoinSet<()>,
+    /// Writes the progress messages about the last outage.
+    outage: JoinSet<()>,
 }
 
 /// State that the writers and the reader share.
@@ -121,7 +131,7 @@ impl RecordWorkload {
         }
         let mut reader = JoinSet::new();
         reader.spawn(reader::read_continuously(state.clone()).boxed());
-        Self { state, progress, writers, reader }
+        Self { state, progress, writers, reader, outage: JoinSet::new() }
     }
 
     /// Adds writers that use the REST API of the brokers with these base URLs.
@@ -131,6 +141,32 @@ impl RecordWorkload {
             let writer = RestWriter { state: self.state.clone(), brokers: brokers.to_vec(), id };
             self.writers.spawn(writer.run().boxed());
         }
+    }
+
+    /// Writes the records around a fault as progress messages, until shortly after these partitions
+    /// have acknowledged records that were sent after the mark.
+    pub(crate) fn show_outage(&mut self, fault: Instant, partitions: Vec<PartitionId>, since: HistoryMark) {
+        let state = Arc::clone(&self.state);
+        let show = async move {
+            let mut outage = Outage { fault, end: fault, partitions };
+            loop {
+                let end = state.history().all_acknowledged(&outage.partitions, &since);
+                outage.end = end.unwrap_or_else(Instant::now);
+                let failover = Failover::new(&outage, &state.history().sent);
+                let is_complete = end.is_some() && fault.elapsed().as_secs_f64() * 1e3 > failover.to_ms;
+                let outage_ms = outage.end.duration_since(fault).as_secs_f64() * 1e3;
+                let message = json!({"outageMs": outage_ms, "isOver": end.is_some(), "failover": failover});
+                // Standard error has no buffer, so each piece of the JSON would need a system call.
+                let line = message.to_string();
+                progress!("{line}");
+                if is_complete {
+                    return;
+                }
+                tokio::time::sleep(OUTAGE_INTERVAL).await;
+            }
+        };
+        self.outage = JoinSet::new();
+        self.outage.spawn(show.boxed());
     }
 
     /// The name of the topic.
@@ -219,6 +255,7 @@ impl RecordWorkload {
             Err(_) => Ok(()),
         };
         self.reader.abort_all();
+        self.outage.shutdown().await;
         let mut history = std::mem::take(&mut *self.history());
         let verdicts = stored.map(|stored| {
             history.stored = stored;

@@ -28,6 +28,8 @@ pub(crate) struct DrillRun<'a> {
     /// `None` if the drill writes records, or the cluster has no key-value store.
     keys: Option<KeyWorkload>,
     pub(crate) observations: &'a mut Observations,
+    /// Whether the progress messages include the records of each outage.
+    pub(crate) shows_outages: bool,
     /// The drill's own writes, in addition to those of the workload.
     pub(super) own_writes: Vec<CompletedWrite>,
     /// Metadata version at the start.
@@ -67,6 +69,7 @@ impl<'a> DrillRun<'a> {
             records,
             keys,
             observations,
+            shows_outages: false,
             own_writes,
             first_version,
             expected_offline,

@@ -162,6 +162,11 @@ impl DrillRun<'_> {
         partitions: &[PartitionId],
     ) -> Result<(), DrillError> {
         let since = self.mark_records()?;
+        if self.shows_outages
+            && let Some(records) = &mut self.records
+        {
+            records.show_outage(fault.into(), partitions.to_vec(), since.clone());
+        }
         let (written, read) = self.wait_for_records(&since, partitions).await?;
         self.add_timing("producers' outage", written.duration_since(fault));
         self.add_timing("consumer's outage", read.duration_since(fault));

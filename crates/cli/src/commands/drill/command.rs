@@ -57,7 +57,8 @@ pub(crate) struct RunArgs {
     /// upgrade: roll back to the earlier release once, before the feature level is raised
     #[arg(long, requires = "old")]
     downgrade: bool,
-    /// Include the timing of records around the last fault in the report, for use by the console
+    /// Add the times of the records around the last fault to the report, and those of each outage
+    /// to the progress messages, for the console
     #[arg(long, hide = true)]
     record_times: bool,
     #[command(flatten)]
@@ -83,6 +84,7 @@ impl RunArgs {
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
         let mut cluster = self.cluster.open(self.drill, self.old.as_deref()).await?;
+        let earlier_topics = cluster.drill_topics().await;
         let report = tokio::select! {
             report = self.drill.run(options, &mut cluster) => Some(report?),
             _ = tasks.shutdown().requested() => None,
@@ -90,6 +92,12 @@ impl RunArgs {
         let Some(mut report) = report else {
             // `dmq up` does not resume paused processes.
             cluster.repair().await?;
+            if let Ok(earlier) = earlier_topics
+                && !self.cluster.temporary.ephemeral
+                && let Err(error) = cluster.delete_drill_topics(&earlier).await
+            {
+                say!("the topics of the drill remain: {error}");
+            }
             return Err(Failure::failed("the drill was interrupted and has no verdict"));
         };
         report.failover = report.failover.filter(|_| self.record_times);
@@ -123,6 +131,7 @@ impl RunArgs {
         if let Some(seconds) = self.seconds {
             options.soak.duration = Duration::from_secs(seconds.into());
         }
+        options.shows_outages = self.record_times;
         options.upgrade.downgrade = self.downgrade;
         options.soak.seed = self.seed.unwrap_or_else(|| fastrand::u64(..));
         Ok(options)
