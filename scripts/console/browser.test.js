@@ -164,6 +164,16 @@ test('large values are shown in part, and do not hide the newest record', async 
   await row('the newest').waitFor();
 });
 
+test('records are found by a condition', async () => {
+  await needOrders();
+  await call('/api/v1/topics/orders/records', { records: [{ partition: 0, value: { total: 99 } }, { partition: 0, value: { total: 250 } }] });
+  await page.goto('/topics/orders');
+  await page.getByLabel('Text in the value, or a condition').fill('value.total>100');
+  await button('Search').click();
+  await page.getByText(/Searched (\d+) of \1 offsets .*, 1 match/).waitFor();
+  await row('250').waitFor();
+});
+
 test('all actions work with the keyboard', async () => {
   await needOrders();
   await page.goto('/');
@@ -224,7 +234,7 @@ test('a killed controller is visible without a reload', async t => {
   const start = Date.now();
   process.kill(pid, 'SIGKILL');
   await page.waitForFunction(old => document.querySelector('main h1').textContent !== old, text);
-  // Usually less than a second. It depends on the load of the machine.
+  // The time depends on the load of the machine, so `figures.js` checks the limit of one second.
   t.diagnostic(`the page changed after ${Date.now() - start} ms`);
   await headline(new RegExp(`^Node \\d took over .*node ${nodeId}`));
   // `dmq up` restarts the node.
@@ -246,6 +256,13 @@ test('the timeline shows the cluster before a change', async () => {
   await headline(/3 of 3 brokers were online\.$/);
   await page.getByText('3 partitions, now 5').waitFor();
   await inspect('the past');
+  // Links keep the time.
+  await page.getByRole('navigation', { name: 'Pages', exact: true }).getByRole('link', { name: 'Topics' }).click();
+  await row('orders').getByRole('link').click();
+  await headline(/^At .*, orders had 3 partitions/);
+  await inspect('an earlier topic');
+  await page.goBack();
+  await page.goBack();
   await page.getByRole('main').getByRole('link', { name: 'Back to live' }).click();
   await page.getByRole('img', { name: /^Bytes written per second/ }).click();
   await page.waitForURL(/at=\d+/);
@@ -266,6 +283,19 @@ test('a drill has a verdict', async () => {
   await headline(/^kill-partition-leader passed/);
   await row('No acknowledged write is lost').getByText('kept').waitFor();
   await page.getByRole('heading', { name: 'Records from sending to acknowledgement' }).waitFor();
+});
+
+test('a running drill is drawn, and can be stopped', async () => {
+  await page.goto('/drills');
+  await row('kill-partition-leader').getByRole('button').click();
+  await page.getByLabel('Repetitions').fill('100');
+  await button('Run').click();
+  await page.locator('main h1', { hasText: /is running\. Producers/ }).waitFor({ timeout: 90_000 });
+  await page.getByRole('heading', { name: 'Records from sending to acknowledgement' }).waitFor();
+  await button('Stop drill').click();
+  await page.locator('main h1', { hasText: 'kill-partition-leader was stopped.' }).waitFor({ timeout: 90_000 });
+  await until('/api/v1/overview', isHealthy);
+  assert.equal((await call('/api/v1/lists/topics?filter=drill-records')).total, 0);
 });
 
 test('the groups of a topic have their lag over time', async () => {

@@ -21,15 +21,21 @@ import { keysPage } from './keys.js';
 import { quorumPage } from './quorum.js';
 import { drillsPage } from './drills.js';
 import { pastPage } from './past.js';
+import { earlierPage } from './earlier.js';
 import { logsPage } from './logs.js';
 import { timelinePage } from './timeline.js';
 
 /** How long a message is visible. */
 const NOTICE_MS = 6000;
+/** How long the first page waits for the state of the cluster. */
+const FIRST_WAIT_MS = 200;
 
 /** @param {string} path @param {URLSearchParams} search @returns {import('./state.js').Page} */
 export function route(path, search) {
   const [section, name] = path.split('/').slice(1).map(decodeURIComponent);
+  const at = Number(search.get('at'));
+  if (at > 0 && ['topics', 'groups', 'brokers'].includes(section)) return earlierPage(section, name, at);
+  if (at > 0 && !section) return pastPage(search);
   switch (section) {
     case 'topics': return name ? topicPage(name, search) : topicsPage();
     case 'groups': return name ? groupPage(name) : groupsPage();
@@ -51,7 +57,7 @@ let isScheduled = false;
 let noticeEnd = 0;
 
 app.update = () => {
-  if (isScheduled) return;
+  if (isScheduled || !app.page) return;
   isScheduled = true;
   requestAnimationFrame(show);
 };
@@ -146,25 +152,37 @@ document.addEventListener('keydown', event => {
   action();
 });
 
-async function begin() {
+/** @param {any} overview */
+function receive(overview) {
+  const isFirst = !app.overview;
+  app.overview = overview;
+  app.receivedAt = Date.now();
+  if (!document.hidden) app.update();
+  if (isFirst) refresh();
+}
+
+async function readSession() {
   try {
     app.session = await call('/api/v1/session');
   } catch {
-    setTimeout(begin, 2000);
+    setTimeout(readSession, 2000);
     return;
   }
   app.update();
   if (app.session?.mustLogIn) return;
-  follow(overview => {
-    const isFirst = !app.overview;
-    app.overview = overview;
-    app.receivedAt = Date.now();
-    if (!document.hidden) app.update();
-    if (isFirst) refresh();
-  });
+  follow(receive);
   // Shows the age of the state if the stream breaks.
   setInterval(() => { if (app.overview && Date.now() - app.receivedAt > OUTDATED_MS) app.update(); }, 1000);
 }
 
-open();
+async function begin() {
+  // `index.html` has requested both already. If the overview fails, the stream sends it later.
+  const session = readSession(), overview = call('/api/v1/overview').then(first => { if (!app.overview) receive(first); }, () => {});
+  // So the page is drawn once, and requests its data once.
+  await Promise.race([Promise.all([session, overview]), new Promise(resolve => setTimeout(resolve, FIRST_WAIT_MS))]);
+  open();
+  // A frame would come later.
+  show();
+}
+
 begin();

@@ -8,7 +8,7 @@ import { count, duration, exact, moment } from './format.js';
 import { mark } from './charts.js';
 import { failoverChart } from './failover.js';
 
-/** @typedef {{id: number, drill: string, times: number, startedAt: number, endedAt?: number, messages: string[], report?: any}} Run */
+/** @typedef {{id: number, drill: string, times: number, startedAt: number, endedAt?: number, messages: string[], isStopped?: boolean, outage?: any, report?: any}} Run */
 
 /** The lists of violations in a report, and the guarantee that each one violates. @type {Record<string, string>} */
 const GUARANTEES = {
@@ -24,8 +24,9 @@ const GUARANTEES = {
 const OUTAGE = 'producers\' outage';
 
 /** The verdict of a run in words. @param {Run} run */
-export function verdict({ endedAt, report }) {
+export function verdict({ endedAt, isStopped, report }) {
   if (!endedAt) return { state: /** @type {const} */ ('off'), text: 'running' };
+  if (!report && isStopped) return { state: /** @type {const} */ ('off'), text: 'stopped' };
   if (!report) return { state: /** @type {const} */ ('bad'), text: 'no result' };
   return report.verdict === 'PASS' ? { state: /** @type {const} */ ('ok'), text: 'passed' } : { state: /** @type {const} */ ('bad'), text: 'failed' };
 }
@@ -57,7 +58,9 @@ export const runDrill = drill => ({
 /** The result of a run in a sentence. @param {Run} run */
 export function headline(run) {
   const { text } = verdict(run), { drill, report } = run;
-  if (text === 'running') return `${drill} is running.`;
+  if (text === 'running' && run.isStopped) return `${drill} is stopping. It starts all processes again.`;
+  if (text === 'running') return `${drill} is running.${!run.outage ? '' : ` Producers ${run.outage.isOver ? 'could write again after' : 'have been waiting for'} ${duration(run.outage.outageMs)}.`}`;
+  if (text === 'stopped') return `${drill} was stopped.`;
   if (!report) return `${drill} ended without a result.`;
   if (text === 'failed') return `${drill} failed.`;
   const outage = report.timings[OUTAGE];
@@ -73,7 +76,7 @@ function summary({ report, messages, startedAt }) {
 }
 
 /** @param {Run} run */
-const details = ({ report, messages }) => html`${report?.failover ? failoverChart(report.failover) : nothing}${report ? html`<div class="cols even">
+const details = ({ report, outage, messages }) => html`${report?.failover ? failoverChart(report.failover) : outage ? failoverChart(outage.failover, outage.isOver ? undefined : outage.outageMs) : nothing}${report ? html`<div class="cols even">
     <section><h2>Guarantees</h2><table><tbody>${guarantees(report).map(({ text, failed, example }) => html`<tr title=${example}><td class="cut"><span class="say">${mark(failed ? 'bad' : 'ok')}${text}</span></td>
       <td class=${failed ? 'num t-bad' : 'num dim'}>${failed ? `${exact(failed)} violated` : 'kept'}</td></tr>`)}</tbody></table></section>
     <section><h2>Measured times</h2><table><thead><tr><th><span class="hidden">Time</span></th><th class="num">Median</th><th class="num">Maximum</th><th class="num wide">Samples</th></tr></thead><tbody>${Object.entries(report.timings).map(([name, /** @type {any} */ timing]) =>
@@ -84,15 +87,21 @@ const details = ({ report, messages }) => html`${report?.failover ? failoverChar
 export function drillsPage() {
   const list = resource(() => call('/api/v1/drills'));
   let selected = 0;
+  const running = () => list.data?.runs.find((/** @type {Run} */ run) => !run.endedAt);
+  const stop = async () => {
+    await call(`/api/v1/drills/${running()?.id}`, { method: 'DELETE' }).catch(error => { app.notice = error.message; });
+    await list.refresh();
+  };
   return {
-    title: 'Drills', section: '/drills', interval: 1000, refresh: () => list.refresh(),
+    title: 'Drills', section: '/drills', refresh: () => list.refresh(),
+    get interval() { return running() ? 200 : 1000; },
     command: () => read('/api/v1/drills', 'dmq drill list'),
     view() {
       const { data, error } = list;
       if (!data) return html`<section class="answer"><h1>Drills</h1><p role="status">${error?.message ?? 'Loading…'}</p></section>`;
-      const { available, runs } = data, isRunning = runs.some((/** @type {Run} */ run) => !run.endedAt);
+      const { available, runs } = data, isRunning = Boolean(running());
       const shown = runs.find((/** @type {Run} */ run) => run.id === selected) ?? runs[0];
-      return html`<section class="answer" role="status"><h1>${shown ? headline(shown) : 'Break the cluster, and see whether it keeps its guarantees.'}</h1>
+      return html`<section class="answer" role="status">${isRunning ? html`<div class="acts"><button class="bad" title=${change('DELETE', `/api/v1/drills/${running().id}`, undefined, '').curl} ?disabled=${running().isStopped} @click=${stop}>Stop drill</button></div>` : nothing}<h1>${shown ? headline(shown) : 'Break the cluster, and see whether it keeps its guarantees.'}</h1>
           <p>${shown ? summary(shown) : 'A drill kills or pauses real processes while records are written. Then it compares the acknowledged records with the stored ones.'}</p></section>
         ${shown ? details(shown) : nothing}
         ${runs.length > 1 ? html`<section><h2>Results</h2><table><thead><tr><th>Time</th><th>Drill</th><th>Verdict</th><th class="num wide">Repetitions</th></tr></thead><tbody>${repeat(runs, run => run.id, (/** @type {Run} */ run) => {

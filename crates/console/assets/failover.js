@@ -13,10 +13,10 @@ const ROWS = 6;
 /**
  * The paths of a lane in a box of 100 by 100. A record has waited for a new leader if it was in
  * flight during the outage of its partition.
- * @param {Lane} lane @param {(ms: number) => number} x
+ * @param {Lane} lane @param {(ms: number) => number} x @param {number} [nowMs] The length of an outage that has not ended.
  */
-export function paths({ isAffected, records }, x) {
-  const end = isAffected ? Math.min(...records.filter(([sent]) => sent >= 0).map(([, acknowledged]) => acknowledged)) : 0;
+export function paths({ isAffected, records }, x, nowMs = Infinity) {
+  const end = isAffected ? Math.min(nowMs, ...records.filter(([sent]) => sent >= 0).map(([, acknowledged]) => acknowledged)) : 0;
   const found = { sent: '', waited: '', acknowledged: '', end: Number.isFinite(end) ? end : 0 };
   records.forEach(([sent, acknowledged], i) => {
     const y = (100 * ((i % ROWS) + 1)) / (ROWS + 1), hasWaited = sent < found.end && acknowledged > found.end / 2;
@@ -26,17 +26,17 @@ export function paths({ isAffected, records }, x) {
   return found;
 }
 
-/** @param {Failover} failover */
-export function failoverChart({ fromMs, toMs, partitions }) {
+/** @param {Failover} failover @param {number} [nowMs] The length of an outage that has not ended. */
+export function failoverChart({ fromMs, toMs, partitions }, nowMs) {
   const x = (/** @type {number} */ ms) => (100 * (ms - fromMs)) / (toMs - fromMs), step = ceiling(toMs / 4);
   const ticks = Array.from({ length: Math.floor((0.95 * toMs) / step) }, (_, i) => (i + 1) * step);
   return html`<section><div class="head"><h2>Records from sending to acknowledgement</h2>
       <span class="right note wide"><span class="key-out">in flight</span><span class="key-in">acknowledged</span><span class="key-in key-bad">waiting for a leader</span></span></div>
     <table class="failover"><thead><tr><th>Partition</th><th class="draw"><span class="hidden">Records</span></th><th class="num">Longest wait</th></tr></thead><tbody>${partitions.map(lane => {
-      const { sent, waited, acknowledged, end } = paths(lane, x);
+      const { sent, waited, acknowledged, end } = paths(lane, x, nowMs);
       return html`<tr><td><b>${lane.partition}</b></td><td class="draw"><svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
           <path class="outage" d=${`M${x(0)} 0H${x(end)}V100H${x(0)}z`}/><path class="s-ink" d=${sent}/><path class="s-bad" d=${`${waited}M${x(0)} 0v100`}/><path class="s-line" d=${acknowledged}/></svg></td>
-        <td class=${lane.isAffected ? 'num t-bad' : 'num dim'}>${duration(lane.longestMs)}</td></tr>`;
+        <td class=${lane.isAffected ? 'num t-bad' : 'num dim'}>${duration(end === nowMs ? nowMs : lane.longestMs)}</td></tr>`;
     })}</tbody><tfoot aria-hidden="true"><tr><td></td><td><div class="ticks"><span class="t-bad" style=${`left:${x(0)}%`}>fault</span>${
       ticks.map(ms => html`<span style=${`left:${x(ms)}%`}>+${exact(ms)} ms</span>`)}</div></td><td></td></tr></tfoot></table></section>`;
 }

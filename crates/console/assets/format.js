@@ -1,16 +1,17 @@
 // @ts-check
 /** Numbers, times and names for people. */
 
-const integer = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
+/** `Intl.NumberFormat` would load its tables before the first page is drawn. @param {number} value */
+const integer = value => String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',');
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB', 'PB'];
 
 /** An exact number: `94,418,213`. @param {number | null | undefined} value */
-export const exact = value => (value == null ? '–' : integer.format(value));
+export const exact = value => (value == null ? '–' : integer(value));
 
 /** At most three significant digits: `1,240`, `0.4`. @param {number | null | undefined} value */
 export function short(value) {
   if (value == null) return '–';
-  if (value >= 100 || value === 0) return integer.format(value);
+  if (value >= 100 || value === 0) return integer(value);
   return String(Number(value.toPrecision(value < 10 ? 2 : 3)));
 }
 

@@ -13,14 +13,16 @@ let shownCommand = 'curl';
 const logo = html`<svg viewBox="0 0 18 18" aria-hidden="true"><path class="logo" d="M1 3h9v3H1zM1 7.5h12.500v3H1zM1 12h6v3H1z"/><path class="logo-end" d="M8 12h3v3H8z"/></svg>`;
 
 function entries() {
-  const { overview } = app;
+  // The numbers belong to the present.
+  const overview = app.page?.moment ? null : app.overview;
   const behind = overview?.groups.behind, offline = overview?.topics.offline;
+  const total = (/** @type {number | undefined} */ number) => (number == null ? '' : exact(number));
   return [
     { path: '/', name: 'Overview', note: '', state: '' },
-    { path: '/topics', name: 'Topics', note: exact(overview?.topics.total ?? null), state: offline ? 'bad' : '' },
-    { path: '/groups', name: 'Groups', note: exact(overview?.groups.total ?? null), state: behind ? 'warn' : '' },
+    { path: '/topics', name: 'Topics', note: total(overview?.topics.total), state: offline ? 'bad' : '' },
+    { path: '/groups', name: 'Groups', note: total(overview?.groups.total), state: behind ? 'warn' : '' },
     { path: '/clients', name: 'Clients', note: '', state: '' },
-    { path: '/brokers', name: 'Brokers', note: exact(overview?.brokers.length ?? null), state: overview?.brokers.some((/** @type {any} */ it) => it.status !== 'ONLINE') ? 'bad' : '' },
+    { path: '/brokers', name: 'Brokers', note: total(overview?.brokers.length), state: overview?.brokers.some((/** @type {any} */ it) => it.status !== 'ONLINE') ? 'bad' : '' },
     { path: '/quorum', name: 'Quorum', note: overview?.term ? `term ${overview.term}` : '', state: !overview?.answer ? '' : !overview.nodes.some((/** @type {any} */ it) => it.state === 'LEADER') ? 'bad' : overview.nodes.some((/** @type {any} */ it) => it.error) ? 'warn' : '' },
     { path: '/jobs', name: 'Jobs', note: '', state: '' },
     { path: '/keys', name: 'Keys', note: '', state: '' },
@@ -33,10 +35,19 @@ function entries() {
 
 const isCurrent = (/** @type {string} */ path) => (app.page?.section === path ? 'page' : nothing);
 
+/** The sections that can show an earlier time. */
+const WITH_PAST = ['/topics', '/groups', '/brokers', '/timeline'];
+
+/** The link to a section. It stays at the time that the current page shows. @param {string} path */
+function link(path) {
+  const past = app.page?.moment?.();
+  return !past ? path : WITH_PAST.includes(path) ? `${path}?at=${past}` : path === '/logs' ? `/logs?until=${past}` : path;
+}
+
 function rail() {
   const { session } = app;
   return html`<nav class="rail" aria-label="Pages"><a class="home" href="/">${logo}${app.overview?.clusterId || 'DistributedMQ'}</a>
-    <ul>${entries().map(entry => html`<li class=${entry.isFirst ? 'gap' : nothing}><a href=${entry.path} aria-current=${isCurrent(entry.path)}><span>${entry.name}</span>
+    <ul>${entries().map(entry => html`<li class=${entry.isFirst ? 'gap' : nothing}><a href=${link(entry.path)} aria-current=${isCurrent(entry.path)}><span>${entry.name}</span>
       ${entry.state ? mark(/** @type {any} */ (entry.state)) : nothing}<span class="note">${entry.note}</span></a></li>`)}</ul>
     <footer>${session?.readOnly ? html`<p>This console is read-only.</p>` : nothing}
       <p>${session?.user ? html`${session.user} · <button class="plain" @click=${logOut}>Log out</button>` : 'Authentication is off.'}</p>
@@ -52,7 +63,7 @@ function clock() {
   const { overview, receivedAt } = app;
   if (!overview) return html`<span class="clock" role="status">connecting…</span>`;
   const age = Date.now() - receivedAt, past = app.page?.moment?.();
-  if (past) return html`<a class="clock gone" href="/timeline" title="Back to live">${time(past)} <i>${duration(Math.max(0, overview.time - past))} ago</i></a>`;
+  if (past) return html`<a class="clock gone" href=${location.pathname} title="Back to live">${time(past)} <i>${duration(Math.max(0, overview.time - past))} ago</i></a>`;
   if (age > OUTDATED_MS) return html`<span class="clock gone" role="status">${duration(age)} old</span>`;
   return html`<a class="clock" href="/timeline" title=${utc(overview.time)}>${time(overview.time)} <i>live</i></a>`;
 }
@@ -60,7 +71,7 @@ function clock() {
 function top() {
   const { page } = app;
   const list = page?.parent ? entries().find(entry => entry.path === page.parent) : undefined;
-  return html`<header class="top"><div class="crumbs">${list ? html`<a href=${list.path}>${list.name}</a><span>/</span>` : nothing}<b>${page?.title ?? ''}</b></div>
+  return html`<header class="top"><div class="crumbs">${list ? html`<a href=${link(list.path)}>${list.name}</a><span>/</span>` : nothing}<b>${page?.title ?? ''}</b></div>
     <button class="find" @click=${openPalette}>Search or run a command<kbd>Ctrl K</kbd></button>${clock()}</header>`;
 }
 
@@ -79,7 +90,7 @@ function foot() {
 function tabbar() {
   const shown = entries().filter(entry => ['/', '/topics', '/groups', '/timeline'].includes(entry.path));
   return html`<nav class="tabbar" aria-label="Pages on small screens">${shown.map(entry =>
-    html`<a href=${entry.path} aria-current=${isCurrent(entry.path)}>${entry.name}</a>`)}<button class="plain" @click=${openPalette}>More</button></nav>`;
+    html`<a href=${link(entry.path)} aria-current=${isCurrent(entry.path)}>${entry.name}</a>`)}<button class="plain" @click=${openPalette}>More</button></nav>`;
 }
 
 function missing() {

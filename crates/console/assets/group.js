@@ -88,10 +88,10 @@ function connectionOf(group, member, clients) {
   return twins.length === 1 ? clients.find(({ client }) => client.clientId === member.clientId && client.host === hostOf(member)) : undefined;
 }
 
-/** The member that has not committed its slowest partition for a long time. @param {any} group @param {any[]} clients @param {number} now */
+/** The member whose offset in the slowest partition has not changed for a long time. @param {any} group @param {any[]} clients @param {number} now */
 export function stuckMember(group, clients, now) {
   const place = slowestOf(group), member = group.members.find((/** @type {any} */ it) => it.memberId === place?.memberId);
-  if (!member || group.state !== 'Stable' || !(place.lagMs > BEHIND_MS && now - place.committedAt > BEHIND_MS)) return null;
+  if (!member || group.state !== 'Stable' || !(place.lagMs > BEHIND_MS && now - (place.unchangedSince ?? place.committedAt) > BEHIND_MS)) return null;
   const lastRequestAt = connectionOf(group, member, clients)?.lastRequestAt;
   return { member, name: nameOf(member), place, lastRequestAt, isSilent: now - lastRequestAt > SILENT_MS };
 }
@@ -105,7 +105,7 @@ function checks(group, stuck) {
   if (place?.committedAt && place.lagMs > BEHIND_MS) {
     const record = path`/topics/${place.topic}` + query({ partition: place.partition, offset: Math.max(place.offset, place.logStartOffset ?? 0) });
     facts.push(['warn', `${stuck ? `${stuck.name} is stuck` : 'The group is'} at offset ${exact(place.offset)} of ${place.topic}:${place.partition}`,
-      html`The last commit was at ${moment(place.committedAt)}. <a class="link" href=${record}>View the next record</a>`]);
+      html`${place.unchangedSince < place.committedAt ? `All commits since ${moment(place.unchangedSince)} had this offset. ` : ''}The last commit was at ${moment(place.committedAt)}. <a class="link" href=${record}>View the next record</a>`]);
   }
   if (stuck?.lastRequestAt) {
     facts.push(stuck.isSilent ? ['warn', `${stuck.name} has sent no request since ${moment(stuck.lastRequestAt)}`, 'Its process is paused, or it cannot reach the brokers.']

@@ -7,6 +7,7 @@ import { count, exact, moment, shell, utc } from './format.js';
 import { mark } from './charts.js';
 import { HOUR_MS, throughputChart } from './throughput.js';
 import { differences, eventSource } from './events.js';
+import { defects } from './topic.js';
 import { eventTable, eventText, historyPage, momentForm, PAGE_SIZE, rebalances } from './timeline.js';
 
 const TOPICS_MAX = 200;
@@ -16,9 +17,6 @@ const EVENTS_MAX = 10;
 const NEAR_MS = 60000;
 const NEAR_MAX = 3;
 
-/** @param {any} partition */
-const lacksReplicas = ({ isr, replicas, reassignment }) => isr.length < replicas.length - (reassignment?.adding?.length ?? 0);
-
 /** The topics that differ from today, or had a problem. @param {any[]} then @param {any[]} now */
 export function topicChanges(then, now) {
   const today = new Map(now.map(topic => [topic.topicName, topic]));
@@ -26,7 +24,7 @@ export function topicChanges(then, now) {
   for (const topic of then) {
     const { topicName: name, partitions, configs } = topic, current = today.get(name);
     today.delete(name);
-    const offline = partitions.filter((/** @type {any} */ it) => it.leader == null).length, lacking = partitions.filter(lacksReplicas).length;
+    const { offline, lacking } = defects(partitions);
     const notes = [];
     if (offline) notes.push(`${count(offline, 'partition')} without a leader`);
     if (lacking) notes.push(`${count(lacking, 'partition')} with missing replicas`);
@@ -36,9 +34,9 @@ export function topicChanges(then, now) {
       const settings = differences(configs, current.configs);
       if (settings) notes.push(settings);
     }
-    if (notes.length) rows.push({ name, state: offline ? 'bad' : lacking ? 'warn' : 'ok', note: notes.join('; '), exists: Boolean(current) });
+    if (notes.length) rows.push({ name, state: offline ? 'bad' : lacking ? 'warn' : 'ok', note: notes.join('; ') });
   }
-  for (const name of today.keys()) rows.push({ name, state: 'ok', note: 'created since', exists: true });
+  for (const name of today.keys()) rows.push({ name, state: 'ok', note: 'created since' });
   return rows;
 }
 
@@ -53,11 +51,11 @@ export function eventsNear(events, at) {
   return near.slice(0, NEAR_MAX).sort((a, b) => a.time - b.time);
 }
 
-/** @param {any[]} brokers @param {ReturnType<typeof topicChanges>} topics */
-const statePanel = (brokers, topics) => html`<h3>Brokers</h3><table><tbody>${brokers.map(it => html`<tr><td><a data-row href=${`/brokers/${it.brokerId}`}><b>${it.brokerId}</b></a></td>
+/** @param {any[]} brokers @param {ReturnType<typeof topicChanges>} topics @param {number} at */
+const statePanel = (brokers, topics, at) => html`<h3>Brokers</h3><table><tbody>${brokers.map(it => html`<tr><td><a data-row href=${`/brokers/${it.brokerId}?at=${at}`}><b>${it.brokerId}</b></a></td>
     <td><span class="say">${mark(it.status === 'ONLINE' ? 'ok' : 'bad')}${it.status}</span></td><td class="num dim">led ${count(it.leaderPartitions, 'partition')}</td></tr>`)}</tbody></table>
-  ${topics.length ? html`<h3>Topics with problems or later changes</h3><ul class="why">${topics.slice(0, TOPICS_MAX).map(({ name, state, note, exists }) =>
-    html`<li>${mark(/** @type {any} */ (state))}<div>${exists ? html`<a data-row href=${path`/topics/${name}`}>${name}</a>` : name}<small>${note}</small></div></li>`)}</ul>` : nothing}
+  ${topics.length ? html`<h3>Topics with problems or later changes</h3><ul class="why">${topics.slice(0, TOPICS_MAX).map(({ name, state, note }) =>
+    html`<li>${mark(/** @type {any} */ (state))}<div><a data-row href=${path`/topics/${name}?at=${at}`}>${name}</a><small>${note}</small></div></li>`)}</ul>` : nothing}
   ${topics.length > TOPICS_MAX ? html`<p class="faint">and ${exact(topics.length - TOPICS_MAX)} more</p>` : nothing}`;
 
 /** @param {URLSearchParams} search `version` or `at` @returns {import('./state.js').Page} */
@@ -93,7 +91,7 @@ export function pastPage(search) {
         ${chart.view(events, shown)}
         <div class="with-panel"><section><h2>Events before and after</h2>${eventTable(events.slice(Math.max(0, place - EVENTS_MAX), place + EVENTS_MAX), events[last])}</section>
           <aside class="panel rec" aria-label="The cluster at that time"><h2>The cluster at ${when()}</h2>
-            <p class="dim">${count(topics.length, 'topic')} with ${count(totalPartitions, 'partition')}, version ${exact(restored)}.</p>${statePanel(brokers, rows)}
+            <p class="dim">${count(topics.length, 'topic')} with ${count(totalPartitions, 'partition')}, version ${exact(restored)}.</p>${statePanel(brokers, rows, shown)}
             <p class="buttons">${earlier.length ? html`<a class="button" rel="prev" href=${`/timeline?version=${earlier[0].version - 1}`}>One change earlier</a>` : nothing}
               ${next ? html`<a class="button" rel="next" href=${`/timeline?version=${next}`}>Later</a>` : nothing}<a class="button" href=${`/logs?until=${shown}`}>Logs</a></p></aside></div>`;
     },

@@ -7,7 +7,7 @@ import { bytes, count, decode, duration, exact, exactTime, moment, shell, utc } 
 import { mark } from './charts.js';
 import { produce, start } from './actions.js';
 import { readersOf } from './readers.js';
-import { MATCHES_MAX, partitionOfKey, search as searchTopic } from './search.js';
+import { filterOf, MATCHES_MAX, partitionOfKey, search as searchTopic } from './search.js';
 
 /** The number of records in the table. */
 const ROWS = 100;
@@ -146,7 +146,7 @@ export function records(topic, search) {
     const { progress, abort, error } = running, isDone = abort.signal.aborted;
     const places = progress?.partitions ?? [], hasOthers = partition === '' && places.length < partitions;
     return html`<p class="dim" role="status">${error ? html`<span class="t-bad">${error}</span> ` : nothing}${progress
-        ? `Searched ${exact(progress.scanned)} of ${exact(progress.total)} offsets in ${places.length === 1 ? `partition ${places[0]}` : `${places.length} partitions`}, ${exact(progress.matches.length)} matches. ` : 'Searching… '}
+        ? `Searched ${exact(progress.scanned)} of ${exact(progress.total)} offsets in ${places.length === 1 ? `partition ${places[0]}` : `${places.length} partitions`}, ${exact(progress.matches.length)} ${progress.matches.length === 1 ? 'match' : 'matches'}. ` : 'Searching… '}
       ${isDone ? nothing : html`<button @click=${() => { abort.abort(); app.update(); }}>Stop</button>`}
       ${isDone && key && hasOthers ? html`<button class="plain link" @click=${() => find(everywhere())}>Search all partitions</button>` : nothing}</p>`;
   };
@@ -214,7 +214,7 @@ export function records(topic, search) {
       : from === 'offset' ? html`<label><span class="hidden">Offset</span><input type="number" min="0" .value=${place} @change=${(/** @type {any} */ event) => { place = event.target.value; change(); }}></label>` : nothing}
     <form class="find-records" @submit=${(/** @type {Event} */ event) => { event.preventDefault(); find(); }}>
       <input aria-label="Key" placeholder="Key" .value=${key} spellcheck="false" autocomplete="off" @input=${(/** @type {any} */ event) => { key = event.target.value; }}>
-      <input aria-label="Text in the value" placeholder="Text in the value" .value=${text} spellcheck="false" autocomplete="off" @input=${(/** @type {any} */ event) => { text = event.target.value; }}><button>Search</button></form>
+      <input aria-label="Text in the value, or a condition" placeholder="Text, or value.total&gt;100" .value=${text} spellcheck="false" autocomplete="off" @input=${(/** @type {any} */ event) => { text = event.target.value; }}><button>Search</button></form>
     <button class="right" aria-pressed=${String(Boolean(source))} @click=${follow}>${source ? 'Stop' : 'Follow new records'}</button></div>`;
 
   const detail = (/** @type {Row} */ row) => {
@@ -241,7 +241,7 @@ export function records(topic, search) {
       const [selectedId, selectedOffset] = selected.split(':');
       if (selected) return read(path`/api/v1/topics/${topic}/partitions/${selectedId}/records` + query({ offset: selectedOffset, maxRecords: 1 }), `dmq consume ${shell(topic)} -p ${selectedId} --from ${selectedOffset} -n 1`);
       const id = partition || (rows[0]?.partition ?? 0), offset = from === 'newest' ? 'earliest' : position();
-      if (key) return { ...read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset }), ''), dmq: `dmq consume ${shell(topic)} --key ${shell(key)}` };
+      if (key || text) return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filterOf(text) }), `dmq consume ${shell(topic)}${key ? ` --key ${shell(key)}` : ''}`);
       const place = from === 'newest' ? '--tail 100' : `--from ${shell(offset.replace('timestamp:', ''))}`;
       return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset }), `dmq consume ${shell(topic)} ${place}${partition ? ` -p ${partition}` : ''}`);
     },

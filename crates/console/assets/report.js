@@ -1,9 +1,9 @@
 // @ts-check
-/** The events of a period, for printing: outages, and the changes that people made. */
+/** The events of a period, for printing: throughput, outages, and the changes that people made. */
 import { html, nothing } from './view.js';
 import { call, path } from './api.js';
 import { app, read, resource } from './state.js';
-import { count, duration, exact, moment } from './format.js';
+import { bytes, count, duration, exact, moment, short } from './format.js';
 import { elections, milliseconds } from './elections.js';
 import { electionEvent } from './events.js';
 import { changes, eventTable, historyPage } from './timeline.js';
@@ -67,15 +67,31 @@ const table = (title, rows, link) => html`<section><h2>${title}</h2><table><thea
   <tbody>${rows.slice(0, ROWS).map(it => html`<tr><td><a data-row href=${link(it.name)}>${it.name}</a></td><td class="num">${exact(it.count)}</td><td class="num">${duration(it.total)}</td>
     <td class="num">${duration(it.longest)}</td><td class="num dim wide">${moment(it.last)}</td></tr>`)}</tbody></table>${rows.length > ROWS ? html`<p class="faint">and ${exact(rows.length - ROWS)} more</p>` : nothing}</section>`;
 
+/** The median, the 99th percentile and the maximum of the known values. @param {(number | null)[]} values */
+export function percentiles(values) {
+  const known = values.filter(value => value != null).sort((a, b) => a - b);
+  return [0.5, 0.99, 1].map(share => known[Math.ceil(share * known.length) - 1]);
+}
+
+/** @type {[string, string, (value: number) => string][]} */
+const MEASURES = [['recordsIn', 'Records written per second', short], ['bytesIn', 'Written per second', bytes], ['bytesOut', 'Read per second', bytes], ['produceP99Ms', 'Produce latency, p99', duration]];
+
+/** @param {any} series */
+const throughput = series => html`<section><div class="head"><h2>Throughput since ${moment(series.from)}</h2><span class="right note wide">averages of 10 s; the console keeps one hour</span></div>
+  <table><thead><tr><th><span class="hidden">Measure</span></th><th class="num">Median</th><th class="num">p99</th><th class="num">Maximum</th></tr></thead><tbody>${MEASURES.map(([name, text, format]) =>
+    html`<tr><td class="cut">${text}</td>${percentiles(series[name]).map(value => html`<td class="num">${format(value)}</td>`)}</tr>`)}</tbody></table></section>`;
+
 /** @returns {import('./state.js').Page} */
 export function reportPage() {
   let period = 'last 24 hours';
   const report = resource(async () => {
     const now = app.overview?.time ?? Date.now(), start = now - PERIODS[period];
-    const [{ entries, isComplete: hasBefore }, events] = await Promise.all([history(start - PERIODS[period]), call('/api/v1/raft/events').catch(() => [])]);
+    const [{ entries, isComplete: hasBefore }, events, series] = await Promise.all([
+      history(start - PERIODS[period]), call('/api/v1/raft/events').catch(() => []), call(`/api/v1/series?from=${start}`).catch(() => null),
+    ]);
     const isComplete = hasBefore || entries[0].time < start;
     return {
-      ...summarize(entries.filter(entry => entry.time >= start), now), isComplete, since: isComplete ? start : entries[0].time,
+      ...summarize(entries.filter(entry => entry.time >= start), now), series, isComplete, since: isComplete ? start : entries[0].time,
       before: hasBefore ? summarize(entries.filter(entry => entry.time < start), start) : null, elections: elections(events).filter(it => it.to / 1000 >= start),
     };
   });
@@ -97,6 +113,7 @@ export function reportPage() {
       return html`<section class="answer"><div class="acts"><select aria-label="Period" @change=${(/** @type {any} */ event) => { period = event.target.value; report.refresh(); }}>${Object.keys(PERIODS).map(name =>
           html`<option ?selected=${name === period}>${name}</option>`)}</select> <button @click=${() => print()}>Print</button></div>
           <h1>${data ? headline(data) : 'Report'}</h1><p>${data ? `Cluster ${app.overview?.clusterId ?? ''}, since ${moment(data.since)}${data.isComplete ? '' : '; there were too many changes before'}.` : error?.message ?? 'Reading the history…'}</p>${data ? html`<p>${comparison(data)}</p>` : nothing}</section>
+        ${data?.series?.recordsIn.length ? throughput(data.series) : nothing}
         ${data?.partitions.length ? table('Partitions without a leader', data.partitions, name => path`/topics/${name.slice(0, name.lastIndexOf(':'))}`) : nothing}
         ${data?.brokers.length ? table('Brokers that were OFFLINE', data.brokers, name => `/brokers/${name.slice(7)}`) : nothing}
         ${data?.elections.length ? html`<section><h2>Elections</h2>${eventTable(data.elections.slice(0, ROWS).map(electionEvent))}</section>` : nothing}

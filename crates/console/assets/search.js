@@ -9,6 +9,9 @@ const PAUSE_MS = 20;
 /** The search stops after this number of matches. */
 export const MATCHES_MAX = 100;
 
+/** The parameter for a search text: a condition such as `value.total>100`, or a part of the value. @param {string} text @returns {Record<string, string>} */
+export const filterOf = text => (/^(key|value|header)(\.[^=!<>]+)? *(!=|[=<>])/.test(text) ? { where: text } : { contains: text });
+
 /** The partition that Kafka's producers choose for a key. @param {Uint8Array} key @param {number} partitions */
 export function partitionOfKey(key, partitions) {
   const m = 0x5bd1e995, tail = key.length & 3, body = key.length - tail;
@@ -27,8 +30,8 @@ export function partitionOfKey(key, partitions) {
 /** @typedef {{scanned: number, total: number, matches: any[], partitions: number[], isComplete: boolean}} Progress */
 
 /**
- * Finds the newest records with a key, or with a text in their value. Reports the progress after
- * each step.
+ * Finds the newest records with a key, a text in their value, or a condition. Reports the progress
+ * after each step.
  * @param {{topic: string, partitions: number[], key: string, text: string, signal: AbortSignal, report: (progress: Progress) => void}} request
  */
 export async function search({ topic, partitions, key, text, signal, report }) {
@@ -53,7 +56,7 @@ export async function search({ topic, partitions, key, text, signal, report }) {
     if (!part) return progress(true);
     const begin = Math.max(part.start, part.end - STEP);
     for (let next = begin; next < part.end;) {
-      const page = await get(part.id, String(next), STEP, { key, contains: text });
+      const page = await get(part.id, String(next), STEP, { key, ...filterOf(text) });
       matches.push(...page.records.filter((/** @type {any} */ record) => record.offset < part.end));
       // Without progress, the rest was deleted in the meantime.
       if (page.nextOffset <= next) break;

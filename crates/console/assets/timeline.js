@@ -47,11 +47,11 @@ export const eventTable = (events, selected) => html`<table class="history"><the
 /** A table of changes of the metadata. @param {Entry[]} entries */
 export const changes = entries => eventTable(metadataEvents(entries));
 
-/** Asks for a moment, and opens it. */
-export const momentForm = () => html`<form class="moment" @submit=${(/** @type {any} */ event) => {
+/** Asks for a moment, and opens a page at that time. */
+export const momentForm = (path = '/timeline') => html`<form class="moment" @submit=${(/** @type {any} */ event) => {
   event.preventDefault();
   const time = parseMoment(event.target.elements.at.value, app.overview?.time ?? Date.now());
-  if (time) return app.go(`/timeline?at=${time}`);
+  if (time) return app.go(`${path}?at=${time}`);
   app.notice = 'Enter a time, such as 12:03 or 2026-12-01 12:03.';
   app.update();
 }}><label>What happened at <input name="at" placeholder="12:03" autocomplete="off" required></label><button>Show</button></form>`;

@@ -24,6 +24,19 @@ function stateOf({ leader, isr, replicas, reassignment }) {
   return missing.length ? { state: /** @type {const} */ ('warn'), text: `not in sync: ${missing.join(', ')}` } : { state: /** @type {const} */ ('ok'), text: 'in sync' };
 }
 
+/** The numbers of partitions without a leader, and with missing replicas. @param {any[]} partitions */
+export function defects(partitions) {
+  const [offline, lacking] = ['bad', 'warn'].map(state => partitions.filter(it => stateOf(it).state === state).length);
+  return { offline, lacking };
+}
+
+/** @param {any[]} partitions @param {string} [search] The query of the links. */
+export const partitionTable = (partitions, search = '') => html`<table><thead><tr><th>Partition</th><th>Leader</th><th>Replicas</th><th>State</th><th class="num wide">Leader epoch</th></tr></thead>
+  <tbody>${partitions.slice(0, PARTITIONS_MAX).map(it => {
+    const { state, text } = stateOf(it);
+    return html`<tr><td>${it.id}</td><td>${it.leader == null ? '–' : html`<a href=${`/brokers/${it.leader}${search}`}>${it.leader}</a>`}</td><td class="dim">${it.replicas.join(', ')}</td><td><span class="say">${mark(state)}${text}</span></td><td class="num dim wide">${it.leaderEpoch}</td></tr>`;
+  })}</tbody></table>${partitions.length > PARTITIONS_MAX ? html`<p class="faint">and ${exact(partitions.length - PARTITIONS_MAX)} more</p>` : nothing}`;
+
 /** @param {string} name @param {URLSearchParams} search @returns {import('./state.js').Page} */
 export function topicPage(name, search) {
   const url = path`/api/v1/metadata/topics/${name}`;
@@ -36,11 +49,7 @@ export function topicPage(name, search) {
   const list = records(name, search);
   let isStarted = false, readersDue = 0;
 
-  const partitions = () => html`<table><thead><tr><th>Partition</th><th>Leader</th><th>Replicas</th><th>State</th><th class="num wide">Leader epoch</th></tr></thead>
-    <tbody>${topic.data.partitions.slice(0, PARTITIONS_MAX).map((/** @type {any} */ it) => {
-      const { state, text } = stateOf(it);
-      return html`<tr><td>${it.id}</td><td>${it.leader == null ? '–' : html`<a href=${`/brokers/${it.leader}`}>${it.leader}</a>`}</td><td class="dim">${it.replicas.join(', ')}</td><td><span class="say">${mark(state)}${text}</span></td><td class="num dim wide">${it.leaderEpoch}</td></tr>`;
-    })}</tbody></table>${topic.data.partitions.length > PARTITIONS_MAX ? html`<p class="faint">and ${exact(topic.data.partitions.length - PARTITIONS_MAX)} more</p>` : nothing}
+  const partitions = () => html`${partitionTable(topic.data.partitions)}
     <p><button @click=${() => start(addPartitions(name, topic.data.partitions.length))}>Add partitions…</button></p>`;
   const producers = () => {
     if (!writers.data) return html`<p class="dim">${writers.error?.message ?? 'Loading…'}</p>`;
@@ -89,7 +98,7 @@ export function topicPage(name, search) {
     view() {
       const { data, error } = topic;
       if (!data) return html`<section class="answer"><h1>${name}</h1><p role="status">${error?.message ?? 'Loading…'}</p></section>`;
-      const [offline, lacking] = ['bad', 'warn'].map(state => data.partitions.filter((/** @type {any} */ it) => stateOf(it).state === state).length);
+      const { offline, lacking } = defects(data.partitions);
       return html`<section class="answer"><div class="acts"><button @click=${() => start(produce(name))}>Produce a record…</button></div><h1>${headline()}</h1>
           <p>${row.data?.recordsIn ? `${count(data.partitions.length, 'partition')}, replication` : 'Replication'} factor ${data.replicationFactor}${row.data?.sizeBytes ? `, ${bytes(row.data.sizeBytes)}` : ''}.${offline ? html` <span class="t-bad">${count(offline, 'partition')} without a leader.</span>` : nothing}${
             lacking ? html` <span class="t-warn">Replicas are missing in ${count(lacking, 'partition')}.</span>` : nothing}</p>

@@ -19,7 +19,7 @@ use runtime::{
 };
 use sha2::{Digest as _, Sha256};
 
-use crate::Console;
+use crate::{Console, bundle::bundle};
 
 /// The page that loads all others.
 const PAGE: &str = "index.html";
@@ -27,23 +27,22 @@ const PAGE: &str = "index.html";
 /// The text in [`PAGE`] that is replaced with the path of the assets.
 const ASSETS_PATH: &str = "{assets}";
 
-/// The text in [`PAGE`] that is replaced with links to all scripts. Browsers then load them at the
-/// same time. Otherwise, they find each one only in the scripts that import it.
-const PRELOADS: &str = "{preloads}";
+/// The script that [`PAGE`] loads. Browsers receive it together with all that it imports.
+const MAIN_SCRIPT: &str = "app.js";
 
 /// Number of bytes of the hash in paths.
 const HASH_BYTES: usize = 8;
 
 macro_rules! embed {
     ($($name:literal)*) => {
-        &[$(($name, include_bytes!(concat!("../assets/", $name)).as_slice()),)*]
+        &[$(($name, include_str!(concat!("../assets/", $name))),)*]
     };
 }
 
 /// All files by their names.
-const FILES: &[(&str, &[u8])] = embed![
+const FILES: &[(&str, &str)] = embed![
     "index.html" "console.css" "icon.svg" "app.js" "actions.js" "api.js" "brokers.js" "charts.js"
-    "clients.js" "connections.js" "dialog.js" "drills.js" "elections.js" "events.js" "failover.js"
+    "clients.js" "connections.js" "dialog.js" "drills.js" "earlier.js" "elections.js" "events.js" "failover.js"
     "format.js" "frame.js" "group.js" "groups.js" "jobs.js" "keys.js" "lists.js" "live.js" "login.js"
     "logs.js" "overview.js" "palette.js" "past.js" "problems.js" "quorum.js" "readers.js" "records.js"
     "report.js" "search.js" "start.js" "state.js" "throughput.js" "timeline.js" "topic.js" "topics.js"
@@ -55,7 +54,7 @@ const FILES: &[(&str, &[u8])] = embed![
 pub(crate) struct Assets {
     embedded: BTreeMap<&'static str, Asset>,
     hash: String,
-    /// Replaces the embedded files, for development.
+    /// Replaces the embedded files, for development. Browsers then load each module on its own.
     directory: Option<PathBuf>,
 }
 
@@ -75,62 +74,39 @@ impl Assets {
         }
         let hash: String =
             hash.finalize().iter().take(HASH_BYTES).map(|byte| format!("{byte:02x}")).collect();
-        let embedded = FILES.iter().map(|(name, content)| (*name, Asset::new(name, content))).collect();
+        let script = bundle(MAIN_SCRIPT, FILES).expect("a test joins the same files");
+        let others = FILES.iter().filter(|(name, _)| !name.ends_with(".js"));
+        let others =
+            others.map(|(name, content)| (*name, Asset::new(Bytes::from_static(content.as_bytes()))));
+        let embedded = others.chain([(MAIN_SCRIPT, Asset::new(script.into()))]).collect();
         Self { embedded, hash, directory }
     }
 
     /// Returns a file. `None` if no file has this name.
     async fn read(&self, name: &str) -> Option<Bytes> {
+        let Some(directory) = &self.directory else {
+            return self.embedded.get(name).map(|asset| asset.plain.clone());
+        };
         // Only known names reach the file system.
-        let (known, asset) = self.embedded.get_key_value(name)?;
-        match &self.directory {
-            None => Some(asset.plain.clone()),
-            Some(directory) => {
-                let path = directory.join(known);
-                blocking::run(move || fs::read(path)).await.ok().map(Bytes::from)
-            }
-        }
+        let (known, _) = FILES.iter().find(|(known, _)| *known == name)?;
+        let path = directory.join(known);
+        blocking::run(move || fs::read(path)).await.ok().map(Bytes::from)
     }
 
     /// Returns the page for all paths.
     pub(crate) async fn page(&self) -> Response {
         let page = self.read(PAGE).await.unwrap_or_default();
-        let scripts = FILES.iter().map(|(name, _)| name).filter(|name| name.ends_with(".js"));
-        let preloads: String = scripts
-            .map(|name| format!("<link rel=\"modulepreload\" href=\"{ASSETS_PATH}/{name}\">\n"))
-            .collect();
-        let page = String::from_utf8_lossy(&page).replace(PRELOADS, &preloads);
-        let page = page.replace(ASSETS_PATH, &format!("/assets/{}", self.hash));
+        let page = String::from_utf8_lossy(&page).replace(ASSETS_PATH, &format!("/assets/{}", self.hash));
         ([(header::CACHE_CONTROL, "no-cache")], Html(page)).into_response()
     }
 }
 
 impl Asset {
-    fn new(name: &str, content: &'static [u8]) -> Self {
-        let plain = if name.ends_with(".js") {
-            Bytes::from(without_doc_comments(&String::from_utf8_lossy(content)))
-        } else {
-            Bytes::from_static(content)
-        };
+    fn new(plain: Bytes) -> Self {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
         let compressed = encoder.write_all(&plain).and_then(|()| encoder.finish());
         Self { plain, compressed: compressed.expect("writing to a vector cannot fail").into() }
     }
-}
-
-/// Removes the descriptions and types of a script, which are a seventh of its compressed size.
-/// Lines keep their numbers. Strings in scripts must not contain the start of such a comment.
-fn without_doc_comments(script: &str) -> String {
-    let mut code = String::with_capacity(script.len());
-    let mut rest = script;
-    while let Some((before, after)) = rest.split_once("/**")
-        && let Some((comment, after)) = after.split_once("*/")
-    {
-        code.push_str(before);
-        code.extend(comment.matches('\n'));
-        rest = after;
-    }
-    code + rest
 }
 
 /// `GET /assets/{hash}/{name}`
@@ -189,19 +165,13 @@ mod tests {
         let size: usize = assets.embedded.values().map(|asset| asset.compressed.len()).sum();
         assert!(size <= COMPRESSED_BYTES_MAX, "{size} bytes");
         for (name, content) in FILES {
-            let lines = String::from_utf8_lossy(content).lines().count();
+            let lines = content.lines().count();
             assert!(lines <= LINES_MAX, "{name} has {lines} lines");
         }
     }
 
     #[test]
-    fn browsers_receive_no_doc_comments_but_the_same_lines() {
-        let script = "/**\n * Text.\n */\nconst f = (/** @type {number} */ x) => x ** 2; // why\n";
-        assert_eq!(without_doc_comments(script), "\n\n\nconst f = ( x) => x ** 2; // why\n");
-    }
-
-    #[test]
-    fn all_files_are_embedded_and_imports_exist() {
+    fn all_files_are_embedded() {
         let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/assets");
         let mut names: Vec<String> = fs::read_dir(directory)
             .unwrap()
@@ -212,13 +182,6 @@ mod tests {
         let mut embedded: Vec<&str> = FILES.iter().map(|(name, _)| *name).collect();
         embedded.sort_unstable();
         assert_eq!(names, embedded);
-        for (name, content) in FILES.iter().filter(|(name, _)| name.ends_with(".js")) {
-            let text = String::from_utf8_lossy(content);
-            for import in text.lines().filter_map(|line| line.split_once(" from './")) {
-                let file = import.1.trim_end_matches("';");
-                assert!(embedded.contains(&file), "{name} imports {file}");
-            }
-        }
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@
 
 use std::{
     path::PathBuf,
+    pin::pin,
     process::Stdio,
     sync::{Arc, Mutex, PoisonError},
 };
@@ -17,16 +18,21 @@ use axum::{
 };
 use futures_util::future::join;
 use http_api::{ErrorCode, Problem};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use runtime::{
     TaskKind, Tasks, clock,
-    http::{JsonBody, NoQueryParams, ProblemResponse},
+    http::{JsonBody, NoQueryParams, PathParams, ProblemResponse},
     parent::PARENT_PID_VAR,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader},
-    process::{ChildStderr, ChildStdout, Command},
+    process::{Child, ChildStderr, ChildStdout, Command},
+    sync::Notify,
 };
 
 use crate::Console;
@@ -70,7 +76,7 @@ pub(crate) struct Drills {
 }
 
 /// A drill that was started here.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DrillRun {
     id: usize,
@@ -83,9 +89,16 @@ pub(crate) struct DrillRun {
     ended_at: Option<u64>,
     /// The progress messages of the command.
     messages: Vec<String>,
+    /// The records around the latest fault, until there is a report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outage: Option<Value>,
     /// The report of the command. `None` if it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     report: Option<Value>,
+    /// Whether a user has requested its end.
+    is_stopped: bool,
+    #[serde(skip)]
+    stop: Arc<Notify>,
 }
 
 /// The response of `GET /api/v1/drills`.
@@ -128,6 +141,16 @@ pub(crate) async fn start(
     Ok((StatusCode::CREATED, Json(run)).into_response())
 }
 
+/// `DELETE /api/v1/drills/{id}`: interrupts a drill. It starts all processes again before it ends.
+pub(crate) async fn stop(
+    State(console): State<Arc<Console>>,
+    PathParams(id): PathParams<usize>,
+    _: NoQueryParams,
+) -> Result<Json<DrillRun>, ProblemResponse> {
+    console.check_change(&Method::DELETE)?;
+    Ok(Json(console.drills.stop(id)?))
+}
+
 impl Drills {
     pub(crate) fn new(program: Option<DrillProgram>, tasks: Tasks) -> Self {
         Self { program, tasks, runs: Arc::default() }
@@ -151,16 +174,29 @@ impl Drills {
         }
         let command = program.command(&drill, times);
         let id = runs.last().map_or(1, |last| last.id + 1);
-        let (started_at, messages) = (clock::unix_ms(), Vec::new());
-        let run = DrillRun { id, drill, times, started_at, ended_at: None, messages, report: None };
+        let run = DrillRun { id, drill, times, started_at: clock::unix_ms(), ..DrillRun::default() };
         runs.push(run.clone());
         if runs.len() > RUNS_MAX {
             runs.remove(0);
         }
         drop(runs);
-        let runs = Arc::clone(&self.runs);
-        self.tasks.spawn(TaskKind::Background, "console.drill", move |_| execute(command, runs));
+        let (runs, stop) = (Arc::clone(&self.runs), Arc::clone(&run.stop));
+        self.tasks.spawn(TaskKind::Background, "console.drill", move |_| execute(command, runs, stop));
         Ok(run)
+    }
+
+    /// Requests the end of a run, unless it has ended.
+    fn stop(&self, id: usize) -> Result<DrillRun, Problem> {
+        let mut runs = self.runs.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(run) = runs.iter_mut().find(|run| run.id == id) else {
+            let detail = format!("there is no drill with the id {id}; `GET /api/v1/drills` lists all");
+            return Err(Problem::new(ErrorCode::NotFound, detail));
+        };
+        if run.ended_at.is_none() {
+            run.is_stopped = true;
+            run.stop.notify_one();
+        }
+        Ok(run.clone())
     }
 }
 
@@ -181,15 +217,18 @@ impl DrillProgram {
 }
 
 /// Runs the command, and adds its output to the last run.
-async fn execute(mut command: Command, runs: Arc<Mutex<Vec<DrillRun>>>) {
+async fn execute(mut command: Command, runs: Arc<Mutex<Vec<DrillRun>>>, stop: Arc<Notify>) {
     let change = |change: &dyn Fn(&mut DrillRun)| {
         if let Some(run) = runs.lock().unwrap_or_else(PoisonError::into_inner).last_mut() {
             change(run);
         }
     };
     let add_message = |message: String| {
+        let outage = serde_json::from_str(&message).ok().filter(Value::is_object);
         change(&|run| {
-            if run.messages.len() < MESSAGES_MAX {
+            if outage.is_some() {
+                run.outage.clone_from(&outage);
+            } else if run.messages.len() < MESSAGES_MAX {
                 run.messages.push(message.clone());
             }
         });
@@ -199,14 +238,29 @@ async fn execute(mut command: Command, runs: Arc<Mutex<Vec<DrillRun>>>) {
         Err(error) => add_message(format!("the drill cannot be started: {error}")),
         Ok(mut child) => {
             let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-            let ((), text) = join(read_messages(stderr, &add_message), read_report(stdout)).await;
+            let mut output = pin!(join(read_messages(stderr, &add_message), read_report(stdout)));
+            let ((), text) = tokio::select! {
+                output = &mut output => output,
+                () = stop.notified() => {
+                    // Only once, because a second signal would interrupt the repair of the cluster.
+                    terminate(&child);
+                    output.await
+                }
+            };
             report = serde_json::from_slice(&text).ok();
             if let Err(error) = child.wait().await {
                 add_message(format!("the end of the drill is unknown: {error}"));
             }
         }
     }
-    change(&|run| (run.ended_at, run.report) = (Some(clock::unix_ms()), report.clone()));
+    change(&|run| (run.ended_at, run.outage, run.report) = (Some(clock::unix_ms()), None, report.clone()));
+}
+
+fn terminate(child: &Child) {
+    if let Some(id) = child.id().and_then(|id| i32::try_from(id).ok()) {
+        // The process may have ended already.
+        let _ = kill(Pid::from_raw(id), Signal::SIGTERM);
+    }
 }
 
 async fn read_messages(stderr: Option<ChildStderr>, add: &impl Fn(String)) {
@@ -249,23 +303,16 @@ mod tests {
         let first = drills.start(request("kill-broker", 1)).unwrap();
         assert_eq!((first.id, first.ended_at), (1, None));
         assert_eq!(drills.start(request("kill-broker", 1)).unwrap_err().code, ErrorCode::DrillRunning);
+        assert_eq!(drills.stop(2).unwrap_err().code, ErrorCode::NotFound);
+        assert!(drills.stop(1).unwrap().is_stopped);
         assert_eq!(Drills::new(None, Tasks::new()).start(request("a", 1)).unwrap_err().status, 400);
     }
 
     #[tokio::test]
     async fn a_failed_command_ends_without_a_report() {
         let program = drills("kill-broker").program.unwrap();
-        let run = DrillRun {
-            id: 1,
-            drill: "kill-broker".to_owned(),
-            times: 1,
-            started_at: 0,
-            ended_at: None,
-            messages: Vec::new(),
-            report: None,
-        };
-        let runs = Arc::new(Mutex::new(vec![run]));
-        execute(program.command("kill-broker", 1), Arc::clone(&runs)).await;
+        let runs = Arc::new(Mutex::new(vec![DrillRun::default()]));
+        execute(program.command("kill-broker", 1), Arc::clone(&runs), Arc::default()).await;
         let run = runs.lock().unwrap().remove(0);
         assert!(run.ended_at.is_some() && run.report.is_none());
         assert!(!run.messages.is_empty(), "the error of the command");

@@ -13,10 +13,11 @@
 //! | `live`, `overview_api`, `lists` | return it to the pages |
 //! | `elections` | combines the elections that all metadata nodes have observed |
 //! | `drills`, `logs` | run drills on the cluster of `dmq up`, and show the logs of all processes |
-//! | `assets` | scripts and styles, which are part of the program |
+//! | `assets`, `bundle` | scripts and styles, which are part of the program |
 //! | [`ClusterWatch`] | the same state for programs without a browser |
 
 mod assets;
+mod bundle;
 mod console;
 mod drills;
 mod elections;

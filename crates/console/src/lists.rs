@@ -143,7 +143,15 @@ pub(crate) async fn find(
 
 impl ListQuery {
     fn matches(&self, name: &str) -> bool {
-        self.filter.is_empty() || name.to_lowercase().contains(&self.filter.to_lowercase())
+        let filter = self.filter.as_bytes();
+        if filter.is_empty() {
+            return true;
+        }
+        // The names of topics are ASCII, so 100,000 of them need no allocation.
+        if name.is_ascii() {
+            return name.as_bytes().windows(filter.len()).any(|part| part.eq_ignore_ascii_case(filter));
+        }
+        name.to_lowercase().contains(&self.filter.to_lowercase())
     }
 
     /// Selects the rows of a page. Rows with equal values are sorted by their names.
@@ -154,13 +162,20 @@ impl ListQuery {
         compare: impl Fn(Column, &T, &T) -> Ordering,
     ) -> Page<T> {
         let mut rows: Vec<&T> = all.iter().filter(|row| self.matches(name(row))).collect();
-        rows.sort_by(|a, b| {
+        let order = |a: &&T, b: &&T| {
             let order = compare(self.sort, a, b);
             let order = if self.descending { order.reverse() } else { order };
             order.then_with(|| name(a).cmp(name(b)))
-        });
-        let limit = self.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX);
-        Page { total: rows.len(), rows: rows.into_iter().skip(self.offset).take(limit).cloned().collect() }
+        };
+        let total = rows.len();
+        let end = self.offset.saturating_add(self.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX));
+        // The rows after the page need no order.
+        if end < total {
+            rows.select_nth_unstable_by(end, order);
+            rows.truncate(end);
+        }
+        rows.sort_unstable_by(order);
+        Page { total, rows: rows.into_iter().skip(self.offset).cloned().collect() }
     }
 }
 

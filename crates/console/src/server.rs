@@ -8,7 +8,7 @@ use axum::{
     http::{HeaderName, HeaderValue, Method, StatusCode, header},
     middleware::{self, Next},
     response::{IntoResponse as _, Response},
-    routing::get,
+    routing::{delete, get},
 };
 use http_api::{ErrorCode, paths};
 use runtime::{
@@ -52,6 +52,7 @@ pub(crate) fn router(console: Arc<Console>) -> Router {
         .route("/api/v1/lists/replicas", get(lists::replicas))
         .route("/api/v1/find", get(lists::find))
         .route("/api/v1/drills", get(drills::list).post(drills::start))
+        .route("/api/v1/drills/{id}", delete(drills::stop))
         .route("/api/v1/logs", get(logs::list))
         .route("/assets/{hash}/{name}", get(assets::get))
         .fallback(serve_other)

@@ -166,7 +166,7 @@ async fn all_paths_have_the_same_page_with_its_restrictions() {
     assert_eq!(console.get("/unknown").await.status, StatusCode::NOT_FOUND);
 
     let text = String::from_utf8(page.body.to_vec()).unwrap();
-    assert!(text.contains("<link rel=\"modulepreload\" href=\"/assets/") && !text.contains('{'), "{text}");
+    assert!(!text.contains('{'), "{text}");
     let script = text.split('"').find(|part| part.ends_with("/app.js")).unwrap();
     let plain = console.get(script).await;
     assert_eq!(plain.header("content-type"), Some("text/javascript; charset=utf-8"));

@@ -114,7 +114,7 @@ export function install() {
       return { currentNode: root, nextNode() { const { value } = nodes.next(); if (value) this.currentNode = value; return value ?? null; } };
     },
   };
-  Object.assign(globalThis, { document, location: { host: 'localhost:8080', origin: 'http://localhost:8080' } });
+  Object.assign(globalThis, { document, location: { pathname: '/', host: 'localhost:8080', origin: 'http://localhost:8080' } });
   return new FakeElement('div');
 }
 

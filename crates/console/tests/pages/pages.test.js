@@ -9,7 +9,7 @@ const { render } = await import('../../assets/view.js');
 const { app, resource } = await import('../../assets/state.js');
 const { ApiError } = await import('../../assets/api.js');
 const { frame } = await import('../../assets/frame.js');
-const pages = Object.assign({}, ...await Promise.all(['overview', 'topics', 'topic', 'groups', 'group', 'brokers', 'quorum', 'timeline', 'past', 'drills', 'logs', 'connections', 'jobs', 'keys', 'report'].map(name => import(`../../assets/${name}.js`))));
+const pages = Object.assign({}, ...await Promise.all(['overview', 'topics', 'topic', 'groups', 'group', 'brokers', 'quorum', 'timeline', 'past', 'earlier', 'drills', 'logs', 'connections', 'jobs', 'keys', 'report'].map(name => import(`../../assets/${name}.js`))));
 
 /** The requests of the current test. */
 let requests = [];
@@ -107,13 +107,41 @@ test('lists, brokers, quorum and timeline are shown', async () => {
     [pages.jobsPage(), ['2 dead jobs in 2 queues.', 'mail 3020 7']],
     [pages.queuePage('mail', search('state=dead')), ['mail has 3 waiting jobs.', '7 done and 2 failed in the last minute.', 'Dead2', 'j1no disk space10 of 10', '{"to":"bob"}', 'Run again…']],
     [pages.keysPage(), ['3 keys', 'Revision 48,200.', '2 KB of at most 256 MB, and 1 session', 'visits41', 'Add…', 'app/db', '{"host":"db1"}', 'until its session ends']],
-    [pages.reportPage(), ['The controller changed once, which delayed metadata changes by up to 14.6 ms.', 'In the period before, 0 brokers went offline', 'Changes by people', 'Settings of orders changed', 'Brokers that were OFFLINE']],
+    [pages.reportPage(), ['Records written per second244', 'Produce latency, p994 ms4 ms4 ms', 'The controller changed once, which delayed metadata changes by up to 14.6 ms.', 'In the period before, 0 brokers went offline', 'Changes by people', 'Settings of orders changed', 'Brokers that were OFFLINE']],
     [pages.logsPage(search('')), ['broker-101', 'WARN', 'broker: slow disk', 'Processes without a response: broker-102']],
     [pages.timelinePage(), ['Broker 103 is OFFLINE', 'Broker 103 fell out of sync in partition orders:0', 'Controller 2 failed, node 1 took over', 'Group billing rebalanced', 'User:alice at 10.0.4.17']],
   ]) {
     const text = await show(page);
     for (const part of parts) assert.ok(text.includes(part), `${part} is missing in ${text}`);
   }
+});
+
+test('topics, groups and brokers are shown at an earlier time, which links keep', async () => {
+  const at = overview.time - 1000;
+  for (const [section, name, parts] of [
+    ['topics', undefined, [', 1 partition had no leader.', 'orders']],
+    ['topics', 'orders', ['orders had 1 partition, and 1 partition had no leader.', 'used the settings of the brokers']],
+    ['topics', 'later', ['there was no topic later.']],
+    ['brokers', undefined, ['1 of 2 brokers were online.']],
+    ['brokers', '102', ['broker 102 was OFFLINE.']],
+    ['groups', undefined, ['the highest lag was 4.0 s, in billing.']],
+    ['groups', 'billing', ['billing was 4.0 s behind.']],
+  ]) {
+    const text = await show(pages.earlierPage(section, name, at));
+    for (const part of parts) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  }
+  const links = [...root.elements()].map(element => element.getAttribute('href'));
+  for (const link of [`/topics?at=${at}`, `/logs?until=${at}`, '/groups/billing']) assert.ok(links.includes(link), link);
+  assert.ok((await show(pages.earlierPage('groups', 'billing', at + 600_000))).includes('the lag of billing was not recorded.'));
+});
+
+test('a running drill shows the outage so far', async t => {
+  const [, { runs }] = responses.find(([path]) => path === '/api/v1/drills');
+  const failover = { fromMs: -50, toMs: 900, partitions: [{ partition: 0, isAffected: true, longestMs: 2, records: [[-20, -18]] }] };
+  runs.unshift({ id: 3, drill: 'pause-partition-leader', times: 1, startedAt: overview.time, messages: [], outage: { outageMs: 400, isOver: false, failover } });
+  t.after(() => runs.shift());
+  const text = await show(pages.drillsPage());
+  for (const part of ['Producers have been waiting for 0.4 s.', 'Stop drill', 'Longest wait0 0.4 s']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
 });
 
 test('a redrive begins with a dry run', async () => {
