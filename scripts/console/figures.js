@@ -15,12 +15,13 @@ const { gzipSync } = require('node:zlib');
 const { chromium } = require('playwright-core');
 
 const { CLUSTER_DIR, DMQ } = process.env;
-const ASSETS = `${__dirname}/../../crates/console/assets`;
-const DEADLINE_MS = 600_000;
+const DEADLINE_MS = 60_000;
 /** The number of repetitions of short measurements. */
 const TIMES = 11;
+const KILLS = 3;
 const TOPICS = Number(process.env.TOPICS || 500);
 const PARTITIONS_PER_TOPIC = 100;
+const SIMULATED_TOPICS = 100_000;
 /** The console reads the cluster less often after 15 s without an open page. */
 const UNUSED_MS = 16_000;
 const CPU_PERIOD_MS = 20_000;
@@ -35,6 +36,12 @@ function report(name, value, limit, unit) {
   const isMet = value <= limit;
   hasFailed ||= !isMet;
   console.log(`${name.padEnd(52)}${value.toFixed(value < 10 ? 2 : 0).padStart(7)} ${unit.padEnd(4)}limit ${limit} ${unit}${isMet ? '' : ' EXCEEDED'}`);
+}
+
+/** Ends the program. Open connections and timers would keep it running. */
+function fail(error) {
+  console.error(error);
+  process.exit(1);
 }
 
 const median = values => [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)];
@@ -60,7 +67,7 @@ async function until(what, attempt, pauseMs) {
 
 async function call(path, body) {
   const options = body && { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  const response = await fetch(url + path, options);
+  const response = await fetch(url + path, { ...options, signal: AbortSignal.timeout(DEADLINE_MS) });
   if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
   return response.json();
 }
@@ -75,7 +82,7 @@ async function start() {
   const env = { ...process.env, DMQ_CONSOLE_PORT: String(port) };
   const script = spawn(`${__dirname}/../bench/our-cluster.sh`, ['start', CLUSTER_DIR], { env, stdio: ['ignore', 'pipe', 'inherit'] });
   script.once('exit', status => {
-    if (status !== 0) throw new Error(`the cluster did not start: exit code ${status}`);
+    if (status !== 0) fail(new Error(`the cluster did not start: exit code ${status}`));
   });
   const bootstrap = text(script.stdout);
   // Before `dmq up` listens, the connection is refused.
@@ -95,33 +102,58 @@ async function sizeOf(path) {
 
 async function assetBytes() {
   const page = await (await fetch(url)).text();
-  const [directory] = /\/assets\/\w+/.exec(page);
-  const names = fs.readdirSync(ASSETS).filter(name => name !== 'index.html' && !name.endsWith('.d.ts'));
-  const sizes = await Promise.all(names.map(name => sizeOf(`${directory}/${name}`)));
+  // The script contains all modules.
+  const sizes = await Promise.all(page.match(/\/assets\/[^"]+/g).map(sizeOf));
   return sizes.reduce((sum, size) => sum + size, gzipSync(page).length);
 }
 
-/** Runs in the page. Notes the time at which an element for `selector` is drawn. */
+/** Runs in the page. `drawn` becomes the time at which an element for `selector` is drawn. */
 function noteTime(selector) {
-  const observer = new MutationObserver(() => {
-    if (!document.querySelector(selector)) return;
-    observer.disconnect();
-    requestAnimationFrame(() => setTimeout(() => { globalThis.drawnAt = performance.now(); }));
+  globalThis.drawn = new Promise(resolve => {
+    const observer = new MutationObserver(() => {
+      if (!document.querySelector(selector)) return;
+      observer.disconnect();
+      requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
+    });
+    observer.observe(document, { childList: true, subtree: true });
   });
-  observer.observe(document, { childList: true, subtree: true });
 }
 
-/** The median time from a navigation with an empty cache until `selector` is drawn, in ms. */
-async function renderTime(browser, path, selector) {
+/** Waits until the processes of the browser have finished their work. */
+async function settle(browser) {
+  const session = await browser.newBrowserCDPSession();
+  const cpu = async () => (await session.send('SystemInfo.getProcessInfo')).processInfo.reduce((sum, it) => sum + it.cpuTime, 0);
+  await until('the start of the browser', async () => {
+    const before = await cpu();
+    await sleep(200);
+    return await cpu() - before < 0.015;
+  }, 0);
+  await session.detach();
+}
+
+/**
+ * The median time from a navigation in a new tab with an empty cache until `selector` is drawn, in ms.
+ *
+ * The browser is idle before. With each window, Chromium loads pages for its own address bar, which
+ * would compete for the processors.
+ */
+async function renderTime(browser, address, selector) {
+  const window = await browser.newContext({ viewport: { width: 1440, height: 900 } });
+  await window.addInitScript(noteTime, selector);
+  // The first tab keeps the window open.
+  const control = await window.newCDPSession(await window.newPage());
   const times = [];
   for (let i = 0; i < TIMES; i++) {
-    const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
-    await page.addInitScript(noteTime, selector);
-    await page.goto(url + path);
-    const drawn = await page.waitForFunction(() => globalThis.drawnAt);
-    times.push(await drawn.jsonValue());
+    await control.send('Network.clearBrowserCache');
+    const page = await window.newPage();
+    await settle(browser);
+    await page.goto(address, { waitUntil: 'commit' });
+    // Playwright's own waiting would run its scripts in the page during the measurement.
+    times.push(await Promise.race([page.evaluate('drawn'), sleep(DEADLINE_MS, NaN, { ref: false })]));
+    if (Number.isNaN(times.at(-1))) throw new Error(`${address} did not show \`${selector}\``);
     await page.close();
   }
+  await window.close();
   return median(times);
 }
 
@@ -143,10 +175,64 @@ async function updateTime(browser) {
   return Math.max(...times);
 }
 
+const members = () => JSON.parse(fs.readFileSync(`${CLUSTER_DIR}/data/cluster.json`, 'utf8')).members;
+
+/** The longest time from the end of the controller until the page of the quorum names its failure. */
+async function failoverTime(browser) {
+  const page = await browser.newPage();
+  await page.goto(`${url}/quorum`);
+  const times = [];
+  for (let i = 0; i < KILLS; i++) {
+    // `dmq up` restarts the node.
+    await page.getByText('3 of 3 metadata nodes respond').first().waitFor();
+    const { nodeId } = await until('a quorum of three nodes', async () => {
+      const { nodes } = await call('/api/v1/overview');
+      return nodes.every(node => !node.error && node.term === nodes[0].term) && nodes.find(node => node.state === 'LEADER');
+    }, 50);
+    const started = performance.now();
+    process.kill(members().find(member => member.name === `metadata-${nodeId}`).pid, 'SIGKILL');
+    const isVisible = id => new RegExp(`took over .*node ${id}\\b|[12] of 3 metadata nodes respond`).test(document.querySelector('main .answer').textContent);
+    await page.waitForFunction(isVisible, nodeId);
+    times.push(performance.now() - started);
+  }
+  await page.close();
+  return Math.max(...times);
+}
+
+/** Serves requests on a free port, and returns its URL. */
+async function serve(respond) {
+  const server = http.createServer(respond).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+/**
+ * Starts a second console, whose only metadata node is a proxy that adds topics to the metadata. Real
+ * ones would need a directory each. Returns the URL of the console.
+ */
+async function simulateTopics() {
+  const [image, status] = await Promise.all([call('/api/v1/metadata/cluster'), call('/api/v1/raft/status')]);
+  const example = image.topics.find(topic => topic.topicName === 'update-0');
+  const topics = Array.from({ length: SIMULATED_TOPICS }, (_, i) => ({ ...example, topicName: `topic-${String(i).padStart(6, '0')}` }));
+  const metadata = Buffer.from(JSON.stringify({ ...image, topics, totalPartitions: topics.length }));
+  const proxy = await serve(async ({ url: path, headers }, response) => {
+    if (path === '/api/v1/metadata/cluster') {
+      return headers['if-none-match'] ? response.writeHead(304).end() : response.writeHead(200, { etag: '"1"' }).end(metadata);
+    }
+    const alone = { ...status, members: status.members.filter(member => member.nodeId === status.nodeId) };
+    response.end(JSON.stringify(path === '/api/v1/raft/status' ? alone : await call(path)));
+  });
+  const port = await freePort(), address = `http://localhost:${port}`;
+  const child = spawn(DMQ, ['console', '--metadata', proxy, '--port', String(port)], { stdio: 'ignore' });
+  process.once('exit', () => child.kill());
+  const total = async () => (await (await fetch(`${address}/api/v1/overview`)).json()).topics.total;
+  await until('the first list of topics', async () => await total().catch(() => 0) === SIMULATED_TOPICS, 100);
+  return { address, stop: () => child.kill() };
+}
+
 /** The CPU time that all brokers have used, in ms. */
 function brokerCpu() {
-  const { members } = JSON.parse(fs.readFileSync(`${CLUSTER_DIR}/data/cluster.json`, 'utf8'));
-  const brokers = members.filter(member => member.name.startsWith('broker-'));
+  const brokers = members().filter(member => member.name.startsWith('broker-'));
   return brokers.reduce((sum, { pid }) => {
     // The name of the process can contain spaces. It ends with the last parenthesis.
     const fields = fs.readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1).split(' ');
@@ -199,18 +285,20 @@ async function main() {
   const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args });
   try {
     report('change of the cluster until it is visible', await updateTime(browser), 1000, 'ms');
-    report('first render of the overview', await renderTime(browser, '/', 'main table'), 100, 'ms');
+    const empty = await serve((_, response) => response.writeHead(200, { 'content-type': 'text/html' }).end('<!doctype html><h1>Text</h1>'));
+    console.log(`${'for comparison: first render of a page with one word'.padEnd(52)}${(await renderTime(browser, empty, 'h1')).toFixed(0).padStart(7)} ms`);
+    report('first render of the overview', await renderTime(browser, url, 'main table'), 100, 'ms');
+    report('killed controller until it is visible', await failoverTime(browser), 1000, 'ms');
+    const simulated = await simulateTopics();
+    report('topics page with 100,000 simulated topics', await renderTime(browser, `${simulated.address}/topics`, 'main tbody tr'), 200, 'ms');
+    simulated.stop();
     report('CPU time of a loaded broker for an open page', await brokerCost(browser, bootstrap), 1, '%');
     await createPartitions();
     const partitions = (TOPICS * PARTITIONS_PER_TOPIC).toLocaleString('en-US');
-    report(`topics page with ${partitions} partitions`, await renderTime(browser, '/topics', 'main tbody tr'), 200, 'ms');
+    report(`topics page with ${partitions} partitions`, await renderTime(browser, `${url}/topics`, 'main tbody tr'), 200, 'ms');
   } finally {
     await browser.close();
   }
-  process.exitCode = hasFailed ? 1 : 0;
 }
 
-main().catch(error => {
-  console.error(error);
-  process.exitCode = 1;
-});
+main().then(() => process.exit(hasFailed ? 1 : 0), fail);
