@@ -286,6 +286,9 @@ test('a drill has a verdict', async () => {
 });
 
 test('a running drill is drawn, and can be stopped', async () => {
+  // A failed drill keeps its records.
+  const topics = async () => (await call('/api/v1/metadata/topics')).map(it => it.topicName).filter(name => name.startsWith('drill-records-'));
+  const earlier = await topics();
   await page.goto('/drills');
   await row('kill-partition-leader').getByRole('button').click();
   await page.getByLabel('Repetitions').fill('100');
@@ -295,7 +298,7 @@ test('a running drill is drawn, and can be stopped', async () => {
   await button('Stop drill').click();
   await page.locator('main h1', { hasText: 'kill-partition-leader was stopped.' }).waitFor({ timeout: 90_000 });
   await until('/api/v1/overview', isHealthy);
-  assert.equal((await call('/api/v1/lists/topics?filter=drill-records')).total, 0);
+  assert.deepEqual(await topics(), earlier);
 });
 
 test('the groups of a topic have their lag over time', async () => {
