@@ -276,7 +276,7 @@ test('the page of a broker shows whether it can be stopped', async () => {
 
 test('a drill has a verdict', async () => {
   await page.goto('/drills');
-  await row('kill-partition-leader').getByRole('button').click();
+  await button('Run kill-partition-leader').click();
   await button('Run').click();
   // A slow page can miss the time in which the drill runs.
   await page.locator('main h1', { hasText: /^kill-partition-leader (?!is running)/ }).waitFor({ timeout: 90_000 });
@@ -290,7 +290,7 @@ test('a running drill is drawn, and can be stopped', async () => {
   const topics = async () => (await call('/api/v1/metadata/topics')).map(it => it.topicName).filter(name => name.startsWith('drill-records-'));
   const earlier = await topics();
   await page.goto('/drills');
-  await row('kill-partition-leader').getByRole('button').click();
+  await button('Run kill-partition-leader').click();
   await page.getByLabel('Repetitions').fill('100');
   await button('Run').click();
   await page.locator('main h1', { hasText: /is running\. Producers/ }).waitFor({ timeout: 90_000 });

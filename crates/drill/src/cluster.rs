@@ -258,12 +258,21 @@ impl DrillCluster {
     /// Returns an error if the controller does not respond.
     pub async fn delete_drill_topics(&self, earlier: &[String]) -> Result<(), DrillError> {
         let client = patient_client(&self.observer()?);
-        let mut own = self.drill_topics().await?;
-        own.retain(|name| !earlier.contains(name));
-        for name in &own {
-            client.call(&api::delete_topic(name)).await?;
-        }
-        Ok(topics::purge(&client, |deleted| own.iter().any(|name| name == deleted)).await?)
+        let mut deleted = Vec::new();
+        // The last requests of the workloads can still create and delete topics.
+        let gone = wait_for("the topics of the drill are deleted", EXIT_DEADLINE, async || {
+            let mut own = self.drill_topics().await.map_err(|error| error.to_string())?;
+            own.retain(|name| !earlier.contains(name));
+            for name in &own {
+                // The next attempt finds a topic that still exists.
+                let _ = client.call(&api::delete_topic(name)).await;
+            }
+            let result = if own.is_empty() { Ok(()) } else { Err(format!("{own:?} existed")) };
+            deleted.extend(own);
+            result
+        });
+        gone.await.map_err(DrillError::failed)?;
+        Ok(topics::purge(&client, |name| deleted.iter().any(|own| own == name)).await?)
     }
 
     /// Waits until every member is ready.
