@@ -372,7 +372,7 @@ impl ConsensusInner {
     /// node has applied it.
     pub(super) async fn wait_for_recovery(&self) {
         let mut metrics = self.raft.metrics();
-        let last_found = metrics.borrow_watched().last_log_index;
+        let last_found = self.last_index_at_start;
         let target = loop {
             {
                 let now = metrics.borrow_and_update();
