@@ -70,6 +70,7 @@ impl Queue {
         if self.settings.deliver_to.is_some() != request.is_delivery {
             return context.reply(token, Reply::TakeJobs(Err(JobsError::Delivers)));
         }
+        self.detach_expired(context, request.lease);
         // The response to an earlier attempt of the same request was lost.
         let held = self.taken_by(request.lease);
         if !held.is_empty() {
@@ -90,6 +91,18 @@ impl Queue {
             return context.reply(token, Reply::TakeJobs(Err(error)));
         }
         self.waiting.insert(token, request);
+    }
+
+    /// Removes the jobs whose time has run out from a lease that is used again. The worker may
+    /// never have received them, and an acknowledgement without ids would finish them.
+    fn detach_expired(&mut self, context: &mut QueueContext, lease: JobLease) {
+        let has_expired =
+            |id: &&JobId| self.jobs.get(*id).is_some_and(|found| found.place.state != JobState::Taken);
+        let ids = self.leases.get(&lease).into_iter().flatten();
+        let expired: Vec<JobId> = ids.filter(has_expired).cloned().collect();
+        for id in expired {
+            self.update(context, &id, |job, _, _| job.progress.lease = None);
+        }
     }
 
     /// Gives ready jobs to the workers that wait, in order.

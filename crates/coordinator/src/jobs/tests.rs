@@ -1,6 +1,7 @@
 //! One test for each rule of queues, and random [`histories`].
 
 mod histories;
+mod leases;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
