@@ -90,6 +90,14 @@ impl SharePartition {
         self.runs.len() < config.runs_max && self.runs.len_max() < config.stored_ranges_max
     }
 
+    /// Lets a full window grow again. Transaction markers and rejected records alternate with
+    /// acknowledged ones, so their runs would fill the window after one slow record.
+    pub(super) fn make_room(&mut self, config: &ShareConfig) {
+        if !self.can_grow(config) {
+            self.runs.merge_finished();
+        }
+    }
+
     /// Delivers records to a consumer. `batches` are consecutive batches of the log, read from
     /// [`next_read`](Self::next_read) on. Compaction has removed the offsets between them.
     pub fn acquire(
@@ -136,6 +144,7 @@ impl SharePartition {
         self.advance_start();
         // Otherwise, the lag of an idle group would contain the skipped offsets.
         self.has_unsaved_start |= self.start > start;
+        self.make_room(config);
         acquired
     }
 

@@ -245,6 +245,26 @@ impl Runs {
         self.merge(first, last);
     }
 
+    /// Merges all adjacent finished runs. Acknowledged and archived records together count as
+    /// acknowledged.
+    pub(super) fn merge_finished(&mut self) {
+        let finished = self.iter().filter(|(_, run)| run.is_finished());
+        let finished: Vec<(i64, i64)> = finished.map(|(first, run)| (first, run.last)).collect();
+        for (first, last) in finished.into_iter().rev() {
+            let next = last.saturating_add(1);
+            if !self.get(next).is_some_and(Run::is_finished) {
+                continue;
+            }
+            if let (Some(mut run), Some(other)) = (self.remove(first), self.remove(next)) {
+                if run.status != other.status {
+                    run.status = Status::Settled(DeliveryState::Acknowledged);
+                }
+                run.last = other.last;
+                self.insert(first, run);
+            }
+        }
+    }
+
     /// Merges equal runs from the one before `first` to the one after `last`.
     pub(super) fn merge(&mut self, first: i64, last: i64) {
         let before = self.by_first.range(..first).next_back().map(|(before, _)| *before);

@@ -300,6 +300,35 @@ fn a_slow_record_does_not_stop_the_partition() {
     assert_eq!((partition.start(), partition.runs.len()), (Offset(0), 2));
 }
 
+/// Acknowledged and archived records had runs of their own, which filled the window.
+#[test]
+fn a_slow_record_does_not_stop_a_partition_with_markers_or_rejections() {
+    for has_markers in [true, false] {
+        let (slow, fast) = (Owner::from("slow"), Owner::from("fast"));
+        let mut partition = SharePartition::new(Offset(0), &[]);
+        partition.acquire(fetch(&slow), &[read(0, 0)], &CONFIG, 0);
+        let batch =
+            |offset: i64| ReadBatch { is_visible: !has_markers || offset % 2 == 0, ..read(offset, offset) };
+        let reply = |offset: i64| {
+            let kind = if offset % 2 == 0 { AcknowledgeKind::Accept } else { AcknowledgeKind::Reject };
+            range(offset, offset, kind)
+        };
+        while partition.end() < Offset(1_000) {
+            let from = partition.next_read(&CONFIG).expect("the window has room");
+            assert_eq!(from, partition.end(), "no record is delivered again");
+            let log: Vec<ReadBatch> = (from.0..from.0 + 5).map(batch).collect();
+            let acquired = partition.acquire(Acquisition { from, ..fetch(&fast) }, &log, &CONFIG, 0);
+            let replies: Vec<AcknowledgedRange> = offsets(&acquired).into_iter().map(reply).collect();
+            partition.acknowledge(&fast, &replies, &CONFIG, 0).unwrap();
+            store(&mut partition, 0);
+        }
+        assert_eq!(partition.start(), Offset(0));
+        partition.acknowledge(&slow, &[reply(0)], &CONFIG, 0).unwrap();
+        store(&mut partition, 0);
+        assert_eq!(partition.start(), partition.end());
+    }
+}
+
 fn lease(first: i64, last: i64) -> [OffsetRange; 1] {
     [OffsetRange { first: Offset(first), last: Offset(last) }]
 }

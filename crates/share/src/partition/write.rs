@@ -82,6 +82,7 @@ impl SharePartition {
                 .change(first, last, |run| (run.deliveries, after_write(run, is_stored, config, now_ms)));
         }
         self.advance_start();
+        self.make_room(config);
     }
 }
 
