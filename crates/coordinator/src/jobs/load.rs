@@ -12,7 +12,7 @@ use super::{
     queue::{Queue, queue_memory_bytes},
     schedule::schedule_memory_bytes,
 };
-use crate::Now;
+use crate::{JobId, Now};
 
 /// After a failover, workers have at least this much time for their jobs, in ms.
 const LEASE_AFTER_FAILOVER_MS: i64 = 5_000;
@@ -25,11 +25,39 @@ const UPLOAD_MS_MAX: i64 = 600_000;
 /// after those of its jobs.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
-    jobs: BTreeMap<JobKey, (StoredJob, Option<JobProgress>)>,
+    /// The jobs are boxed, because an insertion moves the other values of its node.
+    jobs: BTreeMap<TopicName, BTreeMap<PrefixedId, Box<ReplayedJob>>>,
     schedules: BTreeMap<JobKey, Schedule>,
     positions: BTreeMap<(TopicName, SourcePartition), Offset>,
     /// Large bodies without a job. Their uploads can still be in progress.
     uploads: BTreeMap<Uuid, Upload>,
+}
+
+/// The last records of a job.
+#[derive(Debug)]
+struct ReplayedJob {
+    stored: StoredJob,
+    progress: Option<JobProgress>,
+}
+
+/// The id of a job, with a copy of its first bytes. It has the same order as the id.
+///
+/// Each record needs a search among up to a million random ids. With the copy, few comparisons have
+/// to read the text, which is rarely in the CPU cache.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct PrefixedId {
+    prefix: u128,
+    id: JobId,
+}
+
+impl PrefixedId {
+    fn new(id: JobId) -> Self {
+        let mut prefix = [0_u8; 16];
+        for (copy, byte) in prefix.iter_mut().zip(id.as_str().bytes()) {
+            *copy = byte;
+        }
+        Self { prefix: u128::from_be_bytes(prefix), id }
+    }
 }
 
 /// The records of a large body without a job.
@@ -72,6 +100,21 @@ impl Loading {
         records
     }
 
+    fn replay_job(&mut self, key: JobKey, stored: Option<StoredJob>) {
+        let (jobs, id) = (self.jobs.entry(key.queue).or_default(), PrefixedId::new(key.id));
+        match stored {
+            Some(stored) => jobs.insert(id, Box::new(ReplayedJob { stored, progress: None })),
+            None => jobs.remove(&id),
+        };
+    }
+
+    fn replay_progress(&mut self, key: JobKey, progress: Option<JobProgress>) {
+        let id = PrefixedId::new(key.id);
+        if let Some(job) = self.jobs.get_mut(&key.queue).and_then(|jobs| jobs.get_mut(&id)) {
+            job.progress = progress;
+        }
+    }
+
     fn replay_chunk(&mut self, chunk: BodyChunk, state: ChunkState) {
         let chunks = &mut self.uploads.entry(chunk.upload).or_default().chunks;
         match state {
@@ -103,17 +146,8 @@ impl Jobs {
             JobRecord::Queue(name, None) => {
                 self.queues.remove(&name);
             }
-            JobRecord::Job(key, Some(stored)) => {
-                loading.jobs.insert(key, (stored, None));
-            }
-            JobRecord::Job(key, None) => {
-                loading.jobs.remove(&key);
-            }
-            JobRecord::Progress(key, progress) => {
-                if let Some((_, known)) = loading.jobs.get_mut(&key) {
-                    *known = progress;
-                }
-            }
+            JobRecord::Job(key, stored) => loading.replay_job(key, stored),
+            JobRecord::Progress(key, progress) => loading.replay_progress(key, progress),
             JobRecord::Schedule(key, Some(schedule)) => {
                 loading.schedules.insert(key, schedule);
             }
@@ -138,11 +172,14 @@ impl Jobs {
         }
         let bytes = self.queues.keys().map(queue_memory_bytes).sum();
         self.context.memory.replace(0, bytes);
-        for (key, (stored, progress)) in std::mem::take(&mut self.loading.jobs) {
-            if let StoredJob::Active(content) = &stored {
-                self.loading.use_body(&content.body);
+        for (name, jobs) in std::mem::take(&mut self.loading.jobs) {
+            for (PrefixedId { id, .. }, job) in jobs {
+                let ReplayedJob { stored, progress } = *job;
+                if let StoredJob::Active(content) = &stored {
+                    self.loading.use_body(&content.body);
+                }
+                self.restore(&JobKey { queue: name.clone(), id }, stored, progress);
             }
-            self.restore(&key, stored, progress);
         }
         for (key, schedule) in std::mem::take(&mut self.loading.schedules) {
             match self.queues.get_mut(&key.queue) {
@@ -184,6 +221,23 @@ impl Jobs {
             (None, StoredJob::Finished(_)) => self.garbage.push_back(JobRecord::Job(key.clone(), None)),
             (None, StoredJob::Active(content)) => {
                 self.discard(key.clone(), &content.body, progress.is_some());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_keep_their_order_with_a_prefix() {
+        let ids =
+            ["", "a", "a\0", "ab", "b", "ü", "0123456789abcdef", "0123456789abcdef0", "0123456789abcdef1"];
+        let prefixed = |id: &str| PrefixedId::new(id.into());
+        for one in ids {
+            for other in ids {
+                assert_eq!(prefixed(one).cmp(&prefixed(other)), one.cmp(other), "{one:?}, {other:?}");
             }
         }
     }
