@@ -31,6 +31,10 @@ const SCHEDULE: u16 = 3;
 const POSITION: u16 = 4;
 const CHUNK: u16 = 5;
 
+/// The first bytes of the objects of [`JobValue`], as they are written.
+const ACTIVE_START: &[u8] = br#"{"state":"active","#;
+const FINISHED_START: &[u8] = br#"{"state":"finished","#;
+
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct QueueValue {
@@ -212,7 +216,7 @@ pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, Repl
             Ok(JobRecord::Queue(queue, stored.map(|(stored, _)| stored.into())))
         }
         JOB => {
-            let stored = value.map(parse::<JobValue>).transpose()?;
+            let stored = value.map(parse_job).transpose()?;
             let stored = stored.map(|(stored, body)| decode_job(stored, body));
             Ok(JobRecord::Job(job_key().ok_or_else(malformed)?, stored))
         }
@@ -239,6 +243,19 @@ pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, Repl
             Ok(JobRecord::Chunk(chunk, state))
         }
         number => Err(ReplayError::FromNewerBroker(format!("record type {number} is unknown"))),
+    }
+}
+
+/// Splits the value of a job into the object and the body. Avoids the parser of [`JobValue`] if
+/// possible, which first copies all fields to find the tag.
+fn parse_job(value: &[u8]) -> Result<(JobValue, &[u8]), ReplayError> {
+    let object = value.get(size_of::<u16>() + size_of::<u32>()..).unwrap_or_default();
+    if object.starts_with(ACTIVE_START) {
+        parse::<ContentValue>(value).map(|(content, body)| (JobValue::Active(content), body))
+    } else if object.starts_with(FINISHED_START) {
+        parse::<FinishedValue>(value).map(|(finished, body)| (JobValue::Finished(finished), body))
+    } else {
+        parse(value)
     }
 }
 
@@ -435,6 +452,8 @@ impl From<Schedule> for ScheduleValue {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     fn queue() -> TopicName {
@@ -499,6 +518,19 @@ mod tests {
         let chunk = BodyChunk { upload: Uuid::from_u128(7), index: 3 };
         let decoded = decode(&chunk_key(chunk), Some(b"data")).unwrap();
         assert_eq!(decoded, JobRecord::Chunk(chunk, ChunkState::Present));
+    }
+
+    #[test]
+    fn the_state_of_a_job_is_written_first_and_found_anywhere() {
+        for record in samples() {
+            let JobRecord::Job(_, Some(stored)) = &record else { continue };
+            let start = if matches!(stored, StoredJob::Active(_)) { ACTIVE_START } else { FINISHED_START };
+            let (key, Some(encoded)) = encode(record.clone()) else { panic!("{record:?} has no value") };
+            assert!(encoded[6..].starts_with(start), "{record:?}");
+            let (mut object, body) = parse::<BTreeMap<String, serde_json::Value>>(&encoded).unwrap();
+            object.insert("addedLater".to_owned(), true.into());
+            assert_eq!(decode(&key, Some(&value(&object, body))).unwrap(), record);
+        }
     }
 
     #[test]
