@@ -85,6 +85,20 @@ impl<M: StateMachine> Host<M> {
         Ok(replies)
     }
 
+    /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond.
+    pub(crate) async fn call_available(&self, request: M::Request) -> Vec<M::Reply>
+    where
+        M::Request: Clone,
+    {
+        let mut replies = Vec::new();
+        for partition in self.partitions() {
+            if let Ok(reply) = self.call(partition, request.clone()).await {
+                replies.push(reply);
+            }
+        }
+        replies
+    }
+
     /// Like [`submit`](Self::submit), but returns immediately and ignores the reply. Has no effect
     /// if the owner is not ready.
     pub(crate) fn send(&self, partition: PartitionId, request: M::Request) {
@@ -185,19 +199,45 @@ mod tests {
         CoordinatorTopic::new(ME, options, image, link, metadata)
     }
 
-    #[tokio::test]
-    async fn requests_without_a_reply_wait_for_room() {
-        let (tasks, memory) = (Tasks::new(), CoordinatorMemory::default());
-        let (config, topics) = (CoordinatorConfig::default(), Arc::default());
-        let host = Host::<GroupMachine>::new(&tasks, topic(), config, topics, memory, Arc::new(|_, _, _| {}));
+    fn host(tasks: &Tasks) -> Arc<Host<GroupMachine>> {
+        let (config, memory) = (CoordinatorConfig::default(), CoordinatorMemory::default());
+        Host::<GroupMachine>::new(tasks, topic(), config, Arc::default(), memory, Arc::new(|_, _, _| {}))
+    }
+
+    /// Adds an owner that serves or is loading, and returns its queue.
+    fn add_owner(host: &Host<GroupMachine>, id: i32, serves: bool) -> mpsc::Receiver<Command<GroupMachine>> {
         let partition = partition(&SimDisk::default(), &BTreeMap::new(), &[], &[ME], &[ME]);
         let epoch = partition.leader_epoch().unwrap().0;
-        let (queue, mut requests) = mpsc::channel(1);
+        let (queue, requests) = mpsc::channel(1);
         let stage = Stage::default();
-        stage.serve();
-        let task = tasks.spawn(TaskKind::Background, "test", |_| async {});
+        if serves {
+            stage.serve();
+        }
+        let task = host.tasks.spawn(TaskKind::Background, "test", |_| async {});
         let entry = Entry { epoch, partition, queue, stage, task };
-        host.owners.write().unwrap().insert(PartitionId(0), entry);
+        host.owners.write().unwrap().insert(PartitionId(id), entry);
+        requests
+    }
+
+    #[tokio::test]
+    async fn an_owner_that_is_loading_does_not_hide_the_others() {
+        let tasks = Tasks::new();
+        let host = host(&tasks);
+        let (_loading, mut requests) = (add_owner(&host, 0, false), add_owner(&host, 1, true));
+        let owner = async {
+            let command = timeout(Duration::from_secs(10), requests.recv()).await.unwrap();
+            let Some(Command::Request { reply_to, .. }) = command else { panic!("there is no request") };
+            assert!(reply_to.send(Ok(coordinator::Reply::ListGroups(Vec::new()))).is_ok());
+        };
+        let (replies, ()) = tokio::join!(host.call_available(ListGroups::default().into()), owner);
+        assert_eq!(replies.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn requests_without_a_reply_wait_for_room() {
+        let tasks = Tasks::new();
+        let host = host(&tasks);
+        let mut requests = add_owner(&host, 0, true);
         for _ in 0..3 {
             host.send(PartitionId(0), ListGroups::default().into());
         }

@@ -76,6 +76,12 @@ impl JobQueues {
         Ok(replies.into_iter().filter_map(C::reply).collect())
     }
 
+    /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond.
+    pub async fn call_available<C: Call + Clone>(&self, request: &C) -> Vec<C::Reply> {
+        let replies = self.host.call_available(request.clone().into()).await;
+        replies.into_iter().filter_map(C::reply).collect()
+    }
+
     /// Sends a request to the owner of a queue, if it is on this broker, and ignores the reply.
     pub fn send(&self, queue: &str, request: impl Call) {
         if let Ok(partition) = self.host.partition_of(queue) {

@@ -136,31 +136,31 @@ pub fn start_delay_topics(tasks: &Tasks, context: &Arc<Context>) {
 async fn supervise(tasks: Tasks, context: Arc<Context>) {
     let mut running: BTreeMap<DelayTopic, TaskHandle> = BTreeMap::new();
     loop {
-        if let Some(found) = find_delay_topics(&context).await {
-            running.retain(|topic, task| {
-                let stays = found.contains(topic) && !task.is_ended();
-                if !stays {
-                    task.abort();
-                }
-                stays
-            });
-            for topic in found {
-                running.entry(topic).or_insert_with_key(|topic| {
-                    let (context, target) = (Arc::clone(&context), TargetPartitions::default());
-                    let delivery = Delivery { context, topic: topic.clone(), target };
-                    tasks.spawn(TaskKind::Background, "jobs.delay_topic", move |stop| async move {
-                        let _ = stop.or(delivery.run()).await;
-                    })
-                });
+        let found = find_delay_topics(&context).await;
+        running.retain(|topic, task| {
+            let stays = found.contains(topic) && !task.is_ended();
+            if !stays {
+                task.abort();
             }
+            stays
+        });
+        for topic in found {
+            running.entry(topic).or_insert_with_key(|topic| {
+                let (context, target) = (Arc::clone(&context), TargetPartitions::default());
+                let delivery = Delivery { context, topic: topic.clone(), target };
+                tasks.spawn(TaskKind::Background, "jobs.delay_topic", move |stop| async move {
+                    let _ = stop.or(delivery.run()).await;
+                })
+            });
         }
         sleep(CHECK_INTERVAL).await;
     }
 }
 
-/// Returns the delay topics whose queues this broker owns. `None` if they are not known now.
-async fn find_delay_topics(context: &Context) -> Option<BTreeSet<DelayTopic>> {
-    let queues = context.jobs.queues.call_all(&ListQueues).await.ok()?;
+/// Returns the delay topics whose queues this broker serves. A partition of `__jobs` that is
+/// loading, or cannot be loaded, must not delay the queues of the others.
+async fn find_delay_topics(context: &Context) -> BTreeSet<DelayTopic> {
+    let queues = context.jobs.queues.call_available(&ListQueues).await;
     let topics = queues.into_iter().flatten().filter_map(|queue| {
         let target = queue.settings.deliver_to?;
         let topic = context.image.read(|state| state.topic(queue.name.as_str()).cloned());
@@ -171,7 +171,7 @@ async fn find_delay_topics(context: &Context) -> Option<BTreeSet<DelayTopic>> {
         };
         Some(DelayTopic { name: queue.name, id, partitions, target })
     });
-    Some(topics.collect())
+    topics.collect()
 }
 
 /// Reads a delay topic and delivers its records.
