@@ -123,7 +123,7 @@ impl Producer {
     }
 
     /// The state that this handle shares with the sender.
-    pub(super) fn state(&self) -> &ProducerState {
+    pub(super) fn state(&self) -> &Arc<ProducerState> {
         &self.state
     }
 

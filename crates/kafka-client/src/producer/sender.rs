@@ -130,12 +130,14 @@ impl Sender {
         let state = self.state.clone();
         let options = &state.options;
         let linger = if state.is_flushing() { std::time::Duration::ZERO } else { options.linger };
-        if let Some(transaction) = &state.transaction {
-            self.identity = Some(transaction.producer());
-        }
         let mut plan = SendPlan::default();
         let mut ready = Vec::new();
         let mut accumulator = state.accumulator();
+        // Read under the lock. Otherwise the next transaction could begin in between. Its batches
+        // would get the old epoch, and a broker could acknowledge them as duplicates.
+        if let Some(transaction) = &state.transaction {
+            self.identity = Some(transaction.producer());
+        }
         for (queue_id, leader, queue) in accumulator.queues() {
             fail_expired(&state, queue, now);
             if let Some(oldest) = queue.oldest_batch_time() {
@@ -184,6 +186,13 @@ impl Sender {
             None => {}
         }
         plan
+    }
+
+    /// Checks the queues, and returns the identity that their batches get.
+    #[cfg(test)]
+    pub(super) fn plan_identity(&mut self) -> Option<ProducerIdentity> {
+        self.plan();
+        self.identity
     }
 
     /// Whether the broker can receive a request now. If not, plans to connect or to check again.

@@ -4,7 +4,8 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     future::ready,
-    sync::{Arc, Mutex},
+    sync::{Arc, Barrier, Mutex},
+    thread,
     time::Duration,
 };
 
@@ -30,7 +31,7 @@ use super::*;
 use crate::{
     Address, Cluster, ClusterOptions, GroupMetadata, ProducerOptions, TopicPartition,
     mock_broker::{self, MockBroker, MockResponse, ReceivedRequest},
-    producer::tests::Partition,
+    producer::{queue::ProducerIdentity, sender::Sender, tests::Partition},
 };
 
 const TOPIC: &str = "t";
@@ -462,6 +463,31 @@ async fn a_new_producer_fences_the_previous_one() {
         write(&mut producer, 1).await.unwrap();
         producer.commit().await.unwrap();
         assert_eq!(cluster.visible(), ["1-0", "1-1"]);
+    }
+}
+
+/// The next transaction begins while the sender waits for the queues.
+#[tokio::test]
+async fn batches_never_get_the_epoch_of_the_previous_transaction() {
+    let cluster = TestCluster::start(2, Vec::new()).await;
+    let producer = cluster.producer().await;
+    let state = producer.producer.state();
+    let mut sender = Sender::new(Arc::clone(state));
+    let started = Barrier::new(2);
+    for epoch in 1..=50 {
+        let next = ProducerIdentity { epoch, ..producer.transaction.producer() };
+        let queues = state.accumulator();
+        let planned = thread::scope(|scope| {
+            let planning = scope.spawn(|| {
+                started.wait();
+                sender.plan_identity()
+            });
+            started.wait();
+            producer.transaction.reset(Some(next));
+            drop(queues);
+            planning.join().unwrap()
+        });
+        assert_eq!(planned, Some(next));
     }
 }
 
