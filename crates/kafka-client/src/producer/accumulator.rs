@@ -10,7 +10,7 @@ use super::{
     Delivery, ProducerOptions,
     delivery::{BatchCompletion, BufferUsage},
     partitioner::{StickyPartitioner, partition_of_key},
-    queue::PartitionQueue,
+    queue::{PartitionQueue, ProducerIdentity},
 };
 use crate::{
     cluster::{ClusterError, TopicMetadata},
@@ -92,9 +92,9 @@ impl Accumulator {
         topic.metadata = metadata;
     }
 
-    /// Resets the sequence numbers of all partitions. All batches must be finished.
-    pub(super) fn forget_sequences(&mut self) {
-        self.queues().for_each(|(_, _, queue)| queue.forget_sequence());
+    /// Resets the sequence numbers of all partitions, see [`PartitionQueue::forget_sequence`].
+    pub(super) fn forget_sequences(&mut self, checked: Option<ProducerIdentity>) {
+        self.queues().for_each(|(_, _, queue)| queue.forget_sequence(checked));
     }
 
     /// The names of all topics.

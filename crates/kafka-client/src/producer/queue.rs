@@ -133,6 +133,7 @@ pub(super) struct PartitionQueue {
     ///
     /// - No batch has been written with this producer identity. The broker accepts any sequence
     ///   number from an unknown producer, so it must not receive a later batch before the first.
+    ///   See [`forget_sequence`](Self::forget_sequence) for an exception.
     /// - A batch was out of order.
     /// - The next batch is a retry. The broker remembers only [`DEDUPLICATED_BATCHES`]. If others
     ///   were written between the retries, it would not recognize a duplicate.
@@ -319,8 +320,12 @@ impl PartitionQueue {
 
     /// Resets the sequence numbers. The next batch gets an identity and begins at 0. All batches
     /// must be finished.
-    pub(super) fn forget_sequence(&mut self) {
-        self.sequence = None;
+    ///
+    /// `checked` is the next identity if brokers require its first batch to begin at 0 (KIP-890).
+    /// A later batch then cannot overtake the first one, so it does not wait for its response.
+    pub(super) fn forget_sequence(&mut self, checked: Option<ProducerIdentity>) {
+        let identity = self.sequence.and(checked);
+        self.sequence = identity.map(|identity| SequenceState { identity, next_number: 0 });
     }
 
     /// Removes waiting batches that were created at `deadline` or earlier.

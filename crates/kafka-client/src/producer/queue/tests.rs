@@ -239,3 +239,17 @@ fn the_estimated_size_of_a_record_is_never_too_low() {
     let full = builder.push(&record).build(Offset(0)).unwrap().len();
     assert!(estimate_size(&record) >= full - empty);
 }
+
+#[test]
+fn batches_of_a_new_epoch_are_pipelined_only_if_brokers_check_the_first_sequence() {
+    let next = ProducerIdentity { epoch: 1, ..IDENTITY };
+    for checked in [Some(next), None] {
+        let mut test = QueueTest::new().with_written_batch();
+        test.queue.forget_sequence(checked);
+        test.add_batch();
+        test.add_batch();
+        let first = test.queue.take_batch(Some(next)).unwrap();
+        assert_eq!(sequence(&first), (1, 0));
+        assert_eq!(test.is_ready(), checked.is_some());
+    }
+}

@@ -224,7 +224,8 @@ impl TransactionalProducer {
     fn prepare_next(&mut self, next: Option<ProducerIdentity>) {
         let state = self.producer.state();
         if next.is_some() {
-            state.accumulator().forget_sequences();
+            let is_v2 = self.transaction.protocol() == TransactionProtocol::V2;
+            state.accumulator().forget_sequences(next.filter(|_| is_v2));
         }
         state.buffer.clear_failure();
         self.failure = None;
