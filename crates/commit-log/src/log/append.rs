@@ -199,7 +199,7 @@ impl Log {
         if let Some(start) = begins_at {
             self.reset(start)?;
         }
-        self.guards.clear();
+        self.guards.invalidate();
         self.begin_changes()?;
         let mut staged = StagedBatches::default();
         for (applied, bytes) in &batches {

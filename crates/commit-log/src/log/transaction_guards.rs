@@ -7,7 +7,8 @@
 //! between.
 //!
 //! The same entries remember refused batches, so that later batches of the producer do not
-//! overtake them. Guards exist only in memory and only on the leader.
+//! overtake them. Followers have them, too, because they can become the leader between two
+//! requests of a client. They exist only in memory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -121,7 +122,14 @@ impl TransactionGuards {
     }
 
     /// Invalidates all guards, because another replica may be the leader, or may have been in the
-    /// meantime.
+    /// meantime. Refused batches still come first, until a batch of their producer is appended.
+    pub(super) fn invalidate(&mut self) {
+        for entry in self.entries.values_mut().filter(|entry| Arc::strong_count(&entry.guard.0) > 1) {
+            entry.guard = TransactionGuard(Arc::new(()));
+        }
+    }
+
+    /// Removes all entries, because the log no longer contains the batches that they follow.
     pub(super) fn clear(&mut self) {
         self.entries.clear();
     }

@@ -47,7 +47,7 @@ impl Log {
 
     /// Invalidates all guards. Call this method when the role of the replica changes.
     pub fn clear_transaction_guards(&mut self) {
-        self.guards.clear();
+        self.guards.invalidate();
     }
 
     /// Records that a transactional batch was refused with a retriable error before it reached the

@@ -94,6 +94,7 @@ impl Partition {
         let is_restoring =
             will_be_restored && may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
         if is_restoring && is_client && has_sequence(&batch) {
+            log.note_refused(&batch);
             let why = "lost records are being restored, and this batch may be one of them; retry";
             return Err(PartitionError::Storage(why.to_owned()).before_append());
         }
@@ -152,7 +153,7 @@ fn has_sequence(batch: &Bytes) -> bool {
 mod tests {
     use std::path::Path;
 
-    use commit_log::disk::sim::SimDisk;
+    use commit_log::{ProducerError, disk::sim::SimDisk};
     use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 
     use super::*;
@@ -207,6 +208,21 @@ mod tests {
         let again = send(1).unwrap().appended;
         assert!(again.duplicate && again.base_offset == Offset(1));
         assert!(!send(6).unwrap().appended.duplicate);
+    }
+
+    #[test]
+    fn a_transactional_batch_does_not_overtake_one_that_was_refused_during_a_restore() {
+        let partition = leader_with_lost_batch(&[1, 2]);
+        let send = |base_sequence| {
+            let stamp = ProducerStamp { id: ProducerId(8), epoch: 0, base_sequence };
+            let mut builder = BatchBuilder::default().producer(stamp).transactional();
+            let batch = builder.record(1_000, None, None).build(Offset(0)).unwrap();
+            partition.produce(batch.into(), Acks::All).unwrap_err()
+        };
+        assert!(matches!(send(0), PartitionError::NothingAppended(_)));
+        assert_eq!(partition.fill(Offset(1)..Offset(2), batch(1, 1)), Ok(true));
+        let refused = ProducerError::EarlierBatchRefused { id: ProducerId(8), sequence: 1, expected: 0 };
+        assert_eq!(send(1), PartitionError::Refused(refused.into()));
     }
 
     #[test]

@@ -41,7 +41,14 @@ impl Partition {
     ) -> Result<Option<TransactionGuard>, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
-        let (log, _) = state.running()?.serving_leader(&self.services, now)?;
+        let running = state.running()?;
+        let serving = running.serving_leader(&self.services, now).map(drop);
+        let log = &mut running.log;
+        if let Err(refused) = serving {
+            // This broker can be the leader when the next batch of the connection arrives.
+            log.transaction_guard(producer, version);
+            return Err(refused);
+        }
         match log.check_transaction(producer, None) {
             Ok(()) => Ok(None),
             Err(ProducerError::Unverified { .. }) => Ok(Some(log.transaction_guard(producer, version))),
@@ -130,12 +137,16 @@ mod tests {
 
     use bytes::Bytes;
     use commit_log::{RejectedBatch, TransactionVersion::V2, disk::sim::SimDisk};
-    use common::Offset;
+    use common::{BrokerId, Offset};
     use record_batch::{BatchBuilder, TransactionResult};
-    use replica::Isolation;
+    use replica::{Isolation, LeaderResponse};
 
     use super::*;
-    use crate::partition::{OffsetLookup, OffsetSpec, Reader, testing::leader};
+    use crate::partition::{
+        NextFetch, OffsetLookup, OffsetSpec, Reader,
+        state::DesiredState,
+        testing::{ME, leader, partition},
+    };
 
     fn stamp(epoch: i16, base_sequence: i32) -> ProducerStamp {
         ProducerStamp { id: ProducerId(7), epoch, base_sequence }
@@ -199,6 +210,29 @@ mod tests {
         let aborted = |from| partition.plan_read(reader, from, 1).unwrap().read().unwrap().aborted.unwrap();
         assert_eq!(aborted(Offset(0)).len(), 1);
         assert_eq!(aborted(Offset(2)), []);
+    }
+
+    /// After OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka can lose half a transaction (its issue 3575).
+    #[test]
+    fn a_batch_does_not_overtake_one_that_was_refused_before_the_election() {
+        let replicas = [BrokerId(2), ME];
+        let follower = partition(&SimDisk::new(), &Default::default(), &[], &replicas, &replicas);
+        assert_eq!(follower.transaction_guard(stamp(0, 0), V2).unwrap_err(), PartitionError::NotLeader);
+        let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
+        let other = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(0) };
+        follower.apply_fetch(&position, &response, &other).unwrap();
+        let DesiredState { mut metadata, config } = follower.lock().desired.clone();
+        (metadata.partition.leader, metadata.partition.leader_epoch) = (Some(ME), LeaderEpoch(1));
+        follower.assign(DesiredState { metadata, config });
+
+        let begin = |sequence| {
+            let guard = follower.transaction_guard(stamp(0, sequence), V2).unwrap();
+            send(&follower, stamp(0, sequence), guard.as_ref())
+        };
+        let refused = ProducerError::EarlierBatchRefused { id: ProducerId(7), sequence: 1, expected: 0 };
+        assert_eq!(begin(1), Err(PartitionError::Refused(refused.into())));
+        assert_eq!((begin(0), begin(1)), (Ok(Offset(1)), Ok(Offset(2))));
     }
 
     #[tokio::test]
