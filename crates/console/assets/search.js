@@ -1,11 +1,9 @@
 // @ts-check
-/** Searches a topic backwards from its end. Each step reads a small part, so brokers stay responsive. */
+/** Searches a topic backwards from its end. Each step reads a small part. Brokers limit the rate. */
 import { call, path, query } from './api.js';
 
 /** Number of offsets in a step. A response has at most 1 MiB of batches, so a step can need several. */
 const STEP = 5000;
-/** The pause after each response limits the load of a broker to about 50 MB/s. */
-const PAUSE_MS = 20;
 /** The search stops after this number of matches. */
 export const MATCHES_MAX = 100;
 
@@ -61,7 +59,6 @@ export async function search({ topic, partitions, key, text, signal, report }) {
       // Without progress, the rest was deleted in the meantime.
       if (page.nextOffset <= next) break;
       next = page.nextOffset;
-      await new Promise(resolve => setTimeout(resolve, PAUSE_MS));
     }
     part.end = begin;
     matches.sort((a, b) => b.timestamp - a.timestamp || b.offset - a.offset);

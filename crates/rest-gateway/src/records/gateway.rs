@@ -21,7 +21,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{problems, transactional_producers::TransactionalProducers};
+use super::{problems, search_budget::SearchBudget, transactional_producers::TransactionalProducers};
 use crate::breaker::CircuitBreakers;
 
 /// How long to try to write a record before its outcome is reported as unknown.
@@ -57,6 +57,7 @@ pub struct RecordGateway {
     /// Memory for the bodies that [`request_body`](super::request_body) reads.
     pub(super) body_bytes: Arc<Semaphore>,
     streams: Arc<Semaphore>,
+    pub(super) searches: SearchBudget,
     /// Held while a record that is too large for a page is in memory.
     pub(super) large_records: Arc<tokio::sync::Mutex<()>>,
 }
@@ -94,6 +95,7 @@ impl RecordGateway {
             breakers: CircuitBreakers::default(),
             body_bytes: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            searches: SearchBudget::new(),
             large_records: Arc::default(),
         }
     }

@@ -8,6 +8,7 @@
 //! | `POST /api/v1/transactions`: records for several topics | [`transaction`] |
 //! | `GET /api/v1/topics/{topic}/partitions/{p}/records` | [`read`] |
 //! | the same with `where` | [`condition`] |
+//! | the limits of reads with `key`, `contains` or `where` | [`search_budget`] |
 //! | `GET .../partitions/{p}/records/{offset}/trace`: the client that wrote a record | [`trace`] |
 //! | `GET /api/v1/topics/{topic}/writers`: the clients that write to a topic | [`writers`] |
 //! | `GET /api/v1/topics/{topic}/stream`, server-sent events | [`stream`] |
@@ -32,6 +33,7 @@ pub(super) mod problems;
 mod produce;
 mod read;
 mod request_body;
+mod search_budget;
 mod stream;
 mod trace;
 mod transaction;

@@ -181,14 +181,20 @@ async fn read_local(
     // The watch starts before the first read, so no record is missed.
     let _watch = replica.watch(PartitionEvent::Committed, &notify);
     loop {
+        let turn = if filter.is_set() { Some(gateway.searches.wait_for_turn().await?) } else { None };
         let (offsets, mut read) = read_batches(&replica, isolation, request.from).await.map_err(problem)?;
         request.aborted = read.aborted.take().unwrap_or_default();
         let pieces = read.take_batches();
         let has_batches = !pieces.is_empty();
+        if turn.is_some() {
+            gateway.searches.charge(pieces.iter().map(Bytes::len).sum());
+        }
         let (page, memory);
         (page, request, memory) = convert_on_thread(&replica, pieces, request)
             .await
             .map_err(|busy| problems::decompression_busy(&busy))?;
+        // Other searches continue while this one waits for new records.
+        drop(turn);
         let page = page.map_err(|unreadable| problems::unreadable_record(&unreadable, name, partition))?;
         request.from = page.next;
         // A search returns after each part of the log, so that the client can report the progress.
