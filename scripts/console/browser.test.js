@@ -272,6 +272,8 @@ test('the timeline shows the cluster before a change', async () => {
 test('the page of a broker shows whether it can be stopped', async () => {
   await page.goto('/brokers/102');
   await headline('Broker 102 can be stopped now.');
+  await until('/api/v1/metadata/brokers/102?explain', it => it.brokerId === 102 && it.explanation.stop.canStop);
+  await until('/api/v1/metadata/cluster?explain', it => it.brokers.length === 3 && it.explanation.text.includes('loss of any one process'));
 });
 
 test('a drill has a verdict', async () => {

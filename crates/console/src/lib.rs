@@ -6,6 +6,7 @@
 //! | `console` | starts the console, and has the state that all requests share |
 //! | `server` | the routes and the security headers |
 //! | `forward` | forwards REST requests to the controller or to a broker |
+//! | `explanations` | adds the explanation of the cluster, a topic or a broker to a response |
 //! | `upstream` | the processes of the cluster, and requests to them |
 //! | `login`, `sessions`, `session_api` | users of browsers and their logins |
 //! | `login_attempts` | a limit for wrong passwords |
@@ -21,6 +22,7 @@ mod bundle;
 mod console;
 mod drills;
 mod elections;
+mod explanations;
 mod forward;
 mod lists;
 mod live;

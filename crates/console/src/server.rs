@@ -16,7 +16,11 @@ use runtime::{
     http::{ProblemResponse, method_not_allowed, path_not_found},
 };
 
-use crate::{Console, assets, drills, elections, forward, lists, live, logs, overview_api, session_api};
+use crate::{
+    Console, assets, drills, elections,
+    explanations::{self, Subject},
+    forward, lists, live, logs, overview_api, session_api,
+};
 
 /// The first segments of the paths that show a page.
 const PAGES: [&str; 12] = [
@@ -66,7 +70,11 @@ pub(crate) fn router(console: Arc<Console>) -> Router {
 async fn serve_other(State(console): State<Arc<Console>>, request: Request) -> Response {
     let path = request.uri().path();
     if path.starts_with("/api/") {
-        let forwarded = forward::forward(&console, request).await;
+        let subject = Subject::of(request.method(), request.uri());
+        let forwarded = match subject {
+            Some(subject) => explanations::get(&console, subject, request).await,
+            None => forward::forward(&console, request).await,
+        };
         return forwarded.unwrap_or_else(|problem| ProblemResponse::from(problem).into_response());
     }
     let page = path.trim_start_matches('/').split('/').next().unwrap_or_default();

@@ -78,6 +78,19 @@ async fn respond(State(cluster): State<Arc<MockCluster>>, request: Request) -> R
             let brokers = silent.map(|port| broker(100, port)).into_iter().chain([broker(101, port)]);
             Json(brokers.collect::<Vec<Value>>()).into_response()
         }
+        _ if parts.uri.query().is_some_and(|query| query.contains("explain")) => {
+            StatusCode::BAD_REQUEST.into_response()
+        }
+        paths::CLUSTER => ([(header::ETAG, "\"1\"")], Json(json!({"version": 1}))).into_response(),
+        "/api/v1/metadata/brokers/101" => Json(broker(101, port)).into_response(),
+        "/api/v1/metadata/topics/orders" => Json(json!({
+            "topicName": "orders", "topicId": "00000000-0000-0000-0000-000000000001", "numPartitions": 1,
+            "replicationFactor": 2, "partitions": [{
+                "id": 0, "leader": 101, "leaderEpoch": 1, "partitionEpoch": 1, "replicas": [101, 102],
+                "isr": [101],
+            }],
+        }))
+        .into_response(),
         paths::LOGS => Json(json!([
             {"time": 1_000, "level": "WARN", "target": "disk", "event": "disk.slow", "message": "slow disk"},
             {"time": 2_000, "level": "INFO", "target": "disk", "message": "normal again"},
@@ -258,6 +271,32 @@ async fn the_overview_of_a_cluster_without_a_controller_names_the_problem() {
     assert_eq!(overview["problems"][0]["kind"], "NO_CONTROLLER", "{overview}");
     assert_eq!(overview["answer"]["severity"], "ERROR");
     assert!(overview["nodes"][0]["error"].as_str().unwrap().contains("nothing at /api/v1/raft/status"));
+}
+
+#[tokio::test]
+async fn explanations_are_added_to_the_responses_of_the_cluster() {
+    let console = Fixture::start(false, false).await;
+    for (path, healthy, text) in [
+        (paths::CLUSTER, false, "No metadata node responds"),
+        ("/api/v1/metadata/topics/orders", false, "1 partition is under-replicated: replicas on broker 102"),
+        ("/api/v1/metadata/brokers/101", true, "broker 101 is ONLINE"),
+    ] {
+        let response = console.get(&format!("{path}?explain")).await;
+        assert_eq!(response.header("etag"), None, "{path}");
+        let mut resource: Value = response.json().unwrap();
+        let explanation = resource.as_object_mut().unwrap().remove("explanation").unwrap();
+        assert_eq!(explanation["healthy"], healthy, "{explanation}");
+        assert!(explanation["text"].as_str().unwrap().starts_with(text), "{explanation}");
+        assert_eq!(resource, console.get(path).await.json::<Value>().unwrap(), "{path}");
+    }
+    assert_eq!(code(&console.get("/api/v1/metadata/topics/other?explain").await), ErrorCode::NotFound);
+    assert_eq!(
+        code(&console.get("/api/v1/metadata/cluster?explain&at=1").await),
+        ErrorCode::InvalidParameter
+    );
+
+    let secure = Fixture::start(true, false).await;
+    assert_eq!(code(&secure.get("/api/v1/metadata/cluster?explain").await), ErrorCode::NotAuthenticated);
 }
 
 #[tokio::test]

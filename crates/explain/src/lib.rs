@@ -7,6 +7,7 @@
 mod answer;
 mod brokers;
 pub mod disk;
+mod explanation;
 pub mod groups;
 mod observation;
 mod partitions;
@@ -17,6 +18,7 @@ mod summaries;
 pub mod text;
 
 pub use answer::{Answer, answer};
+pub use explanation::Explanation;
 pub use observation::{ClusterObservation, ObservedGroups, ObservedNode};
 pub use problem::{Problem, ProblemKind, Severity};
 pub use stops::{StopCheck, stop_checks};
@@ -29,11 +31,11 @@ pub fn problems(cluster: &ClusterObservation<'_>) -> Vec<Problem> {
     let ClusterObservation { now_ms, nodes, image, readiness, groups } = *cluster;
     let mut problems = quorum::problems(nodes);
     problems.extend(partitions::refused_writes(image));
-    problems.extend(partitions::without_leader(image));
+    problems.extend(partitions::without_leader(&image.topics));
     if cluster.has_metadata() {
         problems.extend(brokers::problems(&image.brokers, readiness, now_ms));
     }
-    problems.extend(partitions::under_replicated(image));
+    problems.extend(partitions::under_replicated(image, &image.topics, |_| true));
     problems.extend(groups::problems(groups, now_ms));
     problems.sort_by_key(|problem| problem.severity);
     problems

@@ -30,7 +30,7 @@ pub(crate) fn refused_writes(image: &ClusterImage) -> Vec<Problem> {
     })
 }
 
-fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Option<Problem> {
+pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Option<Problem> {
     let min_insync = min_insync_of(image, topic);
     let refuses = |partition: &&Partition| {
         partition.leader.is_some() && partition.isr.len() < partition.min_isr(min_insync)
@@ -63,9 +63,9 @@ pub(crate) fn min_insync_of(image: &ClusterImage, topic: &TopicInfo) -> MinInsyn
 }
 
 /// Partitions without a leader, grouped by the brokers that they wait for.
-pub(crate) fn without_leader(image: &ClusterImage) -> Vec<Problem> {
+pub(crate) fn without_leader(topics: &[TopicInfo]) -> Vec<Problem> {
     let mut waiting: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
-    for topic in &image.topics {
+    for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none()) {
             let complete = partition.isr.iter().chain(&partition.eligible_leader_replicas).copied().collect();
             waiting.entry(complete).or_default().push(format!("{}:{}", topic.topic_name, partition.id));
@@ -106,11 +106,17 @@ fn no_leader(complete: &[BrokerId], partitions: &[String]) -> Problem {
         .with_commands(commands)
 }
 
-/// All under-replicated partitions, with the brokers whose replicas are missing.
-pub(crate) fn under_replicated(image: &ClusterImage) -> Option<Problem> {
-    let partitions = image.topics.iter().flat_map(|topic| &topic.partitions);
-    let under: Vec<&Partition> =
-        partitions.filter(|partition| partition.isr.len() < partition.settled_replicas()).collect();
+/// The under-replicated partitions of these topics that `selects` accepts, with the brokers whose
+/// replicas are missing.
+pub(crate) fn under_replicated(
+    image: &ClusterImage,
+    topics: &[TopicInfo],
+    selects: impl Fn(&Partition) -> bool,
+) -> Option<Problem> {
+    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let under: Vec<&Partition> = partitions
+        .filter(|partition| partition.isr.len() < partition.settled_replicas() && selects(partition))
+        .collect();
     if under.is_empty() {
         return None;
     }

@@ -599,3 +599,59 @@ fn groups_that_keep_up_are_explained() {
     assert_eq!(unknown, "the lag of billing is unknown, because a partition leader does not respond");
     assert_eq!(text(|group| group.offsets.clear()), "billing has not committed an offset yet");
 }
+
+fn kinds_in(explanation: &Explanation) -> Vec<ProblemKind> {
+    explanation.problems.iter().map(|problem| problem.kind).collect()
+}
+
+#[test]
+fn the_explanation_of_a_topic_has_only_its_own_problems() {
+    let mut cluster = TestCluster::healthy();
+    cluster.stop_broker(103);
+    cluster.topics.push(topic("logs", json!({}), &[partition(0, Some(101), &[101])]));
+    let explain = |cluster: &TestCluster, index: usize| {
+        cluster.observe(|it| Explanation::of_topic(it.image, &it.image.topics[index]))
+    };
+    let (orders, logs) = (explain(&cluster, 0), explain(&cluster, 1));
+    assert!(orders.healthy && !logs.healthy);
+    assert_eq!(orders.text, "orders has 1 partition, and all replicas are in sync");
+    assert_eq!(kinds_in(&logs), [ProblemKind::WritesRefused, ProblemKind::UnderReplicated]);
+    assert!(logs.text.starts_with("logs: writes with acks=all are refused"), "{}", logs.text);
+    assert_eq!(logs.next, [start_broker(BrokerId(103))]);
+
+    cluster.cluster_id = "";
+    assert_eq!(kinds_in(&explain(&cluster, 1)), [ProblemKind::UnderReplicated], "the settings are unknown");
+}
+
+#[test]
+fn the_explanation_of_a_broker_has_its_problems_and_its_stop_check() {
+    let mut cluster = TestCluster::healthy();
+    cluster.topics = vec![topic("orders", json!({}), &[partition(0, Some(101), &[101, 102])])];
+    let explain = |cluster: &TestCluster, index: usize| {
+        cluster.observe(|it| {
+            Explanation::of_broker(it.image, &it.image.brokers[index], it.readiness, &stop_checks(it), NOW_MS)
+        })
+    };
+    let needed = explain(&cluster, 0);
+    assert!(needed.healthy && !needed.stop.unwrap().can_stop);
+    assert_eq!(needed.text, "broker 101 is ONLINE and leads 1 partition");
+    assert_eq!(kinds_in(&explain(&cluster, 2)), [ProblemKind::UnderReplicated]);
+    cluster.stop_broker(103);
+    assert_eq!(kinds_in(&explain(&cluster, 2)), [ProblemKind::BrokerOffline, ProblemKind::UnderReplicated]);
+    cluster.cluster_id = "";
+    assert_eq!(explain(&cluster, 0).stop, None, "other topics may exist");
+}
+
+#[test]
+fn a_cluster_is_healthy_only_with_its_metadata_and_without_errors() {
+    let explain = |cluster: &TestCluster| {
+        cluster.observe(|it| Explanation::of_cluster(it.image, &cluster.answer(), &problems(it)))
+    };
+    let mut cluster = TestCluster::healthy();
+    let healthy = explain(&cluster);
+    assert!(healthy.healthy && healthy.text.starts_with("Healthy. All replicas are in sync."), "{healthy:?}");
+    cluster.stop_broker(103);
+    assert!(!explain(&cluster).healthy);
+    let unknown = TestCluster { cluster_id: "", brokers: Vec::new(), ..TestCluster::healthy() };
+    assert!(!explain(&unknown).healthy);
+}

@@ -186,6 +186,8 @@ impl Collector {
             broker_rates: self.broker_rates(),
             nodes: nodes.iter().map(|node| (node.id, node.url.clone())).collect(),
             image,
+            readiness: self.readiness.clone(),
+            findings: overview.findings,
             topics: self.topics.rows(),
             groups: Arc::clone(&groups.all),
         }

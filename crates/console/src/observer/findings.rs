@@ -17,14 +17,14 @@ const AGE_MAX: Duration = Duration::from_secs(2);
 /// The part of the overview that follows from the rules of the crate `explain`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Findings {
+pub(crate) struct Findings {
     /// `None` if the user may not see the state of the cluster.
-    answer: Option<Answer>,
+    pub(crate) answer: Option<Answer>,
     /// Like `answer`, for the metadata nodes.
     quorum_summary: Option<Summary>,
     brokers_summary: Summary,
-    problems: Vec<Problem>,
-    stops: Vec<StopCheck>,
+    pub(crate) problems: Vec<Problem>,
+    pub(crate) stops: Vec<StopCheck>,
 }
 
 impl Findings {

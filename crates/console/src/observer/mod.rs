@@ -26,14 +26,15 @@ mod series;
 mod topics;
 mod trends;
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use common::NodeId;
-use http_api::{ClusterImage, groups::GroupListEntry};
+use common::{BrokerId, NodeId};
+use http_api::{ClusterImage, Readiness, groups::GroupListEntry};
 use tokio::time::Instant;
 
 pub(crate) use self::{
+    findings::Findings,
     registry::Observers,
     run::Observer,
     series::{SeriesInfo, Throughput},
@@ -64,6 +65,9 @@ pub(crate) struct Observed {
     /// The ids of the metadata nodes, if they are known, and their base URLs.
     pub(crate) nodes: Vec<(Option<NodeId>, String)>,
     pub(crate) image: Arc<ClusterImage>,
+    /// The readiness of the ONLINE brokers, or the error of the request.
+    pub(crate) readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
+    pub(crate) findings: Arc<Findings>,
     pub(crate) topics: Arc<Vec<TopicRow>>,
     /// Those that are furthest behind come first.
     pub(crate) groups: Arc<Vec<GroupListEntry>>,

@@ -1,0 +1,140 @@
+//! `?explain` for the cluster, a topic or a broker.
+//!
+//! The rules need the responses of all processes, which only the console has. It forwards the
+//! request first, so the cluster checks the login and the permission as usual.
+
+use std::mem;
+
+use axum::{
+    body::{Body, Bytes, to_bytes},
+    extract::Request,
+    http::{Method, StatusCode, Uri, header},
+    response::Response,
+};
+use explain::Explanation;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use http_api::{BrokerInfo, ErrorCode, Problem, TopicInfo, paths, rights};
+use runtime::clock;
+use serde::de::DeserializeOwned;
+
+use crate::{Console, forward::forward, observer::Observed, overview_api::observer};
+
+const PARAMETER: &str = "explain";
+
+/// The maximum size of a topic or a broker as JSON.
+const RESOURCE_BYTES_MAX: usize = 32 << 20;
+
+/// A kind of resource that has an explanation.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Subject {
+    Cluster,
+    Topic,
+    Broker,
+}
+
+impl Subject {
+    /// Returns `None` unless the request asks for an explanation that the console adds.
+    pub(crate) fn of(method: &Method, uri: &Uri) -> Option<Self> {
+        if *method != Method::GET || !parameters(uri).any(|name| name == PARAMETER) {
+            return None;
+        }
+        match rights::find_request(method.as_str(), uri.path())?.0 {
+            paths::CLUSTER => Some(Self::Cluster),
+            paths::TOPIC => Some(Self::Topic),
+            paths::BROKER => Some(Self::Broker),
+            _ => None,
+        }
+    }
+}
+
+/// The names of the query parameters.
+fn parameters(uri: &Uri) -> impl Iterator<Item = &str> {
+    let pairs = uri.query().unwrap_or_default().split('&');
+    pairs.filter_map(|pair| pair.split('=').next()).filter(|name| !name.is_empty())
+}
+
+/// Returns the response of the cluster with the additional field `explanation`.
+///
+/// # Errors
+/// Returns a [`Problem`] if the state of the cluster is unknown, or the user may not see it.
+pub(crate) async fn get(
+    console: &Console,
+    subject: Subject,
+    mut request: Request,
+) -> Result<Response, Problem> {
+    let uri = without_query(request.uri())?;
+    *request.uri_mut() = uri;
+    // The explanation also changes without the metadata.
+    request.headers_mut().remove(header::IF_NONE_MATCH);
+    let headers = request.headers().clone();
+    let response = Box::pin(forward(console, request)).await?;
+    if response.status() != StatusCode::OK {
+        return Ok(response);
+    }
+    let observed = observer(console, &headers)?.recent().await?;
+    let (mut parts, body) = response.into_parts();
+    let (explanation, body) = explain_body(subject, &observed, body).await?;
+    parts.headers.remove(header::CONTENT_LENGTH);
+    parts.headers.remove(header::ETAG);
+    Ok(Response::from_parts(parts, with_explanation(body, &explanation)))
+}
+
+fn without_query(uri: &Uri) -> Result<Uri, Problem> {
+    if let Some(other) = parameters(uri).find(|name| !matches!(*name, PARAMETER | "redirect")) {
+        let other: String = other.chars().take(100).collect();
+        let detail = format!("query: `{PARAMETER}` describes the present; remove `{other}`");
+        return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", other));
+    }
+    let parsed = uri.path().parse::<Uri>();
+    parsed.map_err(|error| Problem::new(ErrorCode::InvalidRequest, format!("the path is invalid: {error}")))
+}
+
+/// Explains the resource in `body`. Also returns the same body.
+async fn explain_body(
+    subject: Subject,
+    observed: &Observed,
+    body: Body,
+) -> Result<(Explanation, Body), Problem> {
+    let Observed { image, findings, readiness, .. } = observed;
+    match (subject, &findings.answer) {
+        (Subject::Topic, _) => {
+            let (topic, body) = parse::<TopicInfo>(body).await?;
+            Ok((Explanation::of_topic(image, &topic), body))
+        }
+        (Subject::Cluster, Some(answer)) => {
+            Ok((Explanation::of_cluster(image, answer, &findings.problems), body))
+        }
+        (Subject::Broker, Some(_)) => {
+            let (broker, body) = parse::<BrokerInfo>(body).await?;
+            Ok((Explanation::of_broker(image, &broker, readiness, &findings.stops, clock::unix_ms()), body))
+        }
+        (Subject::Cluster | Subject::Broker, None) => {
+            let detail = format!("`{PARAMETER}` requires the permission Describe on the cluster");
+            Err(Problem::new(ErrorCode::PermissionDenied, detail))
+        }
+    }
+}
+
+/// Reads a resource. Also returns the same body.
+async fn parse<T: DeserializeOwned>(body: Body) -> Result<(T, Body), Problem> {
+    let bytes = to_bytes(body, RESOURCE_BYTES_MAX).await.map_err(|error| invalid(&error.to_string()))?;
+    let resource = serde_json::from_slice(&bytes).map_err(|error| invalid(&error.to_string()))?;
+    Ok((resource, Body::from(bytes)))
+}
+
+fn invalid(reason: &str) -> Problem {
+    Problem::new(ErrorCode::NotReady, format!("the metadata node returned an invalid response: {reason}"))
+}
+
+/// Inserts the first field of a JSON object. The image of a cluster can have 20 MB, so the object
+/// is neither parsed nor kept in memory.
+fn with_explanation(object: Body, explanation: &Explanation) -> Body {
+    // Serializing these types cannot fail.
+    let json = serde_json::to_string(explanation).unwrap_or_default();
+    let start = Bytes::from(format!("{{\"explanation\":{json},"));
+    let mut has_brace = true;
+    let rest = object.into_data_stream().map_ok(move |bytes| {
+        if !bytes.is_empty() && mem::take(&mut has_brace) { bytes.slice(1..) } else { bytes }
+    });
+    Body::from_stream(stream::iter([Ok::<Bytes, axum::Error>(start)]).chain(rest))
+}
