@@ -101,7 +101,10 @@ impl Collector {
     }
 
     /// Collects the current state. Parts that are not available have their last state.
-    pub(super) async fn collect(&mut self, groups: &ListedGroups) -> Observed {
+    ///
+    /// `is_urgent`: a page waits for the result. The metrics of the brokers take longest, so they
+    /// are left to the next call.
+    pub(super) async fn collect(&mut self, groups: &ListedGroups, is_urgent: bool) -> Observed {
         let nodes = self.read_quorum().await;
         self.election.update(&self.upstream, &self.login, &nodes).await;
         let interval = self.broker_interval();
@@ -112,12 +115,13 @@ impl Collector {
             missing.push(format!("topics and brokers: {error}"));
         }
         let image = self.image.clone().unwrap_or_else(|| Arc::new(empty_image()));
-        if is_round_complete {
+        let reads_brokers = is_round_complete && (!is_urgent || self.brokers_read.is_none());
+        if reads_brokers {
             let may_describe = nodes.iter().any(|node| node.response.is_ok());
             self.read_brokers(&image.brokers, may_describe, interval).await;
         }
         let has_new_topics = mem::take(&mut self.has_new_topics);
-        if has_new_topics || is_round_complete {
+        if has_new_topics || reads_brokers {
             self.topics.update(has_new_topics.then_some(image.topics.as_slice()), &self.samples);
         }
         self.summarize(&nodes, image, groups, missing, is_login_required)
@@ -347,6 +351,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_page_does_not_wait_for_new_metrics() {
+        let upstream = Upstream::new(Vec::new(), None);
+        let mut collector = Collector::new(upstream, Login::default(), SharedReading::default());
+        let groups = ListedGroups::default();
+        collector.collect(&groups, true).await;
+        let first = collector.brokers_read;
+        assert!(first.is_some(), "without earlier metrics, it waits");
+        tokio::time::advance(BROKER_INTERVAL_MAX).await;
+        collector.collect(&groups, true).await;
+        assert_eq!(collector.brokers_read, first);
+        collector.collect(&groups, false).await;
+        assert!(collector.brokers_read > first);
+    }
 
     #[test]
     fn a_node_with_old_metadata_does_not_log_out_users() {

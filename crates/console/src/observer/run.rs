@@ -79,10 +79,11 @@ impl Observer {
         shared_reading: SharedReading,
     ) {
         let mut collector = Collector::new(upstream.clone(), login.clone(), shared_reading);
+        let mut is_urgent = false;
         while login.is_anonymous() || self.is_watched() || self.unused_time() < UNUSED_TIME_MAX {
             let started = Instant::now();
             let groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let observed = collector.collect(&groups).await;
+            let observed = collector.collect(&groups, is_urgent).await;
             if self.has_ended.load(Ordering::Relaxed) {
                 return;
             }
@@ -95,7 +96,7 @@ impl Observer {
                 return;
             }
             sleep(ACTIVE_INTERVAL.saturating_sub(started.elapsed())).await;
-            self.wait_for_use(IDLE_INTERVAL).await;
+            is_urgent = self.wait_for_use(IDLE_INTERVAL).await;
         }
     }
 
@@ -123,12 +124,11 @@ impl Observer {
     }
 
     /// Returns at once while a page is open. Otherwise, waits for one, at most for `limit`.
-    pub(super) async fn wait_for_use(&self, limit: Duration) {
+    /// Returns whether a request has ended the wait.
+    pub(super) async fn wait_for_use(&self, limit: Duration) -> bool {
         let used = self.used.notified();
-        if !self.is_watched() && self.unused_time() > USE_TIME {
-            // The timeout is the normal case.
-            let _ = timeout(limit, used).await;
-        }
+        let is_idle = !self.is_watched() && self.unused_time() > USE_TIME;
+        is_idle && timeout(limit, used).await.is_ok()
     }
 
     /// Whether a page or `dmq top` receives the observations.
