@@ -21,7 +21,8 @@ export const randomKey = () => 'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x
  * @param {string} path @param {{method?: string, body?: unknown, json?: string, signal?: AbortSignal}} [options] @returns {Promise<any>}
  */
 export async function call(path, { method = 'GET', body, json: sent = JSON.stringify(body), signal } = {}) {
-  /** @type {Record<string, string>} */ const headers = { accept: 'application/json' };
+  // Some browsers use a preloaded response only for a request without additional headers.
+  /** @type {Record<string, string>} */ const headers = /^\/api\/v1\/(session|overview|lists)\b/.test(path) ? {} : { accept: 'application/json' };
   if (method !== 'GET') {
     // Proves that no other site sends the request.
     headers['x-dmq-console'] = '1';

@@ -52,7 +52,8 @@ export function route(path, search) {
   }
 }
 
-let isScheduled = false;
+/** `begin` draws the first page. */
+let isScheduled = true;
 /** @type {ReturnType<typeof setTimeout> | undefined} */ let timer;
 let noticeEnd = 0;
 
@@ -91,9 +92,11 @@ async function refresh() {
   if (page === app.page && page.interval) timer = setTimeout(refresh, page.interval);
 }
 
+const currentPage = () => route(location.pathname, new URLSearchParams(location.search));
+
 function open() {
   app.page?.close?.();
-  app.page = route(location.pathname, new URLSearchParams(location.search));
+  app.page = currentPage();
   app.update();
   refresh();
 }
@@ -161,6 +164,11 @@ function receive(overview) {
   if (isFirst) refresh();
 }
 
+/** Delays work that would compete with the first drawing. Hidden tabs draw nothing. @param {() => unknown} work */
+const afterDrawing = work => drawn.then(() => (document.hidden ? work() : requestAnimationFrame(() => setTimeout(work))));
+let markDrawn = () => {};
+/** @type {Promise<void>} */ const drawn = new Promise(resolve => { markDrawn = resolve; });
+
 async function readSession() {
   try {
     app.session = await call('/api/v1/session');
@@ -170,7 +178,8 @@ async function readSession() {
   }
   app.update();
   if (app.session?.mustLogIn) return;
-  follow(receive);
+  // The first event repeats the overview.
+  afterDrawing(() => follow(receive));
   // Shows the age of the state if the stream breaks.
   setInterval(() => { if (app.overview && Date.now() - app.receivedAt > OUTDATED_MS) app.update(); }, 1000);
 }
@@ -179,8 +188,14 @@ async function begin() {
   // `index.html` has requested both already. If the overview fails, the stream sends it later.
   const session = readSession(), overview = call('/api/v1/overview').then(first => { if (!app.overview) receive(first); }, () => {});
   // So the page is drawn once, and requests its data once.
-  await Promise.race([Promise.all([session, overview]), new Promise(resolve => setTimeout(resolve, FIRST_WAIT_MS))]);
-  open();
+  const limit = new Promise(resolve => setTimeout(resolve, FIRST_WAIT_MS));
+  await Promise.race([Promise.all([session, overview]), limit]);
+  const page = app.page = currentPage();
+  if (page.loads === 'later') afterDrawing(refresh);
+  // The console has asked the browser to request the rows of a list, too.
+  else if (page.loads === 'first') await Promise.race([refresh(), limit]);
+  else refresh();
+  markDrawn();
   // A frame would come later.
   show();
 }

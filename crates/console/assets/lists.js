@@ -45,7 +45,7 @@ export function listPage(list) {
     aria-sort=${column.sort === sort ? (descending ? 'descending' : 'ascending') : nothing}>${column.sort
       ? html`<button class="plain" @click=${() => sortBy(column.sort)}>${column.name}${column.sort === sort ? (descending ? ' ↓' : ' ↑') : ''}</button>` : column.name}</th>`;
   return {
-    title: list.title, section: list.section, interval: 2000, refresh: () => rows.refresh(),
+    title: list.title, section: list.section, interval: 2000, loads: 'first', refresh: () => rows.refresh(),
     command: () => read(url(), list.dmq),
     view() {
       const total = rows.data?.total ?? 0;

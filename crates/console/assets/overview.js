@@ -67,7 +67,7 @@ export function overviewPage() {
     await Promise.all(parts.map(part => part.refresh()));
   };
   return {
-    title: 'Overview', section: '/', interval: 2000, refresh,
+    title: 'Overview', section: '/', interval: 2000, loads: 'later', refresh,
     command: () => (isNew(app.overview) ? startCommand() : read('/api/v1/overview', 'dmq cluster status')),
     view() {
       const { overview } = app;

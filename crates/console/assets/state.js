@@ -15,6 +15,7 @@ import { shell } from './format.js';
  * @property {() => Promise<void>} [refresh]
  * @property {() => Promise<void>} [reload] Like `refresh`, after a change by the user.
  * @property {number} [interval] In milliseconds.
+ * @property {'first' | 'later'} [loads] In a new tab, `refresh` runs before the first drawing or after it. By default, both begin together.
  * @property {() => void} [close]
  * @property {() => number | undefined} [moment] The time that the page shows, unless it is live.
  */

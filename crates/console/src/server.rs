@@ -28,6 +28,20 @@ const PAGES: [&str; 12] = [
     "logs",
 ];
 
+/// The first requests of the pages with lists. Browsers send them while they load the script.
+const PRELOADED_LISTS: [(&str, &str); 2] = [
+    (
+        "/topics",
+        "</api/v1/lists/topics?sort=recordsIn&descending=true&offset=0&limit=100>; \
+         rel=preload; as=fetch; crossorigin",
+    ),
+    (
+        "/groups",
+        "</api/v1/lists/groups?sort=lag&descending=true&offset=0&limit=100>; \
+         rel=preload; as=fetch; crossorigin",
+    ),
+];
+
 /// Pages load only their own files and call only the console. `trusted-types` forbids scripts to
 /// insert markup, except for the templates of `view.js`, which contain no data.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
@@ -79,7 +93,13 @@ async fn serve_other(State(console): State<Arc<Console>>, request: Request) -> R
     }
     let page = path.trim_start_matches('/').split('/').next().unwrap_or_default();
     if PAGES.contains(&page) && matches!(*request.method(), Method::GET | Method::HEAD) {
-        return console.assets.page().await;
+        let is_live = request.uri().query().is_none();
+        let list = PRELOADED_LISTS.into_iter().find(|(list, _)| is_live && *list == path);
+        let mut response = console.assets.page().await;
+        if let Some((_, link)) = list {
+            response.headers_mut().insert(header::LINK, HeaderValue::from_static(link));
+        }
+        return response;
     }
     path_not_found(request.uri(), START_PAGE).into_response()
 }

@@ -176,6 +176,12 @@ async fn all_paths_have_the_same_page_with_its_restrictions() {
     for path in ["/topics/orders?partition=0", "/groups/a%2Fb", "/timeline"] {
         assert_eq!(console.get(path).await.body, page.body, "{path}");
     }
+    assert_eq!(page.header("link"), None);
+    for path in ["/topics", "/groups"] {
+        let list = console.get(path).await;
+        let (first, _) = list.header("link").unwrap().trim_start_matches('<').split_once('>').unwrap();
+        assert_eq!(console.get(first).await.status, StatusCode::OK, "{first}");
+    }
     assert_eq!(console.get("/unknown").await.status, StatusCode::NOT_FOUND);
 
     let text = String::from_utf8(page.body.to_vec()).unwrap();

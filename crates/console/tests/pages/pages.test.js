@@ -1,5 +1,6 @@
 /** Renders each page with example responses: `node --test crates/console/tests/pages/`. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { beforeEach, test } from 'node:test';
 import { install, textOf } from './dom.js';
 import { overview, responses } from './examples.js';
@@ -47,6 +48,16 @@ test('the overview begins with an answer', async () => {
   }
   const links = [...root.elements()].map(element => element.getAttribute('href'));
   assert.ok(links.includes('/groups/billing') && links.includes('/topics/orders'));
+});
+
+test('the first request of a list is the one that the console preloads', async () => {
+  const server = readFileSync(new URL('../../src/server.rs', import.meta.url), 'utf8');
+  for (const page of [pages.topicsPage(), pages.groupsPage()]) {
+    await page.refresh();
+    const { url, headers } = requests.at(-1);
+    assert.ok(server.includes(`"<${url}>;`), url);
+    assert.deepEqual(headers, {});
+  }
 });
 
 test('an empty cluster shows the first steps', async () => {
