@@ -14,15 +14,16 @@ import { changes, eventTable, historyPage } from './timeline.js';
 /** @type {Record<string, number>} */ const PERIODS = { 'last hour': 3600e3, 'last 24 hours': 86400e3, 'last 7 days': 7 * 86400e3 };
 const PAGE = 1000, PAGES_MAX = 20, ROWS = 20;
 
-/** Measures how long each thing was in a bad state. @param {number} end */
-function stopwatch(end) {
+/** Measures how long each thing was in a bad state within a period. @param {number} from @param {number} end */
+function stopwatch(from, end) {
   /** @type {Map<string, number>} */ const since = new Map();
   /** @type {Map<string, Outages>} */ const found = new Map();
   const stop = (/** @type {string} */ name, /** @type {number} */ time) => {
     const start = since.get(name);
     if (start === undefined) return;
     since.delete(name);
-    const outages = found.get(name) ?? { name, count: 0, total: 0, longest: 0, last: 0 }, length = Math.max(0, time - start);
+    if (time < from) return;
+    const outages = found.get(name) ?? { name, count: 0, total: 0, longest: 0, last: 0 }, length = Math.max(0, time - Math.max(from, start));
     found.set(name, { name, count: outages.count + 1, total: outages.total + length, longest: Math.max(outages.longest, length), last: start });
   };
   return {
@@ -30,6 +31,10 @@ function stopwatch(end) {
     set(name, isBad, time) {
       if (!isBad) stop(name, time);
       else if (!since.has(name)) since.set(name, time);
+    },
+    /** Ends the outages of all names with a prefix. @param {string} prefix @param {number} time */
+    remove(prefix, time) {
+      for (const name of since.keys()) if (name.startsWith(prefix)) stop(name, time);
     },
     /** The worst come first. @returns {Outages[]} */
     finish() {
@@ -39,25 +44,27 @@ function stopwatch(end) {
   };
 }
 
-/** @param {Entry[]} entries The oldest is the first. @param {number} end */
-export function summarize(entries, end) {
-  const brokers = stopwatch(end), partitions = stopwatch(end);
+/** @param {Entry[]} all The oldest is the first. Outages can begin before `from`. @param {number} end @param {number} [from] */
+export function summarize(all, end, from = 0) {
+  const brokers = stopwatch(from, end), partitions = stopwatch(from, end), entries = all.filter(entry => entry.time <= end);
   for (const { kind, time, after } of entries) {
     if (kind === 'BROKER_STATUS_CHANGED') brokers.set(`broker ${after.brokerId}`, after.status === 'OFFLINE', time);
     // A broker that is OFFLINE until its first start has no outage.
     if (kind === 'BROKER_REGISTERED' && after.broker.status !== 'OFFLINE') brokers.set(`broker ${after.broker.brokerId}`, false, time);
+    if (kind === 'BROKER_REMOVED') brokers.set(`broker ${after.brokerId}`, false, time);
+    if (kind === 'TOPIC_DELETED') partitions.remove(`${after.topicName}:`, time);
     if (kind === 'PARTITIONS_CHANGED') for (const { id, leader } of after.partitions) partitions.set(`${after.topicName}:${id}`, leader == null, time);
   }
-  return { brokers: brokers.finish(), partitions: partitions.finish(), people: entries.filter(entry => entry.author.startsWith('User:')).reverse() };
+  return { brokers: brokers.finish(), partitions: partitions.finish(), people: entries.filter(entry => entry.time >= from && entry.author.startsWith('User:')).reverse() };
 }
 
-/** All changes since a time, the oldest first. @param {number} from */
+/** All changes since a time and some earlier ones, the oldest first. @param {number} from */
 async function history(from) {
   /** @type {Entry[]} */ let entries = [];
   for (let page = 0; page < PAGES_MAX; page++) {
     const { entries: found, isLast } = await historyPage(PAGE, entries.at(-1)?.version);
     entries = [...entries, ...found];
-    if (isLast || found[found.length - 1].time < from) return { entries: entries.filter(entry => entry.time >= from).reverse(), isComplete: true };
+    if (isLast || found[found.length - 1].time < from) return { entries: entries.reverse(), isComplete: true };
   }
   return { entries: entries.reverse(), isComplete: false };
 }
@@ -91,8 +98,8 @@ export function reportPage() {
     ]);
     const isComplete = hasBefore || entries[0].time < start;
     return {
-      ...summarize(entries.filter(entry => entry.time >= start), now), series, isComplete, since: isComplete ? start : entries[0].time,
-      before: hasBefore ? summarize(entries.filter(entry => entry.time < start), start) : null, elections: elections(events).filter(it => it.to / 1000 >= start),
+      ...summarize(entries, now, start), series, isComplete, since: isComplete ? start : entries[0].time,
+      before: hasBefore ? summarize(entries, start, start - PERIODS[period]) : null, elections: elections(events).filter(it => it.to / 1000 >= start),
     };
   });
   /** The elections, and the outages of the period before. @param {{before: {partitions: Outages[], brokers: Outages[]} | null, elections: import('./elections.js').Election[]}} data */

@@ -160,6 +160,16 @@ test('a report measures outages', () => {
   assert.deepEqual(found.people.map(it => it.kind), ['TOPIC_DELETED']);
 });
 
+test('a report counts the part of each outage that is in its period', () => {
+  const entry = (time, kind, after) => ({ version: time, time, author: 'controller:1', kind, subject: '', before: null, after });
+  const status = (time, brokerId, status) => entry(time, 'BROKER_STATUS_CHANGED', { brokerId, status });
+  const found = summarize([
+    status(1, 1, 'OFFLINE'), status(2, 2, 'OFFLINE'), status(3, 2, 'ONLINE'), status(4, 3, 'OFFLINE'), entry(5, 'BROKER_REMOVED', { brokerId: 3 }),
+    entry(6, 'PARTITIONS_CHANGED', { topicName: 'old', partitions: [{ id: 0, leader: null }] }), entry(60, 'TOPIC_DELETED', { topicName: 'old' }), status(150, 1, 'ONLINE'),
+  ], 100, 50);
+  assert.deepEqual([...found.brokers, ...found.partitions].map(it => [it.name, it.total]), [['broker 1', 50], ['old:0', 10]]);
+});
+
 test('the changes of one incident are one event', () => {
   const entry = (version, time, kind, after, before = null) => ({ version, time, author: 'controller:1', kind, subject: '', before, after });
   const isr = (version, time, topicName, [leader, ...rest], [former, ...others]) =>
