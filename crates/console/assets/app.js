@@ -44,7 +44,7 @@ export function route(path, search) {
     case 'jobs': return name ? queuePage(name, search) : jobsPage();
     case 'keys': return keysPage();
     case 'quorum': return quorumPage(search);
-    case 'report': return reportPage();
+    case 'report': return reportPage(search);
     case 'timeline': return search.has('version') || search.has('at') ? pastPage(search) : timelinePage();
     case 'drills': return drillsPage();
     case 'logs': return logsPage(search);

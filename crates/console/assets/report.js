@@ -1,9 +1,9 @@
 // @ts-check
 /** The events of a period, for printing: throughput, outages, and the changes that people made. */
 import { html, nothing } from './view.js';
-import { call, path } from './api.js';
+import { ApiError, call, path, query } from './api.js';
 import { app, read, resource } from './state.js';
-import { bytes, count, duration, exact, moment, short } from './format.js';
+import { bytes, count, duration, exact, moment, parseMoment, short } from './format.js';
 import { elections, milliseconds } from './elections.js';
 import { electionEvent } from './events.js';
 import { changes, eventTable, historyPage } from './timeline.js';
@@ -88,18 +88,37 @@ const throughput = series => html`<section><div class="head"><h2>Throughput sinc
   <table><thead><tr><th><span class="hidden">Measure</span></th><th class="num">Median</th><th class="num">p99</th><th class="num">Maximum</th></tr></thead><tbody>${MEASURES.map(([name, text, format]) =>
     html`<tr><td class="cut">${text}</td>${percentiles(series[name]).map(value => html`<td class="num">${format(value)}</td>`)}</tr>`)}</tbody></table></section>`;
 
-/** @returns {import('./state.js').Page} */
-export function reportPage() {
+/** The values of a series before a time. @param {any} series @param {number} end */
+const seriesUntil = (series, end) => ({ ...series, ...Object.fromEntries(MEASURES.map(([name]) => [name, series[name].slice(0, Math.max(0, Math.ceil((end - series.from) / series.step)))])) });
+
+/** Opens the report of the period in the form. @param {any} event */
+function choosePeriod(event) {
+  event.preventDefault();
+  const { elements } = event.target, now = app.overview?.time ?? Date.now();
+  // So 22:00 to 06:00 is the last night.
+  const to = Math.min(now, parseMoment(elements.to.value, now)), from = parseMoment(elements.from.value, to);
+  if (from < to) return app.go(`/report${query({ from, to })}`);
+  app.notice = 'Enter a start and a later end, such as 22:00 and 06:00, or 2026-12-01 22:00.';
+  app.update();
+}
+
+const periodForm = html`<form class="panel bar" @submit=${choosePeriod}><label>From <input name="from" placeholder="22:00" autocomplete="off" required></label>
+  <label>to <input name="to" placeholder="06:00" autocomplete="off" required></label><button>Show</button></form>`;
+
+/** @param {URLSearchParams} [search] @returns {import('./state.js').Page} */
+export function reportPage(search) {
+  const from = Number(search?.get('from')), to = Number(search?.get('to')), isFixed = from > 0 && to > from;
   let period = 'last 24 hours';
   const report = resource(async () => {
-    const now = app.overview?.time ?? Date.now(), start = now - PERIODS[period];
+    const end = isFixed ? to : app.overview?.time ?? Date.now(), start = isFixed ? from : end - PERIODS[period], earlier = 2 * start - end;
     const [{ entries, isComplete: hasBefore }, events, series] = await Promise.all([
-      history(start - PERIODS[period]), call('/api/v1/raft/events').catch(() => []), call(`/api/v1/series?from=${start}`).catch(() => null),
+      history(earlier), call('/api/v1/raft/events').catch(() => []), call(`/api/v1/series?from=${start}`).catch(() => null),
     ]);
     const isComplete = hasBefore || entries[0].time < start;
+    if (!isComplete && entries[0].time > end) throw new ApiError('There were too many changes after this period.', 'TOO_MANY_CHANGES', 0);
     return {
-      ...summarize(entries, now, start), series, isComplete, since: isComplete ? start : entries[0].time,
-      before: hasBefore ? summarize(entries, start, start - PERIODS[period]) : null, elections: elections(events).filter(it => it.to / 1000 >= start),
+      ...summarize(entries, end, start), series: series && isFixed ? seriesUntil(series, end) : series, isComplete, since: isComplete ? start : entries[0].time,
+      before: hasBefore ? summarize(entries, start, earlier) : null, elections: elections(events).filter(it => it.to / 1000 >= start && (!isFixed || it.from / 1000 <= end)),
     };
   });
   /** The elections, and the outages of the period before. @param {{before: {partitions: Outages[], brokers: Outages[]} | null, elections: import('./elections.js').Election[]}} data */
@@ -114,13 +133,13 @@ export function reportPage() {
   };
   return {
     title: 'Report', section: '/report', refresh: () => report.refresh(),
-    command: () => read(`/api/v1/metadata/history?limit=${PAGE}`, `dmq metadata history --all --since ${PERIODS[period] / 3600e3}h --limit ${PAGE}`),
+    command: () => read(`/api/v1/metadata/history?limit=${PAGE}`, `dmq metadata history --all --since ${Math.ceil((isFixed ? Date.now() - from : PERIODS[period]) / 3600e3)}h --limit ${PAGE}`),
     view() {
       const { data, error } = report;
-      return html`<section class="answer"><div class="acts"><select aria-label="Period" @change=${(/** @type {any} */ event) => { period = event.target.value; report.refresh(); }}>${Object.keys(PERIODS).map(name =>
-          html`<option ?selected=${name === period}>${name}</option>`)}</select> <button @click=${() => print()}>Print</button></div>
-          <h1>${data ? headline(data) : 'Report'}</h1><p>${data ? `Cluster ${app.overview?.clusterId ?? ''}, since ${moment(data.since)}${data.isComplete ? '' : '; there were too many changes before'}.` : error?.message ?? 'Reading the history…'}</p>${data ? html`<p>${comparison(data)}</p>` : nothing}</section>
-        ${data?.series?.recordsIn.length ? throughput(data.series) : nothing}
+      return html`<section class="answer"><div class="acts">${isFixed ? nothing : html`<select aria-label="Period" @change=${(/** @type {any} */ event) => { period = event.target.value; report.refresh(); }}>${Object.keys(PERIODS).map(name =>
+          html`<option ?selected=${name === period}>${name}</option>`)}</select>`} <button @click=${() => print()}>Print</button></div>
+          <h1>${data ? headline(data) : 'Report'}</h1><p>${data ? `Cluster ${app.overview?.clusterId ?? ''}, ${isFixed ? `from ${moment(data.since)} to ${moment(to)}` : `since ${moment(data.since)}`}${data.isComplete ? '' : '; there were too many changes before'}.` : error?.message ?? 'Reading the history…'}</p>${data ? html`<p>${comparison(data)}</p>` : nothing}</section>
+        ${periodForm}${data?.series?.recordsIn.length ? throughput(data.series) : nothing}
         ${data?.partitions.length ? table('Partitions without a leader', data.partitions, name => path`/topics/${name.slice(0, name.lastIndexOf(':'))}`) : nothing}
         ${data?.brokers.length ? table('Brokers that were OFFLINE', data.brokers, name => `/brokers/${name.slice(7)}`) : nothing}
         ${data?.elections.length ? html`<section><h2>Elections</h2>${eventTable(data.elections.slice(0, ROWS).map(electionEvent))}</section>` : nothing}

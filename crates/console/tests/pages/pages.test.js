@@ -146,6 +146,14 @@ test('topics, groups and brokers are shown at an earlier time, which links keep'
   assert.ok((await show(pages.earlierPage('groups', 'billing', at + 600_000))).includes('the lag of billing was not recorded.'));
 });
 
+test('a report covers the period in its address', async () => {
+  const period = (from, to) => show(pages.reportPage(search(`from=${overview.time - from}&to=${overview.time - to}`)));
+  const outage = await period(2500, 1500);
+  assert.ok(outage.includes('1 broker went offline, but') && outage.includes('0.5 s') && !outage.includes('Changes by people'), outage);
+  const earlier = await period(7200e3, 3700e3);
+  assert.ok(earlier.includes('All brokers were online') && earlier.includes('The controller did not change') && !earlier.includes('Throughput'), earlier);
+});
+
 test('a running drill shows the outage so far', async t => {
   const [, { runs }] = responses.find(([path]) => path === '/api/v1/drills');
   const failover = { fromMs: -50, toMs: 900, partitions: [{ partition: 0, isAffected: true, longestMs: 2, records: [[-20, -18]] }] };
