@@ -62,6 +62,18 @@ impl MirrorOffsets {
         Ok(Self { target_ends, ..Self::default() })
     }
 
+    /// Moves the ends in this cluster to the first offsets of the source, if they are lower. A
+    /// promotion continues the logs there, so groups with lower offsets would be out of range.
+    pub(crate) fn skip_deleted_records(&mut self, names: &BTreeMap<String, String>) {
+        for (partition, start) in &self.starts {
+            let Some(name) = names.get(&partition.topic) else { continue };
+            let here = TopicPartition::new(name.clone(), partition.partition);
+            if let (Some(Some(end)), Some(start)) = (self.target_ends.get_mut(&here), *start) {
+                *end = start.max(*end);
+            }
+        }
+    }
+
     /// Returns the number of offsets by which a partition is behind. `None`: one of the clusters
     /// does not report them.
     pub(crate) fn lag(&self, partition: &TopicPartition, name: &str) -> Option<i64> {
@@ -132,5 +144,20 @@ mod tests {
         assert!(offsets.has_records("a", "b", &earlier));
         assert!(!offsets.has_records("a", "b", &offsets.source_ends));
         assert!(!offsets.has_records("a", "b", &LogEnds::new()), "the leaders did not respond");
+    }
+
+    #[test]
+    fn promoted_logs_continue_after_deleted_records() {
+        let ends = |topic: &str, offsets: [Option<i64>; 4]| -> LogEnds {
+            let partitions = (0..).map(|id| TopicPartition::new(topic, PartitionId(id)));
+            partitions.zip(offsets.map(|offset| offset.map(Offset))).collect()
+        };
+        let mut offsets = MirrorOffsets {
+            starts: ends("a", [Some(4), Some(9), None, Some(9)]),
+            target_ends: ends("b", [Some(7), Some(0), Some(3), None]),
+            ..MirrorOffsets::default()
+        };
+        offsets.skip_deleted_records(&[("a".to_owned(), "b".to_owned())].into());
+        assert_eq!(offsets.target_ends, ends("b", [Some(7), Some(9), Some(3), None]));
     }
 }

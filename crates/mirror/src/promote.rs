@@ -219,9 +219,12 @@ impl<'a> Promotion<'a> {
         }
     }
 
+    /// Reads the offsets. Those of this cluster are the ends of the copy after the promotion.
     async fn offsets(&self, known: &Metadata) -> MirrorOffsets {
         let Mirror { source, target, .. } = self.mirror;
-        MirrorOffsets::read(&source.cluster, &target.cluster, known, &self.names).await
+        let mut offsets = MirrorOffsets::read(&source.cluster, &target.cluster, known, &self.names).await;
+        offsets.skip_deleted_records(&self.names);
+        offsets
     }
 
     /// Whether the last stable offset of a partition is below its high watermark.
