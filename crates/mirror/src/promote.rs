@@ -7,7 +7,8 @@
 //! 5. End the import: abort open transactions and forget the producers of the source.
 //! 6. Make the topics writable.
 //!
-//! Each step can be repeated, so an interrupted promotion continues with the same command.
+//! Each step can be repeated, so an interrupted promotion continues with the same command. Before
+//! step 4, a topic can be copied again instead. Later, the next offsets belong to this cluster.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +17,7 @@ use std::{
 
 use backup::import::ImportTarget;
 use bytes::Bytes;
-use common::Offset;
+use common::{Offset, PartitionId};
 use explain::text::count;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::{AlterTopicRequest, backups::ImportQuery};
@@ -212,7 +213,14 @@ impl<'a> Promotion<'a> {
         match lags.try_fold(0_i64, |sum, lag| Some(sum.saturating_add(lag?))) {
             Some(0) => Check::new("lag", true, format!("0 records in {partitions}")),
             Some(lag) => {
-                let advice = "wait until `dmq mirror status` shows 0";
+                let is_final = self.topics.iter().any(|(topic, state)| {
+                    !state.promoted_at.is_empty() && offsets.topic_lag(topic, &state.name) != Some(0)
+                });
+                let advice = if is_final {
+                    "an interrupted promotion has ended the copy; add --force to continue without them"
+                } else {
+                    "wait until `dmq mirror status` shows 0"
+                };
                 Check::new("lag", false, format!("{} in {partitions}; {advice}", count(lag, "offset")))
             }
             None => Check::new("lag", false, "a partition has no leader, or does not exist here".to_owned()),
@@ -224,6 +232,15 @@ impl<'a> Promotion<'a> {
         let Mirror { source, target, .. } = self.mirror;
         let mut offsets = MirrorOffsets::read(&source.cluster, &target.cluster, known, &self.names).await;
         offsets.skip_deleted_records(&self.names);
+        // The batches that an interrupted promotion has appended are not records of the source.
+        for state in self.topics.values() {
+            for (id, promoted_at) in (0..).map(PartitionId).zip(&state.promoted_at) {
+                let here = TopicPartition::new(state.name.clone(), id);
+                if let Some(Some(end)) = offsets.target_ends.get_mut(&here) {
+                    *end = Offset::min(*end, *promoted_at);
+                }
+            }
+        }
         offsets
     }
 
@@ -255,8 +272,9 @@ impl<'a> Promotion<'a> {
     /// Promotes the topics. `force` accepts that the source is lost or not idle.
     ///
     /// # Errors
-    /// Returns an error if the source has received records since the checks. The topics are then
-    /// copied as before. After other errors, run this again.
+    /// Returns an error if the source has received records since the checks, or if the groups
+    /// cannot be copied. The promotion is then [canceled](Self::cancel). After other errors, run
+    /// this again.
     pub async fn run(mut self, force: bool) -> Result<PromotedTopics, MirrorError> {
         self.release(if force { FORCED_RELEASE_TIMEOUT } else { RELEASE_TIMEOUT }).await?;
         let Mirror { source, target, .. } = self.mirror;
@@ -264,7 +282,7 @@ impl<'a> Promotion<'a> {
             Ok(known) => Some(known),
             Err(_) if force => None,
             Err(error) => {
-                self.copy_again().await?;
+                self.cancel().await?;
                 return Err(error.into());
             }
         };
@@ -274,7 +292,7 @@ impl<'a> Promotion<'a> {
             None => MirrorOffsets::read_target(&target.cluster, &self.names).await?,
         };
         if !force && !self.check_lag(&offsets).is_met {
-            self.copy_again().await?;
+            self.cancel().await?;
             let advice = "stop its producers and run the command again";
             return Err(MirrorError::Request(format!("the source has received records; {advice}")));
         }
@@ -283,7 +301,10 @@ impl<'a> Promotion<'a> {
             match self.copy_groups(&offsets).await {
                 Ok(skipped) => promoted.skipped_groups = skipped,
                 Err(_) if force => {}
-                Err(error) => return Err(error),
+                Err(error) => {
+                    self.cancel().await?;
+                    return Err(error);
+                }
             }
         } else {
             let ends = offsets.target_ends.iter();
@@ -329,24 +350,42 @@ impl<'a> Promotion<'a> {
             }
             // A process that is late does no damage: imports name the expected end of the log.
             if store.runner(name).await?.is_none() || Instant::now() >= deadline {
-                return self.set_phase(Phase::Released).await;
+                return self.set_released().await;
             }
             sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// Copies the topics again after a failed promotion.
-    async fn copy_again(&mut self) -> Result<(), MirrorError> {
-        self.set_phase(Phase::Copying).await
+    /// Lets the mirror copy the topics again that a failed or interrupted promotion has released,
+    /// unless their ends are stored. Returns whether there were any.
+    ///
+    /// # Errors
+    /// Returns an error if the controller does not respond.
+    pub async fn cancel(&self) -> Result<bool, MirrorError> {
+        let Mirror { name, store, .. } = self.mirror;
+        let mut is_canceled = false;
+        for (topic, state) in &self.topics {
+            if state.phase == Phase::Copying {
+                continue;
+            }
+            let cancel = |state: &mut MirroredTopic| {
+                if state.phase != Phase::Promoted && state.promoted_at.is_empty() {
+                    state.phase = Phase::Copying;
+                }
+            };
+            is_canceled |= store.update_topic(name, topic, cancel).await?.phase == Phase::Copying;
+        }
+        Ok(is_canceled)
     }
 
-    async fn set_phase(&mut self, phase: Phase) -> Result<(), MirrorError> {
+    /// Releases the topics without a confirmation of the process that copies.
+    async fn set_released(&mut self) -> Result<(), MirrorError> {
         let Mirror { name, store, .. } = self.mirror;
         for (topic, state) in &mut self.topics {
             let change = |state: &mut MirroredTopic| {
-                // Another process can have promoted the topic in the meantime.
-                if state.phase != Phase::Promoted {
-                    state.phase = phase;
+                // Another process can have ended or canceled the promotion in the meantime.
+                if state.phase == Phase::Releasing {
+                    state.phase = Phase::Released;
                 }
             };
             *state = store.update_topic(name, topic, change).await?;
@@ -382,11 +421,14 @@ impl<'a> Promotion<'a> {
         let ends: Vec<Offset> = partitions.iter().map(|(_, _, end)| *end).collect();
         let store_ends = |state: &mut MirroredTopic| {
             // An interrupted promotion has stored them before it wrote to the topic.
-            if state.promoted_at.is_empty() {
+            if state.promoted_at.is_empty() && state.phase != Phase::Copying {
                 state.promoted_at.clone_from(&ends);
             }
         };
-        store.update_topic(mirror, topic, store_ends).await?;
+        if store.update_topic(mirror, topic, store_ends).await?.phase == Phase::Copying {
+            let reason = format!("another process has canceled the promotion of topic `{topic}`");
+            return Err(MirrorError::Request(format!("{reason}; run the command again")));
+        }
         if is_importing {
             let found = known.and_then(|known| known.topics.get(topic));
             let leaders = found.into_iter().flat_map(|found| &found.partitions).filter_map(|it| it.leader);

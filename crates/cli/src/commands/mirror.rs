@@ -226,6 +226,10 @@ impl PromoteArgs {
         let is_ready = checks.iter().all(|check| check.is_met);
         connection.output.emit(&CheckList(checks.into_iter().map(CheckReport::from).collect()))?;
         if !is_ready && !self.force {
+            // After an interruption, no process copies the topics, so they would never be ready.
+            if !self.dry_run && promotion.cancel().await.map_err(failure)? {
+                return Err(Failure::failed("the topics are not ready; the mirror copies them again"));
+            }
             return Err(Failure::failed("the topics are not ready; nothing was changed"));
         }
         if self.dry_run {
