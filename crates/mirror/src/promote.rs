@@ -454,10 +454,15 @@ impl Check {
 
 /// Ends the import of a partition. The next record gets a higher offset than `end`.
 async fn end_import(mut target: ImportTarget, start: Option<Offset>, end: Offset) -> Result<(), MirrorError> {
-    let log_end = target.log_end().await?.log_end;
-    let query = ImportQuery { end: log_end, finish_at: Some(end), start };
-    target.send(&query, &Bytes::new()).await?;
-    Ok(())
+    let mut log_end = target.log_end().await?.log_end;
+    loop {
+        let query = ImportQuery { end: log_end, finish_at: Some(end), start };
+        log_end = target.send(&query, &Bytes::new()).await?.log_end;
+        if log_end >= query.end {
+            return Ok(());
+        }
+        // A new leader has a shorter log, and has not ended the import.
+    }
 }
 
 /// Returns the number of members of a group that read one of these topics.
