@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::{LeaderEpoch, Offset, PartitionId};
+use common::{BackOff, LeaderEpoch, Offset, PartitionId};
 use http_api::{
     ErrorCode,
     backups::{ImportQuery, ImportResponse},
@@ -20,8 +20,8 @@ const REQUEST_BYTES: usize = 8 << 20;
 /// How long to retry while a partition has no leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The pause between two attempts.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// The pauses between attempts. Brokers learn of a new topic or leader epoch within milliseconds.
+const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(200));
 
 /// The timeout of a request. The broker can wait 20 s for followers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -94,12 +94,14 @@ impl ImportTarget {
     /// Returns an error if the broker refuses the records, or if no leader accepts them in time.
     pub async fn send(&mut self, query: &ImportQuery, records: &Bytes) -> Result<ImportResponse, CallError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
+        let mut failures = 0;
         loop {
             match self.send_once(query, records).await {
                 Ok(response) => return Ok(response),
                 Err(error) if is_temporary(&error) && Instant::now() < deadline => {
                     self.leader = None;
-                    sleep(RETRY_PAUSE).await;
+                    failures += 1;
+                    sleep(BACK_OFF.pause(failures)).await;
                 }
                 Err(error) => return Err(error),
             }
