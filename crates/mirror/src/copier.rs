@@ -10,6 +10,7 @@ use std::{
 };
 
 use backup::import::{ImportBatches, ImportTarget};
+use bytes::Bytes;
 use common::{LeaderEpoch, Offset};
 use futures_util::{FutureExt as _, StreamExt as _, future::LocalBoxFuture, stream::FuturesUnordered};
 use kafka_client::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, StartAt, TopicPartition};
@@ -22,6 +23,9 @@ use crate::{
 
 /// The size of fetched records at which the copier fetches no more.
 const QUEUE_BYTES: usize = 32 << 20;
+
+/// The size up to which the results of several fetches are imported with one request.
+const MERGED_BYTES: usize = 512 << 10;
 
 /// The pause after a temporary error.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -237,7 +241,7 @@ impl Copier {
             return;
         }
         let Some(target) = copy.target.take() else { return };
-        let batches = copy.queue.pop_front();
+        let batches = take_request(&mut copy.queue);
         let bytes = batches.as_ref().map_or(0, |batches| batches.records.len());
         let start = std::mem::take(&mut copy.moves_start).then_some(copy.log_start);
         let import = PartitionImport {
@@ -362,5 +366,49 @@ impl PartitionCopy {
             failures: 0,
             rejects_records: false,
         }
+    }
+}
+
+/// Removes the batches for the next import from a queue. With one request for each fetch, a short
+/// delay would leave a long queue of small requests.
+fn take_request(queue: &mut VecDeque<ImportBatches>) -> Option<ImportBatches> {
+    let mut request = queue.pop_front()?;
+    let (mut parts, mut bytes) = (vec![request.records.clone()], request.records.len());
+    while let Some(next) = queue.front() {
+        bytes += next.records.len();
+        // A new leader epoch begins a request, which checks that the source has not lost records.
+        if bytes > MERGED_BYTES || next.first_epoch != request.last_epoch {
+            break;
+        }
+        (request.end, request.last_epoch) = (next.end, next.last_epoch);
+        parts.push(next.records.clone());
+        queue.pop_front();
+    }
+    if parts.len() > 1 {
+        request.records = Bytes::from(parts.concat());
+    }
+    Some(request)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_fetches_of_one_leader_epoch_are_imported_together() {
+        let fetched = |end, epoch, records: &[u8]| ImportBatches {
+            end: Offset(end),
+            first_epoch: LeaderEpoch(epoch),
+            last_epoch: LeaderEpoch(epoch),
+            records: Bytes::copy_from_slice(records),
+        };
+        let large = fetched(5, 1, &b"e".repeat(MERGED_BYTES));
+        let small = [fetched(1, 0, b"a"), fetched(2, 0, b"b"), fetched(3, 1, b"c"), fetched(4, 1, b"d")];
+        let mut queue = VecDeque::from(small);
+        queue.push_back(large.clone());
+        assert_eq!(take_request(&mut queue), Some(fetched(2, 0, b"ab")));
+        assert_eq!(take_request(&mut queue), Some(fetched(4, 1, b"cd")));
+        assert_eq!(take_request(&mut queue), Some(large));
+        assert_eq!(take_request(&mut queue), None);
     }
 }
