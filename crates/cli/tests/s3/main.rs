@@ -11,6 +11,7 @@
 #[path = "../scenarios/lost_cluster.rs"]
 mod lost_cluster;
 #[path = "../scenarios/producing.rs"]
+#[allow(dead_code, reason = "other scenarios use the rest")]
 mod producing;
 #[path = "../scenarios/shell.rs"]
 #[allow(dead_code, reason = "other scenarios use the rest")]

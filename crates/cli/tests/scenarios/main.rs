@@ -19,6 +19,7 @@
 //! | `backups` | a deleted topic and lost metadata are restored |
 //! | `tiered_storage` | records are read from object storage after they left the local disks |
 //! | `mirrors` | clients move to another cluster and back |
+//! | `promotions` | the promotion of a mirror is interrupted after each step |
 //! | `commands` | the commands for operators |
 //! | `cluster_file` | a file describes the topics and settings of a cluster |
 //! | `everyday` | common commands for records and settings |
@@ -80,6 +81,7 @@ mod packages;
 mod pages;
 mod permissions;
 mod producing;
+mod promotions;
 mod quotas;
 mod records;
 mod replication;

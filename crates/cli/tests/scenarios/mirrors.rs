@@ -74,7 +74,7 @@ async fn write_transactions(cluster: &Cluster) {
     }
 }
 
-fn addresses(cluster: &Cluster) -> String {
+pub(crate) fn addresses(cluster: &Cluster) -> String {
     let brokers = cluster.config().brokers.iter();
     let addresses = brokers.map(|broker| format!("{}:{}", broker.host, broker.kafka_port.unwrap()));
     addresses.collect::<Vec<_>>().join(",")
