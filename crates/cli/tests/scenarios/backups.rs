@@ -11,7 +11,9 @@ use backup::{
     verify::verify,
 };
 
-use http_api::kv::ChangesQuery;
+use common::{LeaderEpoch, Offset, PartitionId};
+use http_api::{kv::ChangesQuery, topics::RaiseLeaderEpochsRequest};
+use kafka_client::TopicPartition;
 use metadata_client::{HttpClient, HttpRequest, api};
 use object_storage::{Fault, ObjectStorage, SimulatedStorage};
 use reqwest::Method;
@@ -25,6 +27,7 @@ use tokio::{
 use crate::{
     dmq,
     lost_cluster::{GROUP, position},
+    producing::{client, write_first_batch},
     replication::kafka,
     rest::Rest,
     shell::{FORMAT, Shell, produce, records, run},
@@ -264,6 +267,44 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
         let offsets = kafka(&cluster).committed_offsets(GROUP).await.unwrap();
         assert!(position(&name, 1).iter().all(|(partition, it)| offsets.get(partition) == Some(it)));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_topic_continues_after_the_epochs_and_producers_of_the_backup() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+    let (shell, directory) = (Shell::new(&mut cluster), tempfile::tempdir().unwrap());
+    let (url, epoch) = (directory.path().to_str().unwrap(), LeaderEpoch(7));
+    run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
+    let request = RaiseLeaderEpochsRequest { topic_name: "orders".to_owned(), leader_epoch: epoch };
+    cluster.client().call(&api::raise_leader_epochs(&request)).await.unwrap();
+    let (before, orders) = (client(&cluster), TopicPartition::new("orders", PartitionId(0)));
+    wait_until("the leader has the epoch", DEADLINE, async || {
+        matches!(before.end_of_epoch(&orders, epoch).await, Ok(Some(_)))
+    })
+    .await;
+    write_first_batch(&before, "orders", PartitionId(0)).await;
+    run(&shell, &["backup", "create", url]).await;
+
+    let command = ["backup", "restore", url, "--topic", "orders", "--as", "copy"];
+    let plan = run(&shell, &[&command[..], &["--dry-run", "-o", "json"]].concat()).await.json();
+    assert_eq!((&plan[0]["newName"], &plan[0]["partitions"]), (&json!("copy"), &json!(1)), "{plan}");
+    assert!(cluster.client().call(&api::topic("copy")).await.is_err(), "a dry run creates no topic");
+    let restored = run(&shell, &command).await.stderr;
+    assert!(restored.contains(&format!("restored 1 topic with {} B ", plan[0]["bytes"])), "{restored}");
+    let copy = cluster.client().call(&api::topic("copy")).await.unwrap();
+    assert!(copy.partitions[0].leader_epoch > epoch, "clients ignore leaders with lower epochs");
+
+    // After a crash, the broker reads the producers and the epochs from the log.
+    cluster.kill("broker-101").await;
+    cluster.restart("broker-101").await;
+    let (after, copy) = (client(&cluster), TopicPartition::new("copy", PartitionId(0)));
+    let offset = write_first_batch(&after, "copy", PartitionId(0)).await;
+    assert!(offset > Offset(2), "the batch is taken for the one at offset {offset}");
+    // A consumer with an offset from before the backup checks this, and finds no truncation.
+    assert_eq!(after.end_of_epoch(&copy, epoch).await.unwrap(), Some(Offset(2)));
+    let (written, all) = (records(&shell, "orders").await, records(&shell, "copy").await);
+    assert!(all.starts_with(&written) && all.lines().count() == 4, "{all}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
