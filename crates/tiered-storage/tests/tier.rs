@@ -261,6 +261,58 @@ async fn deleted_records_stay_deleted() {
     }
 }
 
+/// A connection to the controllers that loses their responses.
+struct LostResponses(Link);
+
+impl PointerStore for LostResponses {
+    async fn publish(&self, previous: Option<TierPointer>, next: TierPointer) -> Result<(), PublishError> {
+        self.0.publish(previous, next).await?;
+        Err(PublishError::NotLeader)
+    }
+}
+
+/// The leader does not know whether its objects are published, so it must not delete them.
+#[tokio::test(start_paused = true)]
+async fn objects_remain_if_the_outcome_of_their_publication_is_unknown() {
+    let fixture = Fixture::new();
+    fixture.elect().copy(Offset(0), Offset(10), 5_000).await.unwrap();
+    let Writer { topic, partition, leader_epoch, pointer, reader, log, pointers } = fixture.elect();
+    let pointers = LostResponses(pointers);
+    let mut writer = TierWriter { topic, partition, leader_epoch, pointer, reader, log, pointers };
+    assert_eq!(writer.copy(Offset(0), Offset(20), 5_000).await, Err(TierError::NotLeader));
+    assert_eq!(writer.remove_orphans().await, Ok(0));
+    assert_eq!(fixture.pointer().map(|pointer| pointer.end), Some(Offset(20)));
+    fixture.check().await;
+
+    let mut next = fixture.elect();
+    assert_eq!(next.remove_orphans().await, Ok(1), "the first manifest");
+    next.copy(Offset(0), Offset(END), 5_000).await.unwrap();
+    fixture.check().await;
+}
+
+/// Objects are deleted only after the controllers have accepted the new start.
+#[tokio::test(start_paused = true)]
+async fn a_former_leader_deletes_no_published_records() {
+    let fixture = Fixture::new();
+    let mut former = fixture.elect();
+    for limit in [10, 20] {
+        former.copy(Offset(0), Offset(limit), 5_000).await.unwrap();
+    }
+    let mut next = fixture.elect();
+    let deleted = former.delete_before(Offset(10)).await;
+    assert!(matches!(deleted, Err(TierError::Refused(_))), "{deleted:?}");
+    let cleared = former.clear(Offset(0)..Offset(LOG_END)).await;
+    assert!(matches!(cleared, Err(TierError::Refused(_))), "{cleared:?}");
+    fixture.check().await;
+
+    // Only objects of earlier leader epochs can be orphans.
+    next.copy(Offset(0), Offset(END), 5_000).await.unwrap();
+    former.pointer = None;
+    assert_eq!(former.remove_orphans().await, Ok(0));
+    assert_eq!(fixture.pointer().map(|pointer| (pointer.start.0, pointer.end.0)), Some((0, END)));
+    fixture.check().await;
+}
+
 /// `retention.bytes` limits the size of the published records.
 #[tokio::test(start_paused = true)]
 async fn failed_uploads_do_not_expire_records() {
