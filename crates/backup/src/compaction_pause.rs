@@ -1,12 +1,12 @@
 //! Pauses compaction from before the cut until the compacted topics are copied.
 //!
 //! Otherwise, compaction can remove a record because its key has a newer one after the cut. The
-//! backup would then lack the key. A broker can miss the pause or forget it, so each copy with gaps
-//! between its offsets needs one of two proofs:
+//! backup would then lack the key. A broker can miss or lose the pause, so a copy with offset gaps
+//! is valid only if one of these conditions holds:
 //!
-//! - All brokers have paused for the whole time.
-//! - The partition had one leader for the whole time, which has paused. Other replicas do not
-//!   matter, because the leader of a compacted log never takes records from them.
+//! - Compaction was paused on all brokers throughout.
+//! - The partition had the same leader throughout, and compaction was paused on it. Other replicas
+//!   do not matter, because the leader of a compacted log never takes records from them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,21 +26,22 @@ use uuid::Uuid;
 
 use crate::{BackupError, cut::Controllers};
 
-/// The time between two requests.
+/// The interval at which the pause is renewed.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(4);
 
 /// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a confirmed request is trusted. The clock of a broker can run faster.
+/// How long a confirmed request is trusted. A broker's clock can run faster than ours.
 const CONFIRMED_TIME: Duration = Duration::from_millis(PAUSE_MS_MAX / 10 * 9);
 
-/// The registrations of the brokers that have not lost the pause, unless they have restarted.
+/// The registrations of the brokers that kept the pause throughout, provided that they have not
+/// restarted.
 #[derive(Debug, Default)]
 pub(crate) struct PausedBrokers(BTreeMap<BrokerId, BrokerEpoch>);
 
-/// Runs `work` while no broker should begin a compaction. Clusters without `controllers` cannot
-/// pause.
+/// Runs `work` while compaction is paused on the brokers. Clusters without `controllers` do not
+/// support the pause.
 pub(crate) async fn during_pause<T>(
     controllers: Option<&Controllers>,
     work: impl Future<Output = Result<T, BackupError>>,
@@ -67,7 +68,7 @@ pub(crate) async fn during_pause<T>(
 struct CompactionPause<'a> {
     controllers: &'a Controllers,
     id: Uuid,
-    /// The brokers that were not offline at the beginning.
+    /// The brokers that were not offline when the pause began.
     brokers: Vec<PausedBroker>,
 }
 
@@ -78,12 +79,12 @@ struct PausedBroker {
     state: PauseState,
 }
 
-/// The knowledge about the pause of one broker.
+/// The known state of the pause on one broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PauseState {
-    /// The first request has not ended.
+    /// The first request is still in flight.
     Requested,
-    /// The pause has begun before the cut, and lasts at least until this time.
+    /// The pause began before the cut, and lasts at least until this time.
     Until(Instant),
     /// The broker may have begun a compaction.
     Lost,
@@ -114,7 +115,7 @@ impl<'a> CompactionPause<'a> {
         Ok(Self { controllers, id: Uuid::new_v4(), brokers: brokers.collect() })
     }
 
-    /// Sets the duration of the pause at all brokers that respond.
+    /// Sets the pause duration on all brokers that respond.
     async fn send(&mut self, limit_ms: u64) {
         let (http, sent) = (&self.controllers.http, Instant::now());
         let call = api::pause_compaction(&PauseCompactionRequest { id: self.id, limit_ms });
@@ -130,7 +131,7 @@ impl<'a> CompactionPause<'a> {
 /// Shows which partitions were safe from compaction during a pause.
 #[derive(Debug, Default)]
 pub(crate) struct PauseProof {
-    /// The brokers that have paused for the whole time.
+    /// The brokers on which compaction was paused throughout.
     paused: BTreeSet<BrokerId>,
     /// The other brokers.
     others: BTreeSet<BrokerId>,
@@ -159,8 +160,8 @@ impl PauseProof {
         Ok(proof)
     }
 
-    /// Whether only brokers that have paused can have sent the records of a partition. `leader` is
-    /// its leader before the cut.
+    /// Whether all brokers that may have served the partition's records had paused compaction.
+    /// `leader` is its leader before the cut.
     pub(crate) fn covers(&self, topic_id: Uuid, partition: PartitionId, leader: Option<Leader>) -> bool {
         let Some(leader) = leader.filter(|leader| self.paused.contains(&leader.broker)) else { return false };
         let topic = self.topics.get(&topic_id);

@@ -19,14 +19,14 @@ use crate::{
     manifest::{MissingRange, OBJECTS, ObjectRef, PartitionBackup},
 };
 
-/// The size at which a new object begins. Verification holds a whole object in memory.
+/// The size at which a new object is started. Verification holds a whole object in memory.
 const OBJECT_BYTES: u64 = 64 << 20;
 
-/// A last object below this size is written again together with new records, so that frequent
-/// backups do not create many small objects.
+/// If the last object is smaller than this, it is rewritten together with the new records, so that
+/// frequent backups do not create many small objects.
 const SMALL_BYTES: u64 = 8 << 20;
 
-/// The time after which a partition without a response counts as unavailable.
+/// How long to wait for a response before a partition is considered unavailable.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A partition to copy.
@@ -38,7 +38,7 @@ pub(crate) struct PartitionCopy<'a> {
     pub(crate) partition: TopicPartition,
     /// The first offset and the end of the backup.
     pub(crate) range: (Offset, Offset),
-    /// The last backup of the partition, whose objects can be used again.
+    /// The partition's previous backup, whose objects can be reused.
     pub(crate) previous: Option<&'a PartitionBackup>,
     pub(crate) now_ms: u64,
 }
@@ -55,7 +55,7 @@ pub(crate) struct CopiedPartition {
 }
 
 impl PartitionCopy<'_> {
-    /// Copies the records that no earlier backup has.
+    /// Copies the records that are not in an earlier backup.
     pub(crate) async fn run(self) -> Result<CopiedPartition, BackupError> {
         let (start, end) = self.range;
         let objects = self.reusable_objects().await?;
@@ -91,7 +91,7 @@ impl PartitionCopy<'_> {
                     }
                     Ok(Err(error)) => return Err(error.into()),
                     Err(_) => {
-                        missing.push(gap(position, end, "the leader of the partition sends no records"));
+                        missing.push(gap(position, end, "the partition leader returned no records"));
                         end
                     }
                 };
@@ -112,7 +112,7 @@ impl PartitionCopy<'_> {
     }
 
     /// Returns the objects of the last backup that are still part of the log. After an unclean
-    /// election, the log can have other records at the same offsets.
+    /// election, the log can contain different records at the same offsets.
     async fn reusable_objects(&self) -> Result<Vec<ObjectRef>, BackupError> {
         let objects = self.previous.map(|previous| objects_within(previous, self.range)).unwrap_or_default();
         let Some(last) = objects.last() else { return Ok(objects) };
@@ -123,8 +123,8 @@ impl PartitionCopy<'_> {
     }
 }
 
-/// Returns the objects with records of a range, up to the first missing record that the log can
-/// still have.
+/// Returns the objects that contain records in a range, stopping at the first missing record that
+/// may still be in the log.
 fn objects_within(previous: &PartitionBackup, (start, end): (Offset, Offset)) -> Vec<ObjectRef> {
     let missing = previous.missing.iter().filter(|missing| missing.end > start);
     let limit = missing.map(|missing| missing.start).min().unwrap_or(Offset(i64::MAX));
@@ -141,7 +141,7 @@ fn gap(start: Offset, end: Offset, reason: &str) -> MissingRange {
 /// Writes the log objects of a partition.
 struct LogWriter<'a> {
     storage: &'a ObjectStorage,
-    /// The part of the object names before the offset.
+    /// The object name prefix that precedes the offset.
     directory: String,
     partition: String,
     finished: Vec<ObjectRef>,
@@ -149,7 +149,7 @@ struct LogWriter<'a> {
     /// The transactions that are open at the end of the last object.
     open: Vec<ObjectTransaction>,
     new_bytes: u64,
-    /// Whether fetched records lack offsets.
+    /// Whether the fetched records have offset gaps.
     has_gaps: bool,
 }
 
@@ -214,7 +214,7 @@ impl<'a> LogWriter<'a> {
                     header.base_offset > position || header.record_count <= header.last_offset_delta;
                 position = header.next_offset();
             } else if selected.len() == batch.bytes().len() {
-                // An earlier object has the first batches.
+                // The first batches are already in an earlier object.
                 selected.start = selected.end;
             }
         }

@@ -23,10 +23,10 @@ use crate::{
     },
 };
 
-/// The number of partitions that are copied at the same time. Each needs up to 40 MiB.
+/// The number of partitions that are copied at the same time. Each uses up to 40 MiB of memory.
 const CONCURRENT_COPIES: usize = 4;
 
-/// The number of cuts after which a backup fails because compaction was not paused.
+/// How many cuts are attempted before a backup fails because compaction was not paused.
 const ATTEMPTS: usize = 3;
 
 /// Options of a backup.
@@ -36,7 +36,7 @@ pub struct CreateOptions {
     pub topics: BTreeSet<String>,
     /// Encrypts the metadata. Without a key, the backup has no passwords.
     pub key: Option<MetadataKey>,
-    /// Copy all records, also those that earlier backups have.
+    /// Copy all records, including those that are in earlier backups.
     pub full: bool,
     /// The current time, in ms since 1970.
     pub now_ms: u64,
@@ -45,13 +45,13 @@ pub struct CreateOptions {
 /// A new backup.
 #[derive(Debug)]
 pub struct CreatedBackup {
-    /// Its description.
+    /// The manifest.
     pub manifest: Manifest,
-    /// The size of the objects that earlier backups do not have.
+    /// The total size of the objects that this backup added.
     pub new_bytes: u64,
 }
 
-/// The committed offset of a group in one partition, as a line of the file with group offsets.
+/// The committed offset of a group in one partition, as a line of the group offsets file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupOffset {
@@ -63,7 +63,7 @@ pub struct GroupOffset {
     pub partition: PartitionId,
     /// The offset of the next record to read.
     pub offset: Offset,
-    /// The text that the client has stored with the offset.
+    /// The metadata string that the client committed with the offset.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub metadata: String,
     /// Whether the group is a share group. The offset is then the first unfinished one.
@@ -72,11 +72,12 @@ pub struct GroupOffset {
 }
 
 /// Creates a backup. Copies only records that earlier backups of the cluster do not have. If a
-/// partition cannot be read, the backup has its records of the last backup, and is not complete.
+/// partition cannot be read, the backup refers to that partition's records from the previous
+/// backup, and is incomplete.
 ///
 /// # Errors
-/// Returns [`BackupError`]. The backup then does not exist, but some of its objects can. [`expire`]
-/// deletes them.
+/// Returns [`BackupError`]. The backup then does not exist, but some of its objects may remain.
+/// [`expire`] deletes them.
 ///
 /// [`expire`]: crate::expire::expire
 pub fn create<'a>(
@@ -113,8 +114,9 @@ async fn write(
     }
     let topics: Vec<&str> = attempts.at_risk.iter().map(String::as_str).collect();
     Err(BackupError::Request(format!(
-        "compaction was not paused in {ATTEMPTS} attempts, so keys could be missing in: {}; check that all \
-         brokers accept `POST {COMPACTION_PAUSE}` from this machine, and repeat the backup",
+        "compaction was not paused in {ATTEMPTS} attempts, so keys may be missing from: {}; check \
+         that all brokers accept `POST {COMPACTION_PAUSE}` from this machine, and repeat the \
+         backup",
         topics.join(", ")
     )))
 }
@@ -122,7 +124,7 @@ async fn write(
 /// The results of earlier attempts to copy all topics.
 #[derive(Default)]
 struct Attempts {
-    /// The topics that compaction may have changed during a copy, whatever their settings say.
+    /// The topics that compaction may have changed during a copy, regardless of their settings.
     at_risk: BTreeSet<String>,
     /// The copies that the next attempt continues.
     copied: BTreeMap<String, TopicBackup>,
@@ -130,8 +132,8 @@ struct Attempts {
 }
 
 impl Attempts {
-    /// Makes a cut and copies its records. `None`: compaction may have removed some of them, which
-    /// requires a new cut.
+    /// Makes a cut and copies its records. Returns `None` if compaction may have removed some of
+    /// them, which requires a new cut.
     async fn copy(
         &mut self,
         source: &Source,
@@ -161,7 +163,7 @@ impl Attempts {
             return Ok(None);
         }
         let copied = copier.copy_topics(&cut, &|topic| !needs_pause(topic)).await?;
-        // Compaction can have been enabled after the cut, or by the settings of single brokers.
+        // Compaction may have been enabled after the cut, or by per-broker settings.
         if !self.accept(&cut, copied, controllers.map(|_| PauseProof::default()).as_ref()) {
             return Ok(None);
         }
@@ -169,8 +171,9 @@ impl Attempts {
         Ok(Some((cut, topics)))
     }
 
-    /// Keeps the topics from which compaction has removed no needed record. Returns whether these
-    /// are all. `proof` is `None` if there is nothing to check, or if the cluster cannot pause.
+    /// Keeps the topics from which compaction has removed no needed record. Returns whether all
+    /// topics were kept. `proof` is `None` if there is nothing to check, or if the cluster cannot
+    /// pause.
     fn accept(&mut self, cut: &Cut, mut copied: CopiedTopics, proof: Option<&PauseProof>) -> bool {
         let mut is_complete = true;
         for (index, topic) in cut.topics.iter().enumerate() {
@@ -236,13 +239,14 @@ impl PartitionCopier<'_> {
         Ok(topics)
     }
 
-    /// Whether no object of a backup was deleted or truncated. All later backups would lack it.
+    /// Whether all objects of a backup are still present at their full size. Reusing a deleted or
+    /// truncated object would damage all later backups.
     fn is_stored(&self, backup: &PartitionBackup) -> bool {
         backup.objects.iter().all(|object| self.stored.get(&object.name) == Some(&object.bytes))
     }
 
-    /// Copies the records between the start and the end of a partition, which has none without a
-    /// leader.
+    /// Copies the records between a partition's start and end offsets, which are unknown if it has
+    /// no leader.
     async fn copy(
         &self,
         topic: &CutTopic,
@@ -278,7 +282,8 @@ impl PartitionCopier<'_> {
     }
 }
 
-/// Describes a partition that cannot be read. The backup then has the records of the last one.
+/// Describes a partition that cannot be read. The backup then refers to the records from the
+/// previous backup.
 fn without_new_records(
     partition: PartitionId,
     last: Option<&PartitionBackup>,
@@ -303,7 +308,7 @@ async fn previous(storage: &ObjectStorage, cut: &Cut) -> Result<BTreeMap<String,
     for id in manifest::ids(storage).await?.iter().rev() {
         let manifest = match Manifest::read(storage, id).await {
             Ok(manifest) if manifest.cluster_id == cut.cluster_id => manifest,
-            // A damaged manifest must not prevent new backups, and `expire` can have deleted it.
+            // A damaged manifest must not prevent new backups, and `expire` may have deleted it.
             Ok(_) | Err(BackupError::File { .. } | BackupError::Storage(StorageError::NotFound { .. })) => {
                 continue;
             }
@@ -322,7 +327,7 @@ async fn previous(storage: &ObjectStorage, cut: &Cut) -> Result<BTreeMap<String,
 /// Whether the objects of the last copy can be used again.
 ///
 /// A compacted topic is copied again after `delete.retention.ms`. Otherwise, old records of deleted
-/// keys would come back, because their tombstones no longer exist.
+/// keys would reappear, because their tombstones no longer exist.
 fn can_continue(last: &PartitionBackup, topic: &CutTopic, now_ms: u64) -> bool {
     let age_ms = i64::try_from(now_ms.saturating_sub(last.copied_since_ms)).unwrap_or(i64::MAX);
     !topic.config.cleanup_policy.compact || age_ms < topic.config.delete_retention_ms

@@ -6,7 +6,7 @@
 //! 2. Delay the markers of new transactions, and wait for those of earlier ones.
 //! 3. Read the offsets of all consumer groups.
 //! 4. Read the high watermarks. No group offset is above them, because step 3 came first.
-//!    `__jobs` comes before the other topics, because it has the positions in delay topics.
+//!    `__jobs` comes before the other topics, because it stores the read positions in delay topics.
 //! 5. Release the markers. The records are copied later.
 
 use std::{
@@ -37,23 +37,23 @@ use uuid::Uuid;
 
 use crate::BackupError;
 
-/// The number of attempts to read all offsets while the markers are delayed.
+/// How many times to try to read all offsets while the markers are held back.
 const ATTEMPTS: usize = 3;
 
-/// The pause between two attempts. Most elections end in this time.
+/// The delay between attempts. Most elections finish within this time.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The time that the leaders have to report their offsets.
+/// How long to wait for the leaders to report their offsets.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The number of groups and topics that are read at the same time.
 const CONCURRENT_REQUESTS: usize = 16;
 
-/// An internal topic of Kafka that this project does not have.
+/// An internal topic of Apache Kafka that DistributedMQ does not have.
 const KAFKA_INTERNAL_TOPIC: &str = "__remote_log_metadata";
 
-/// Defaults of Apache Kafka that this project has replaced on purpose. They are only copied if an
-/// operator has set them.
+/// Apache Kafka defaults that DistributedMQ deliberately changes. They are copied only if an
+/// operator has set them explicitly.
 const KAFKA_DEFAULTS: [(&str, &str); 4] = [
     ("file.delete.delay.ms", "60000"),
     ("min.insync.replicas", "1"),
@@ -67,11 +67,11 @@ pub struct Source {
     /// The brokers.
     pub cluster: Cluster,
     /// The controllers. `None` for Apache Kafka and other brokers: the backup then has no users and
-    /// ACLs, and a transaction can be complete in some partitions and open in others.
+    /// ACLs, and a transaction may be complete in some partitions and open in others.
     pub controllers: Option<Controllers>,
 }
 
-/// The REST APIs of a cluster of this project.
+/// The REST APIs of a DistributedMQ cluster.
 #[derive(Debug, Clone)]
 pub struct Controllers {
     /// The metadata nodes.
@@ -101,7 +101,7 @@ pub(crate) struct CutTopic {
     pub(crate) id: Uuid,
     pub(crate) replication_factor: usize,
     pub(crate) configs: BTreeMap<String, String>,
-    /// The effective settings, which can follow from defaults of all brokers.
+    /// The effective settings, which can be inherited from cluster-wide defaults.
     pub(crate) config: TopicConfig,
     /// The first offset and the high watermark of each partition. `None` without a leader.
     pub(crate) partitions: Vec<Option<(Offset, Offset)>>,
@@ -112,7 +112,7 @@ pub(crate) struct CutTopic {
 type Ends = BTreeMap<TopicPartition, Option<Offset>>;
 
 impl Source {
-    /// Finds the brokers of a cluster of this project.
+    /// Finds the brokers of a DistributedMQ cluster.
     ///
     /// # Errors
     /// Returns an error if no metadata node responds.
@@ -126,7 +126,7 @@ impl Source {
     /// Determines the cut of the topics in `only`, or of all topics if `only` is empty.
     pub(crate) async fn cut(&self, only: &BTreeSet<String>) -> Result<Cut, BackupError> {
         let cluster = self.cluster.refresh_all().await?;
-        // Later, so that it has the settings of all topics.
+        // Read after the topic names, so that it includes the settings of all those topics.
         let metadata = match &self.controllers {
             Some(controllers) => Some(controllers.metadata.call(&api::snapshot()).await?),
             None => None,
@@ -157,7 +157,7 @@ impl Source {
                 let partition = TopicPartition::new(topic.name.to_string(), id);
                 let offset = |offsets: &Ends| offsets.get(&partition).copied().flatten();
                 let end = offset(&ends)?;
-                // Retention can have moved the start since.
+                // Retention may have advanced the log start offset since then.
                 Some((offset(&starts)?.min(end), end))
             };
             let configs = configs.remove(&*topic.name).unwrap_or_default();
@@ -185,7 +185,7 @@ impl Source {
         })
     }
 
-    /// Reads the committed offsets of all groups, then the high watermarks. Returns also whether no
+    /// Reads the committed offsets of all groups, then the high watermarks. Also returns whether no
     /// marker was written in the meantime.
     async fn read_offsets(
         &self,
@@ -201,9 +201,9 @@ impl Source {
             let mut ends = self.offsets(&jobs, OffsetSpec::Latest).await;
             ends.extend(self.offsets(&others, OffsetSpec::Latest).await);
             let in_time = since.elapsed() < Duration::from_millis(HOLD_MS_MAX);
-            // Another backup can have ended the delay.
+            // Another backup may have ended the hold.
             let is_whole = self.hold_markers(0).await && is_held && in_time;
-            // During an election, a partition has no end.
+            // The end offset is unknown during a leader election.
             let has_ends =
                 partitions.iter().all(|partition| ends.get(partition).copied().flatten().is_some());
             let is_good = groups.is_ok() && has_ends && (is_whole || self.controllers.is_none());
@@ -215,7 +215,8 @@ impl Source {
         }
     }
 
-    /// Delays the markers of all brokers, or ends the delay. Returns whether all brokers confirm.
+    /// Holds back the markers on all brokers, or ends the hold. Returns whether all brokers
+    /// confirmed.
     async fn hold_markers(&self, limit_ms: u64) -> bool {
         let Some(controllers) = &self.controllers else { return false };
         let Ok(brokers) = controllers.metadata.call(&api::brokers()).await else { return false };
@@ -228,7 +229,7 @@ impl Source {
         join_all(holds).await.into_iter().all(|is_held| is_held)
     }
 
-    /// Returns the committed offsets of all groups that have some.
+    /// Returns the committed offsets of all groups.
     ///
     /// # Errors
     /// Returns an error if a broker does not respond or refuses.
@@ -275,8 +276,8 @@ impl Source {
         self.topic_configs(topics).await
     }
 
-    /// Returns the settings that topics need in another cluster: their own, and the defaults of the
-    /// source that differ from those of this project.
+    /// Returns the settings that topics need in another cluster: their own, and the source's
+    /// defaults that differ from DistributedMQ's.
     ///
     /// # Errors
     /// Returns an error if a broker does not respond or refuses.
@@ -293,12 +294,12 @@ impl Source {
     }
 }
 
-/// Whether a cluster creates the topic for itself. Backups copy only `__jobs` of these topics.
+/// Whether the topic is internal. `__jobs` is the only internal topic that is backed up.
 pub fn is_internal_topic(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name) || name == KAFKA_INTERNAL_TOPIC
 }
 
-/// Returns the values that topics inherit from the settings of all brokers.
+/// Returns the values that topics inherit from cluster-wide broker settings.
 fn topic_defaults(metadata: &[Box<RawValue>]) -> Configs {
     let cluster_wide = metadata.iter().find_map(|record| match serde_json::from_str(record.get()) {
         Ok(Record::BrokerConfigs { broker_id: None, configs }) => Some(configs),
@@ -307,7 +308,7 @@ fn topic_defaults(metadata: &[Box<RawValue>]) -> Configs {
     broker_config::topic_defaults(&[&cluster_wide.unwrap_or_default()])
 }
 
-/// Returns the settings that a topic needs in a cluster of this project to behave as before.
+/// Returns the settings that a topic needs in a DistributedMQ cluster to behave as before.
 fn portable_values(configs: TopicConfigs) -> BTreeMap<String, String> {
     let portable = configs.values.into_iter().filter_map(|(name, values)| {
         let effective = values.into_iter().next()?;
@@ -317,7 +318,7 @@ fn portable_values(configs: TopicConfigs) -> BTreeMap<String, String> {
     portable.collect()
 }
 
-/// Whether the default of the source's brokers differs from the one of this project.
+/// Whether the source's broker default differs from DistributedMQ's.
 fn is_other_default(name: &str, inherited: &ConfigValue) -> bool {
     let Some(setting) = topic_config::setting(name) else { return false };
     let is_built_in = inherited.source == ConfigSource::Default

@@ -1,10 +1,10 @@
-//! Encrypts the metadata of a backup, because it contains the keys of passwords.
+//! Encrypts the metadata of a backup, because it contains keys derived from passwords.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 
 use crate::BackupError;
 
-/// A key of the operator: 32 random bytes.
+/// The operator's encryption key: 32 random bytes.
 #[derive(Clone)]
 pub struct MetadataKey([u8; 32]);
 

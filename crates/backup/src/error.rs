@@ -8,16 +8,16 @@ use object_storage::StorageError;
 /// A backup cannot be created, read or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The object store does not respond or refuses.
+    /// The object store did not respond or refused the request.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The brokers do not respond or refuse.
+    /// The brokers did not respond or refused the request.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     /// A partition cannot be read.
     #[error(transparent)]
     Consume(#[from] ConsumeError),
-    /// The controllers or the REST API of a broker do not respond or refuse.
+    /// A controller or a broker's REST API did not respond or refused the request.
     #[error(transparent)]
     Call(#[from] CallError),
     /// A broker sent invalid records.
@@ -50,7 +50,7 @@ pub enum BackupError {
 }
 
 impl BackupError {
-    /// Whether the brokers cannot send the records of one partition, but possibly those of others.
+    /// Whether the error affects only one partition, so that others may still be readable.
     pub(crate) fn concerns_partition(&self) -> bool {
         match self {
             Self::Cluster(error) | Self::Consume(ConsumeError::Cluster(error)) => {

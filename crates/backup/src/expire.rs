@@ -17,7 +17,7 @@ use crate::{
     manifest::{self, BACKUPS, Manifest, OBJECTS, RUNNING, manifest_name},
 };
 
-/// A backup that began earlier has failed without removing its mark.
+/// A backup that started longer ago than this is assumed to have failed without removing its mark.
 const RUNNING_MS_MAX: u64 = 7 * 24 * 3_600_000;
 
 /// The number of objects that are deleted at the same time.
@@ -32,11 +32,11 @@ pub struct ExpiredBackups {
     pub objects: usize,
     /// Their size.
     pub bytes: u64,
-    /// A backup that is being created. Objects were not deleted for this reason.
+    /// A backup in progress that prevented the deletion of objects.
     pub running: Option<String>,
 }
 
-/// The backups that must not expire. They have to be checked from the newest to the oldest.
+/// The backups that must not expire. Backups must be checked from newest to oldest.
 #[derive(Debug, Default)]
 struct NewestBackups {
     /// The clusters with a complete backup of all topics.

@@ -40,7 +40,7 @@ pub struct ImportBatches {
 }
 
 impl ImportBatches {
-    /// Divides batches into requests.
+    /// Splits batches into requests.
     pub fn divide(batches: &Bytes) -> Vec<Self> {
         let mut requests: Vec<Self> = Vec::new();
         let mut start = 0;
@@ -70,12 +70,12 @@ pub struct ImportTarget {
     controllers: Controllers,
     topic: String,
     partition: PartitionId,
-    /// The URL of the leader, until a request fails.
+    /// The leader's URL, cached until a request fails.
     leader: Option<String>,
 }
 
 impl ImportTarget {
-    /// Creates a target. It finds the leader with the first request.
+    /// Creates a target. The leader is looked up on the first request.
     pub fn new(controllers: &Controllers, topic: &str, partition: PartitionId) -> Self {
         Self { controllers: controllers.clone(), topic: topic.to_owned(), partition, leader: None }
     }
@@ -88,7 +88,7 @@ impl ImportTarget {
         self.send(&ImportQuery::default(), &Bytes::new()).await
     }
 
-    /// Sends a request to the leader of the partition. Repeats it while the leader changes.
+    /// Sends a request to the partition leader, retrying during leader changes.
     ///
     /// # Errors
     /// Returns an error if the broker refuses the records, or if no leader accepts them in time.

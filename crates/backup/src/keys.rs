@@ -19,17 +19,17 @@ use crate::{
     restore::{RestoreOptions, RestoredBackup},
 };
 
-/// More revisions than a quorum commits in a millisecond.
+/// An upper bound on the revisions that a quorum commits per millisecond.
 const REVISIONS_PER_MS: u64 = 100;
 
-/// Additional revisions in case of a wrong clock: those of 12 hours.
+/// A safety margin for clock errors: 12 hours' worth of revisions.
 const REVISION_MARGIN: u64 = 12 * 3_600_000 * REVISIONS_PER_MS;
 
 /// The number of batches that are written at the same time.
 const CONCURRENT_BATCHES: usize = 8;
 
 /// Writes the keys of a backup. Sessions end with their cluster, and so do their keys, such as
-/// locks. Restored topics cannot continue a mirror, so its state is omitted as well.
+/// locks. A mirror cannot resume on restored topics, so mirror state is omitted as well.
 pub(crate) async fn write(
     storage: &ObjectStorage,
     id: &str,
@@ -57,12 +57,12 @@ pub(crate) async fn restore(
     let (metadata, age_ms) = (&controllers.metadata, options.now_ms.saturating_sub(manifest.created_ms));
     metadata.call(&api::kv::raise_revision(unused_revision(*revision, age_ms))).await?;
     if file.encrypted && options.key.is_none() {
-        let advice = "repeat this with --resume and --key-file";
+        let advice = "run the command again with --resume and --key-file";
         restored.skipped_metadata.push(format!("the keys of `dmq kv` are encrypted; {advice}"));
         return Ok(());
     }
     let mut keys: Vec<KeyInfo> = file.read(storage, options.key.as_ref()).await?;
-    // The time of the last write is not known, so the other keys get their full time again.
+    // The time of the last write is unknown, so the remaining keys get their full TTL again.
     keys.retain(|info| info.ttl_ms.is_none_or(|ttl_ms| ttl_ms > age_ms));
     let existing = metadata.call(&api::kv::snapshot()).await?.keys;
     let existing: BTreeSet<String> = existing.into_iter().map(|info| info.key).collect();
@@ -70,7 +70,9 @@ pub(crate) async fn restore(
     keys.retain(|info| !existing.contains(&info.key));
     if keys.len() < count {
         let kept = count - keys.len();
-        restored.skipped_metadata.push(format!("keys of `dmq kv` that exist and keep their values: {kept}"));
+        restored
+            .skipped_metadata
+            .push(format!("keys of `dmq kv` that already exist and were not overwritten: {kept}"));
     }
     restored.keys = keys.len();
     let invalid =

@@ -31,6 +31,5 @@ use futures_util::future::LocalBoxFuture;
 pub use encryption::MetadataKey;
 pub use error::BackupError;
 
-/// An operation on backups. It is boxed, so that it is compiled in this crate and not in the
-/// program.
+/// A boxed backup operation. Boxing compiles the future in this crate rather than in the binary.
 pub type BackupTask<'a, T> = LocalBoxFuture<'a, Result<T, BackupError>>;

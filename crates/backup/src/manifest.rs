@@ -47,7 +47,7 @@ pub struct Manifest {
     pub partial: bool,
     /// Whether each transaction is complete or absent in all partitions and groups.
     pub has_whole_transactions: bool,
-    /// Settings, users, ACLs and quotas. Only clusters of this project have them.
+    /// Settings, users, ACLs and quotas. Present only in backups of DistributedMQ clusters.
     pub metadata: Option<StoredFile>,
     /// The offsets of all groups.
     pub groups: StoredFile,
@@ -111,8 +111,7 @@ pub struct PartitionBackup {
     pub start: Offset,
     /// The offset after the last record of the backup.
     pub end: Offset,
-    /// The time at which the oldest object was written. Compacted topics are copied again from time
-    /// to time.
+    /// When the oldest object was written. Compacted topics are periodically copied in full.
     pub copied_since_ms: u64,
     /// The objects with the records, in order.
     pub objects: Vec<ObjectRef>,
@@ -137,7 +136,7 @@ pub struct ObjectRef {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// Offsets that a backup lacks.
+/// A range of offsets that is missing from a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MissingRange {
@@ -152,13 +151,12 @@ pub struct MissingRange {
 impl Manifest {
     pub(crate) const FORMAT: u16 = FORMAT;
 
-    /// Whether the backup has all records of its time.
+    /// Whether the backup contains all records that existed at its cut.
     pub fn is_complete(&self) -> bool {
         self.partitions().all(|partition| partition.missing.is_empty())
     }
 
-    /// Whether the backup can replace a lost cluster. New clusters have backups without topics
-    /// and keys.
+    /// Whether the backup can replace a lost cluster. A backup of a new, empty cluster cannot.
     pub fn covers_cluster(&self) -> bool {
         !self.partial && (!self.topics.is_empty() || self.keys.as_ref().is_some_and(|keys| keys.count > 0))
     }
@@ -264,7 +262,7 @@ impl Manifest {
     }
 }
 
-/// Returns the ids of all backups. The oldest comes first.
+/// Returns the ids of all backups, oldest first.
 ///
 /// # Errors
 /// Returns [`BackupError::Storage`].
@@ -295,8 +293,11 @@ impl StoredFile {
             lines.push(b'\n');
         }
         if lines.len() > FILE_BYTES_MAX {
-            // A larger file could not be read again.
-            return Err(failed(format!("it has {} bytes; the maximum is {FILE_BYTES_MAX}", lines.len())));
+            // A larger file could not be read back.
+            return Err(failed(format!(
+                "its size is {} bytes; the maximum is {FILE_BYTES_MAX}",
+                lines.len()
+            )));
         }
         let mut bytes = Compression::Zstd.compress(&lines).map_err(|error| failed(error.to_string()))?;
         if let Some(key) = key {

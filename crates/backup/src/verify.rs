@@ -13,7 +13,7 @@ use crate::{
     manifest::{BACKUPS, Manifest, OBJECTS, ObjectRef, StoredFile},
 };
 
-/// The number of objects that are read at the same time. Each has up to 64 MiB.
+/// The number of objects that are read at the same time. Each can be up to 64 MiB.
 const CONCURRENT_READS: usize = 2;
 
 /// The result of a verification.

@@ -1,6 +1,6 @@
-//! Copies the mirrors that no other process copies.
+//! Runs the mirrors that no other process is running.
 //!
-//! Each mirror has its own thread, so that it does not delay the requests of clients.
+//! Each mirror has its own thread, so that it does not delay client requests.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::settings::Settings;
 
-/// The time between two searches for mirrors.
+/// The interval between searches for mirrors.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts mirrors on this broker.

@@ -101,7 +101,7 @@ export function topicPage(name, search) {
       const { offline, lacking } = defects(data.partitions);
       return html`<section class="answer"><div class="acts"><button @click=${() => start(produce(name))}>Produce a record…</button></div><h1>${headline()}</h1>
           <p>${row.data?.recordsIn ? `${count(data.partitions.length, 'partition')}, replication` : 'Replication'} factor ${data.replicationFactor}${row.data?.sizeBytes ? `, ${bytes(row.data.sizeBytes)}` : ''}.${offline ? html` <span class="t-bad">${count(offline, 'partition')} without a leader.</span>` : nothing}${
-            lacking ? html` <span class="t-warn">Replicas are missing in ${count(lacking, 'partition')}.</span>` : nothing}</p>
+            lacking ? html` <span class="t-warn">Replicas are missing from ${count(lacking, 'partition')}.</span>` : nothing}</p>
           ${error ? html`<p class="t-warn" role="alert">Not up to date: ${error.message}</p>` : nothing}</section>
         <nav class="tabs" aria-label="Parts of the topic">${TABS.map(it => html`<a href=${path`/topics/${name}` + (it === 'records' ? '' : `?tab=${it}`)} aria-current=${it === tab ? 'page' : nothing}>${it[0].toUpperCase() + it.slice(1)}${
           it === 'partitions' ? html`<small>${data.partitions.length}</small>` : it === 'settings' ? html`<small>${Object.keys(data.configs).length}</small>` : nothing}</a>`)}</nav>

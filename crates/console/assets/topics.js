@@ -19,7 +19,7 @@ export const topicsPage = () => listPage({
   ],
   headline({ topics: { total, offline, underReplicated }, throughput: { recordsIn } }) {
     if (offline) return `${count(offline, 'partition')} ${offline === 1 ? 'has' : 'have'} no leader.`;
-    if (underReplicated) return `Replicas are missing in ${count(underReplicated, 'partition')}.`;
+    if (underReplicated) return `Replicas are missing from ${count(underReplicated, 'partition')}.`;
     return !total ? 'There are no topics yet.' : recordsIn ? `Producers write ${short(recordsIn)} records per second.` : 'All replicas are in sync.';
   },
   key: topic => topic.topicName,

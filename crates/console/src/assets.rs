@@ -1,7 +1,7 @@
 //! The scripts and styles of the pages.
 //!
-//! They are part of the program. Their path contains a hash of all of them, so browsers can keep
-//! them forever, and a new version of the program is visible at once.
+//! They are embedded in the binary. Their path contains a hash of all of them, so browsers can
+//! cache them indefinitely, and a new release takes effect immediately.
 
 use std::{collections::BTreeMap, fs, io::Write as _, path::PathBuf, sync::Arc};
 
@@ -27,7 +27,7 @@ const PAGE: &str = "index.html";
 /// The text in [`PAGE`] that is replaced with the path of the assets.
 const ASSETS_PATH: &str = "{assets}";
 
-/// The script that [`PAGE`] loads. Browsers receive it together with all that it imports.
+/// The script that [`PAGE`] loads. Browsers receive it bundled with all its imports.
 const MAIN_SCRIPT: &str = "app.js";
 
 /// Number of bytes of the hash in paths.
@@ -65,7 +65,8 @@ struct Asset {
 }
 
 impl Assets {
-    /// Compresses the files. Reads them from `directory` for each request instead, if it is set.
+    /// Compresses the embedded files. If `directory` is set, files are read from it on each request
+    /// instead.
     pub(crate) fn new(directory: Option<PathBuf>) -> Self {
         let mut hash = Sha256::new();
         for (name, content) in FILES {

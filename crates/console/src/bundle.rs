@@ -1,5 +1,5 @@
-//! Joins the JavaScript modules of the pages into one script. A browser needs several milliseconds
-//! for each request, and 40 small files compress worse than a large one.
+//! Joins the JavaScript modules of the pages into one script. Each request costs a browser several
+//! milliseconds, and 40 small files compress worse than a large one.
 //!
 //! Each module becomes a function that returns its exports. All lines keep their text, except for
 //! these two forms at the start of a line:
@@ -7,13 +7,13 @@
 //! - `import { a, b as c } from './file.js';`
 //! - `export const`, `function`, `async function` or `class`, with one name
 //!
-//! All other forms and cycles of imports are errors. An exported name must not be assigned again.
+//! Other forms and import cycles are errors. An exported name must not be reassigned.
 
 /// The declarations that a module can export.
 const DECLARATIONS: [&str; 4] = ["const ", "function ", "async function ", "class "];
 
-/// Returns a script with the module `main` and all that it imports. `files` have names and
-/// contents.
+/// Returns a script with the module `main` and all its imports. `files` contains pairs of name and
+/// content.
 ///
 /// # Errors
 /// Returns the reason if a module is missing, or has an unsupported form.

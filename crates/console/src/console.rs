@@ -23,7 +23,7 @@ use crate::{
     upstream::Upstream,
 };
 
-/// How a console is started.
+/// Options for starting a console.
 #[derive(Debug)]
 pub struct ConsoleOptions {
     /// The port for browsers.
@@ -32,8 +32,9 @@ pub struct ConsoleOptions {
     pub hosts: KnownHosts,
     /// The base URLs of the metadata nodes, at least one.
     pub nodes: Vec<String>,
-    /// Verifies the processes of an encrypted cluster. It must be [anonymous](Tls::load_anonymous),
-    /// because each request has only the permissions of the user who sent it.
+    /// Verifies the certificates of a TLS cluster's processes. It must be
+    /// [anonymous](Tls::load_anonymous), because each request has only the permissions of the user
+    /// who sent it.
     pub tls: Option<Arc<Tls>>,
     /// Refuse all changes.
     pub is_read_only: bool,
@@ -79,11 +80,11 @@ pub fn start(options: ConsoleOptions, tasks: &Tasks) {
         large_bodies: Semaphore::new(forward::LARGE_BODIES_MAX),
         shutdown: tasks.shutdown().clone(),
     };
-    // The history begins before the first browser opens the console. It is the first observer, so
-    // there is room for it.
+    // Start recording history before a browser connects. This is the first observer, so the limit
+    // cannot be exceeded.
     let _ = console.observers.of(&Login::default());
     if let Ok(address) = options.listener.local_addr() {
-        tracing::info!(event = "console.started", %address, "the console accepts browsers");
+        tracing::info!(event = "console.started", %address, "the console is accepting connections");
     }
     let router = server::router(Arc::new(console));
     runtime::http::serve(tasks, options.listener, router, HttpLimits::default(), options.hosts.with_links());

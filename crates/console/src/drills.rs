@@ -43,7 +43,7 @@ const TIMES_MAX: u32 = 100;
 /// The maximum size of a report, in bytes.
 const REPORT_BYTES_MAX: u64 = 16 << 20;
 
-/// The number of kept progress messages and runs.
+/// The number of progress messages and runs that are kept.
 const MESSAGES_MAX: usize = 200;
 const RUNS_MAX: usize = 50;
 
@@ -141,7 +141,8 @@ pub(crate) async fn start(
     Ok((StatusCode::CREATED, Json(run)).into_response())
 }
 
-/// `DELETE /api/v1/drills/{id}`: interrupts a drill. It starts all processes again before it ends.
+/// `DELETE /api/v1/drills/{id}`: interrupts a drill. The drill restarts all processes before it
+/// ends.
 pub(crate) async fn stop(
     State(console): State<Arc<Console>>,
     PathParams(id): PathParams<usize>,
@@ -159,8 +160,10 @@ impl Drills {
     fn start(&self, StartRequest { drill, times }: StartRequest) -> Result<DrillRun, Problem> {
         let known = self.program.as_ref().filter(|program| program.drills.iter().any(|it| it.name == drill));
         let Some(program) = known else {
-            let detail =
-                format!("this console cannot run the drill `{drill}`; `GET /api/v1/drills` lists all");
+            let detail = format!(
+                "this console cannot run the drill `{drill}`; `GET /api/v1/drills` lists the \
+                         available drills"
+            );
             return Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "drill"));
         };
         if !(1..=TIMES_MAX).contains(&times) {
@@ -185,11 +188,11 @@ impl Drills {
         Ok(run)
     }
 
-    /// Requests the end of a run, unless it has ended.
+    /// Asks a run to stop, unless it has already ended.
     fn stop(&self, id: usize) -> Result<DrillRun, Problem> {
         let mut runs = self.runs.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(run) = runs.iter_mut().find(|run| run.id == id) else {
-            let detail = format!("there is no drill with the id {id}; `GET /api/v1/drills` lists all");
+            let detail = format!("there is no drill with the id {id}; `GET /api/v1/drills` lists the runs");
             return Err(Problem::new(ErrorCode::NotFound, detail));
         };
         if run.ended_at.is_none() {
@@ -249,7 +252,7 @@ async fn execute(mut command: Command, runs: Arc<Mutex<Vec<DrillRun>>>, stop: Ar
             };
             report = serde_json::from_slice(&text).ok();
             if let Err(error) = child.wait().await {
-                add_message(format!("the end of the drill is unknown: {error}"));
+                add_message(format!("the outcome of the drill is unknown: {error}"));
             }
         }
     }

@@ -26,7 +26,7 @@ use crate::{
     upstream::{Upstream, controller_in},
 };
 
-/// The maximum size of a request to a metadata node, as there.
+/// The maximum size of a request to a metadata node. Metadata nodes enforce the same limit.
 const METADATA_BYTES_MAX: usize = 4 << 20;
 
 /// The maximum number of larger bodies that the console keeps in memory at the same time: 64 MiB.
@@ -35,21 +35,22 @@ pub(crate) const LARGE_BODIES_MAX: usize = 16;
 /// The maximum transfer time of a body that is kept in memory.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Requests to brokers up to this size are kept in memory, so that another broker can receive them.
+/// Requests to brokers up to this size are kept in memory, so that they can be retried on another
+/// broker.
 const REPEATABLE_BYTES_MAX: usize = 64 << 10;
 
-/// The timeout of an attempt at a metadata node.
+/// The timeout for each attempt to reach a metadata node.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The timeout of an attempt at a broker. A request can wait for records for a minute.
+/// The timeout for each attempt to reach a broker. A request can wait up to a minute for records.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// The time for retries without a controller. An election takes a fraction of it.
+/// How long to retry without a controller. An election takes much less time.
 const ELECTION_TIME: Duration = Duration::from_secs(3);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The headers of a request that reach the cluster. All others concern only the console.
+/// The request headers that are forwarded to the cluster. All others apply only to the console.
 const REQUEST_HEADERS: [HeaderName; 8] = [
     header::ACCEPT,
     header::CONTENT_TYPE,
@@ -61,8 +62,8 @@ const REQUEST_HEADERS: [HeaderName; 8] = [
     HeaderName::from_static(TRACEPARENT),
 ];
 
-/// The headers of a response that concern only the connection to the cluster. Browsers would ask
-/// for a password by themselves if they saw `www-authenticate`.
+/// The response headers that are not forwarded to the client. `www-authenticate` would make
+/// browsers show their own password prompt.
 const CONNECTION_HEADERS: [HeaderName; 3] =
     [header::CONNECTION, header::TRANSFER_ENCODING, header::WWW_AUTHENTICATE];
 
@@ -76,9 +77,9 @@ struct RequestHead {
 
 /// The body of a request.
 enum RequestBody {
-    /// It is in memory and can be sent several times.
+    /// The body is buffered in memory and can be sent several times.
     Repeatable(Bytes),
-    /// It is received while it is sent. `None` after that.
+    /// The body is streamed and can be sent only once. `None` afterwards.
     Once(Option<ForwardBody>),
 }
 
@@ -111,7 +112,7 @@ pub(crate) async fn forward(console: &Console, request: Request) -> Result<Respo
 
 fn unknown_request(parts: &Parts) -> String {
     let path: String = parts.uri.path().chars().take(200).collect();
-    format!("the cluster has no request `{} {path}`; docs/rest-api.md describes all requests", parts.method)
+    format!("the cluster has no endpoint `{} {path}`; docs/rest-api.md describes all endpoints", parts.method)
 }
 
 impl RequestHead {
@@ -128,7 +129,7 @@ impl RequestHead {
         Self { method: parts.method, path, headers }
     }
 
-    /// Whether the cluster can receive the request twice.
+    /// Whether the request is safe to send twice.
     fn is_repeatable(&self) -> bool {
         self.method.is_safe() || self.headers.contains_key(headers::IDEMPOTENCY_KEY)
     }
@@ -181,7 +182,7 @@ impl RequestBody {
         }
     }
 
-    /// The timeout for an attempt. An upload can take any time.
+    /// The timeout for an attempt. An upload can take arbitrarily long.
     fn timeout(&self) -> Option<Duration> {
         matches!(self, Self::Repeatable(_)).then_some(BROKER_TIMEOUT)
     }
@@ -204,7 +205,7 @@ async fn read(body: Body) -> Result<Bytes, Problem> {
     }
 }
 
-/// Sends a request to one broker after the other until one responds.
+/// Sends a request to each broker in turn until one responds.
 async fn send_to_broker(
     upstream: &Upstream,
     login: &Login,
@@ -218,7 +219,7 @@ async fn send_to_broker(
         let started = Instant::now();
         let sent = tokio::select! {
             result = send(upstream, head.to(&broker, next), limit) => result,
-            // A paused or disconnected broker closes no connection.
+            // A paused or disconnected broker does not close its connections.
             () = upstream.broker_end(login, &broker), if head.is_repeatable() => {
                 Err(HttpError::Timeout { url: broker.clone(), timeout_ms: clock::as_ms(started.elapsed()) })
             }

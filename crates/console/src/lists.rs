@@ -1,5 +1,5 @@
-//! Lists of topics and groups for the pages: filtered and sorted, one page of rows at a time. So a
-//! browser never receives all 100,000 topics.
+//! Lists of topics and groups for the pages: filtered and sorted, one page of rows at a time. A
+//! browser therefore never receives all 100,000 topics.
 
 use std::{borrow::Cow, cmp::Ordering, sync::Arc};
 
@@ -28,7 +28,7 @@ const LIMIT_MAX: usize = 1_000;
 /// The number of results of a search.
 const RESULTS_MAX: usize = 20;
 
-/// The drawing of all replicas has room for this number of names.
+/// The maximum number of topic names in the replica diagram.
 const NAMES_MAX: usize = 25;
 
 /// Query parameters of the lists.
@@ -70,7 +70,7 @@ enum Column {
 #[derive(Debug, PartialEq, Serialize)]
 struct Page<T> {
     rows: Vec<T>,
-    /// The number of all rows that match the filter.
+    /// The total number of rows that match the filter.
     total: usize,
 }
 
@@ -147,7 +147,7 @@ impl ListQuery {
         if filter.is_empty() {
             return true;
         }
-        // The names of topics are ASCII, so 100,000 of them need no allocation.
+        // Topic names are ASCII, so even 100,000 of them can be compared without allocating.
         if name.is_ascii() {
             return name.as_bytes().windows(filter.len()).any(|part| part.eq_ignore_ascii_case(filter));
         }
@@ -169,7 +169,7 @@ impl ListQuery {
         };
         let total = rows.len();
         let end = self.offset.saturating_add(self.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX));
-        // The rows after the page need no order.
+        // Rows beyond the page do not have to be sorted.
         if end < total {
             rows.select_nth_unstable_by(end, order);
             rows.truncate(end);

@@ -3,8 +3,8 @@
 use axum::http::{HeaderMap, HeaderValue, header};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
-/// The header `authorization` of all forwarded requests of a user. The default is a client that has
-/// not logged in.
+/// The `authorization` header for a user's forwarded requests. The default represents a client that
+/// has not logged in.
 ///
 /// The console has no permissions of its own. The processes of the cluster check each request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,7 +1,7 @@
 //! [`LoginAttempts`]: limits the passwords that clients can try through the console.
 //!
-//! The cluster delays networks with many failed logins. All users of the console have the same
-//! address there, so without this limit, one attacker could delay all of them.
+//! The cluster throttles networks with many failed logins. It sees all console users at one
+//! address, so without this limit, one attacker could get all of them throttled.
 
 use std::{
     collections::BTreeMap,
@@ -20,10 +20,10 @@ const COST: Duration = Duration::from_millis(150);
 /// The maximum time of all attempts that have not ended. In the cluster, it is 2 s or more.
 const TOTAL_MAX: Duration = Duration::from_secs(2);
 
-/// The pause after which a client that has reached the limit tries again.
+/// How long a client that has reached the limit waits before it tries again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// An accepted login is not limited for this time.
+/// How long an accepted login is exempt from the limit.
 const ACCEPTED_TIME: Duration = Duration::from_secs(3600);
 
 /// The maximum number of accepted logins. Each new one replaces the oldest.
@@ -40,7 +40,7 @@ pub(crate) struct LoginAttempts {
 struct State {
     /// The time at which all attempts have ended.
     end: Option<Instant>,
-    /// Hashes of accepted logins, which do not reveal the passwords, with the end of their time.
+    /// Hashes of accepted logins, which do not reveal the passwords, with their expiry times.
     accepted: BTreeMap<u64, Instant>,
 }
 

@@ -29,7 +29,7 @@ use serde_json::Value;
 
 use crate::Console;
 
-/// The end of each file that is read, in bytes.
+/// How many bytes to read from the end of each file.
 const END_BYTES: u64 = 1 << 20;
 
 /// Maximum number of lines in a response.
@@ -58,7 +58,7 @@ struct Logs {
     processes: Vec<String>,
     /// The processes that did not return their lines.
     missing: Vec<String>,
-    /// The newest line is the first.
+    /// The lines, newest first.
     lines: Vec<ProcessLine>,
 }
 
@@ -147,7 +147,7 @@ fn read_end(path: &Path) -> io::Result<String> {
     Ok(complete.to_owned())
 }
 
-/// Parses lines in either format. Lines without a time belong to the one before.
+/// Parses lines in either format. A line without a timestamp continues the previous line.
 fn parse(text: &str) -> Vec<LogLine> {
     let mut lines: Vec<LogLine> = Vec::new();
     for text in text.lines() {

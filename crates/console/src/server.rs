@@ -42,8 +42,8 @@ const PRELOADED_LISTS: [(&str, &str); 2] = [
     ),
 ];
 
-/// Pages load only their own files and call only the console. `trusted-types` forbids scripts to
-/// insert markup, except for the templates of `view.js`, which contain no data.
+/// Pages load only their own files and call only the console. `trusted-types` prevents scripts from
+/// inserting markup, except for the templates of `view.js`, which contain no data.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types view";
@@ -52,7 +52,7 @@ const CROSS_ORIGIN_OPENER_POLICY: HeaderName = HeaderName::from_static("cross-or
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 
 /// The hint for clients that request an unknown path.
-const START_PAGE: &str = "the console begins at `/`";
+const START_PAGE: &str = "the console's start page is `/`";
 
 /// Creates the router.
 pub(crate) fn router(console: Arc<Console>) -> Router {
@@ -104,21 +104,21 @@ async fn serve_other(State(console): State<Arc<Console>>, request: Request) -> R
     path_not_found(request.uri(), START_PAGE).into_response()
 }
 
-/// Ignores logins that others can read. The processes of the cluster have the same rule, but they
-/// see only the connection of the console.
+/// Ignores credentials that arrived over an insecure connection. The cluster's processes apply the
+/// same rule, but they see only their connection to the console.
 async fn ignore_exposed_logins(mut request: Request, next: Next) -> Response {
     let is_exposed = remove_exposed_login(&mut request);
     let response = next.run(request).await;
     // In a cluster without users, the header was meant for a proxy.
     if is_exposed && response.status() == StatusCode::UNAUTHORIZED {
-        let detail = "a login requires an encrypted connection; use a proxy with HTTPS on the machine of the \
-                      console, and replace the password";
+        let detail = "a login requires an encrypted connection; use an HTTPS proxy on the console's \
+                      machine, and change the password, which was sent unencrypted";
         return ProblemResponse::because(ErrorCode::NotAuthenticated, detail).into_response();
     }
     response
 }
 
-/// Returns whether the request had a login that others can read.
+/// Returns whether the request carried credentials over an insecure connection.
 fn remove_exposed_login(request: &mut Request) -> bool {
     let client = request.extensions().get::<Arc<ClientSession>>();
     let is_private = client.is_some_and(|client| client.is_private());

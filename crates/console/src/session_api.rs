@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Console, login::Login};
 
-/// The user of a browser, and the abilities of this console.
+/// The browser's user, and the capabilities of this console.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SessionInfo {
@@ -65,8 +65,8 @@ pub(crate) async fn log_in(
     JsonBody(request): JsonBody<LogInRequest>,
 ) -> Result<Response, ProblemResponse> {
     if !client.is_private() {
-        let detail = "the connection is not encrypted, so the console accepts no passwords; use a proxy with \
-                      HTTPS on its machine, or `ssh -L 8080:localhost:8080`";
+        let detail = "the connection is not encrypted, so the console accepts no passwords; use an \
+                      HTTPS proxy on its machine, or `ssh -L 8080:localhost:8080`";
         return Err(ProblemResponse::because(ErrorCode::NotAuthenticated, detail));
     }
     let login = Login::basic(&request.user, &request.password).ok_or_else(|| {

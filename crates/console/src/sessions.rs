@@ -23,10 +23,10 @@ const COOKIE: &str = "__Host-dmq-session";
 /// The header that the console's own scripts add to changes. Pages of other sites cannot send it.
 const CONSOLE_HEADER: HeaderName = HeaderName::from_static("x-dmq-console");
 
-/// A session ends after this time.
+/// The lifetime of a session.
 const SESSION_TIME: Duration = Duration::from_secs(12 * 3600);
 
-/// The maximum number of sessions. A new one ends the oldest.
+/// The maximum number of sessions. At the limit, a new session evicts the oldest.
 const SESSIONS_MAX: usize = 1_000;
 
 /// All sessions by their ids.
@@ -75,7 +75,7 @@ impl Sessions {
         open
     }
 
-    /// Ends the session of a browser. Returns the cookie that replaces its own.
+    /// Ends a browser's session. Returns the cookie that replaces the session cookie.
     pub(crate) fn end(&self, headers: &HeaderMap) -> HeaderValue {
         if let Some(id) = session_id(headers) {
             self.open().remove(id);
@@ -83,7 +83,7 @@ impl Sessions {
         cookie("", Duration::ZERO)
     }
 
-    /// Returns the login for a request: the header `authorization`, or that of the session.
+    /// Returns the login for a request: the `authorization` header, or the session's login.
     ///
     /// # Errors
     /// Returns `CROSS_SITE` if the request changes something and does not come from the scripts of
@@ -94,7 +94,8 @@ impl Sessions {
         }
         let Some(session) = self.find(headers) else { return Ok(Login::default()) };
         if !method.is_safe() && !headers.contains_key(CONSOLE_HEADER) {
-            let detail = format!("changes with a cookie require the header `{CONSOLE_HEADER}`");
+            let detail =
+                format!("changes that are authenticated by a cookie require the header `{CONSOLE_HEADER}`");
             return Err(Problem::new(ErrorCode::CrossSite, detail).with("header", CONSOLE_HEADER.as_str()));
         }
         Ok(session.login)

@@ -20,16 +20,16 @@ use crate::login::Login;
 /// The timeout for opening a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The usual timeout of requests that the console sends for itself.
+/// The default timeout for the console's own requests.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum size of a response that the console reads. 100,000 partitions need about 20 MB.
 const READ_BYTES_MAX: usize = 256 << 20;
 
-/// The time after which the list of brokers is read again.
+/// How long the list of brokers is cached.
 const BROKERS_AGE_MAX: Duration = Duration::from_secs(2);
 
-/// The reason why a request of the console has no result.
+/// The reason why one of the console's requests failed.
 #[derive(Debug, Clone, Error)]
 pub(crate) enum UpstreamError {
     /// The process did not respond.
@@ -38,7 +38,7 @@ pub(crate) enum UpstreamError {
     /// The process refused the request.
     #[error("{}", .0.detail)]
     Refused(Box<Problem>),
-    /// The response is not one of this API.
+    /// The response is not valid for this API.
     #[error("{url} returned an invalid response: {detail}")]
     Invalid { url: String, detail: String },
 }
@@ -70,7 +70,7 @@ pub(crate) struct Upstream {
     known: Arc<Mutex<KnownProcesses>>,
 }
 
-/// The processes that earlier responses have named.
+/// The processes that are known from earlier responses.
 #[derive(Debug, Default)]
 struct KnownProcesses {
     /// The node that receives the next request: the controller, or one that has responded.
@@ -133,7 +133,7 @@ impl Upstream {
         });
     }
 
-    /// Waits until a broker is not ONLINE.
+    /// Waits until a broker is no longer ONLINE.
     pub(crate) async fn broker_end(&self, login: &Login, url: &str) {
         loop {
             sleep(BROKERS_AGE_MAX).await;
@@ -190,7 +190,7 @@ impl Upstream {
         parse(base_url, &response)
     }
 
-    /// Reads JSON that has an `ETag`. Returns `None` if it still has the given one.
+    /// Reads JSON that has an `ETag`. Returns `None` if the tag is unchanged.
     pub(crate) async fn get_changed<T: DeserializeOwned>(
         &self,
         login: &Login,
@@ -232,7 +232,7 @@ fn no_nodes() -> UpstreamError {
     UpstreamError::Refused(Box::new(problem))
 }
 
-/// Parses a successful response. Errors of the cluster stay as they are.
+/// Parses a successful response. Errors from the cluster are passed through.
 fn parse<T: DeserializeOwned>(url: &str, response: &HttpResponse) -> Result<T, UpstreamError> {
     let invalid = |error: serde_json::Error| {
         let detail = format!("status {}, {error}", response.status);

@@ -66,7 +66,7 @@ impl ClusterWatch {
                 topics: to_values(&busiest(&observed.topics, ROWS_MAX)),
                 groups: to_values(&observed.groups),
             }),
-            _ => Err(Problem::new(ErrorCode::NotAuthenticated, "the cluster requires another login")),
+            _ => Err(Problem::new(ErrorCode::NotAuthenticated, "the cluster requires different credentials")),
         }
     }
 }

@@ -37,7 +37,7 @@ pub enum ShareGroupChange {
 /// The epoch of a share group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShareGroupEpoch {
-    /// The epoch. It rises when members, subscriptions or topics change.
+    /// The epoch. It increases when members, subscriptions or topics change.
     pub epoch: i32,
 }
 
@@ -74,8 +74,9 @@ pub struct SharedTopic {
     pub name: TopicName,
     /// The partitions, in ascending order.
     pub partitions: Vec<i32>,
-    /// Those that were added when the group already consumed the topic, in ascending order. The
-    /// group receives all of their records, whatever `share.auto.offset.reset` is.
+    /// The partitions that were added after the group had started to consume the topic, in
+    /// ascending order. The group receives all of their records, regardless of
+    /// `share.auto.offset.reset`.
     pub added: Vec<i32>,
 }
 

@@ -29,7 +29,7 @@ pub fn answer(cluster: &ClusterObservation<'_>, problems: &[Problem], stops: &[S
         return Answer {
             severity,
             text: "No metadata node responds, so the state of the cluster is unknown.".to_owned(),
-            detail: "Brokers that still run continue to serve clients.".to_owned(),
+            detail: "Brokers that are still running continue to serve clients.".to_owned(),
         };
     }
     if !cluster.has_metadata() {
@@ -97,7 +97,7 @@ fn replicas(image: &ClusterImage) -> String {
     match (missing, partitions().count()) {
         (_, 0) => "There are no partitions yet.".to_owned(),
         (0, _) => "All replicas are in sync.".to_owned(),
-        (missing, all) => format!("Replicas are missing in {missing} of {all} partitions."),
+        (missing, all) => format!("Replicas are missing from {missing} of {all} partitions."),
     }
 }
 

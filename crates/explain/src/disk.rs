@@ -17,7 +17,7 @@ pub fn check(free_bytes: u64, total_bytes: u64, needed: u64) -> Check {
     let degraded = free_bytes < needed;
     let detail = if degraded {
         format!(
-            "the disk is almost full: {free} of {total} are free, and at least {} should be",
+            "the disk is almost full: {free} of {total} are free, and at least {} should be free",
             size(needed)
         )
     } else {
@@ -27,7 +27,7 @@ pub fn check(free_bytes: u64, total_bytes: u64, needed: u64) -> Check {
 }
 
 /// Returns the readiness check of a data directory that has failed. The broker still serves the
-/// replicas in the others, so the check never fails.
+/// replicas in its other directories, so the check never fails.
 pub fn failed_check(path: &str, error: &str) -> Check {
     let detail = format!("data directory {path} has failed: {error}");
     Check { name: FAILED_CHECK.to_owned(), ok: true, detail, degraded: true }

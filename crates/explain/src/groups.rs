@@ -21,7 +21,7 @@ pub fn is_behind(group: &GroupListEntry) -> bool {
     group.lag_ms.is_some_and(|lag_ms| lag_ms > LAG_MS_MAX)
 }
 
-/// Explains whether a group keeps up, and the reason if it does not.
+/// Explains whether a group is keeping up and, if not, why.
 pub fn explain(group: &GroupInfo, now_ms: u64) -> GroupExplanation {
     if let Some(Problem { text, next, .. }) = behind(group, now_ms) {
         return GroupExplanation { healthy: false, text, next };
@@ -46,7 +46,10 @@ pub fn explain(group: &GroupInfo, now_ms: u64) -> GroupExplanation {
         _ if committed().next().is_none() => format!("{name} has not committed an offset yet"),
         _ if group.lag == 0 => format!("{name} has read all records"),
         Some(oldest_ms) => {
-            format!("{name} keeps up: its first unread record is {} old", duration(oldest_ms.unsigned_abs()))
+            format!(
+                "{name} is keeping up: its first unread record is {} old",
+                duration(oldest_ms.unsigned_abs())
+            )
         }
         None => {
             let lag = usize::try_from(group.lag).unwrap_or(0);
@@ -93,7 +96,8 @@ fn behind(group: &GroupInfo, now_ms: u64) -> Option<Problem> {
 }
 
 /// Counts the records that were deleted before the group read them, for example by retention.
-/// Returns the sentence part and the name of a topic that contained them. `None` without any.
+/// Returns a sentence fragment and the name of a topic that contained them, or `None` if there are
+/// none.
 fn missed_records(group: &GroupInfo) -> Option<(String, &str)> {
     let missed = |offset: &GroupOffset| offset.log_start_offset?.checked_sub(offset.offset?);
     let missed = group.offsets.iter().filter_map(|offset| Some((missed(offset)?, offset.topic.as_str())));
@@ -125,7 +129,7 @@ fn find_cause(group: &GroupInfo, slowest: &GroupOffset, now_ms: u64) -> (String,
         let show = format!("dmq consume {topic} -p {partition} --from {offset} -n 1   # the next record");
         return (cause, vec![show, describe]);
     }
-    ("; it commits, but has not caught up yet".to_owned(), vec![format!("{describe} --watch")])
+    ("; it is committing offsets, but has not caught up yet".to_owned(), vec![format!("{describe} --watch")])
 }
 
 /// Names the member whose offset in the slowest partition has not changed for a long time. Also
@@ -154,7 +158,7 @@ fn stuck_member<'a>(
     if stuck.len() > 1 {
         partitions += &format!(" and {}", count(stuck.len() - 1, "other partition"));
     }
-    // Clients that commit automatically repeat their offset while their application hangs.
+    // Clients with auto-commit keep committing the same offset while the application hangs.
     let is_repeated = first.unchanged_since.is_some_and(|since| Some(since) < first.committed_at);
     let evidence = if is_repeated { "has not changed its offset in" } else { "has not committed" };
     Some((format!(" because member {name} is stuck; it {evidence} {partitions} for {age}"), first))

@@ -144,8 +144,8 @@ pub(crate) fn missing_replicas(partitions: &[&Partition]) -> BTreeSet<BrokerId> 
     missing.copied().collect()
 }
 
-/// The commands that start the brokers that are offline. If all of them run, the command that shows
-/// why a replica is not in sync.
+/// Returns the commands that start the offline brokers. If all brokers are running, returns the
+/// command that shows why a replica is not in sync.
 fn recovery_commands(image: &ClusterImage, missing: &BTreeSet<BrokerId>) -> Vec<String> {
     let is_offline = |id: &BrokerId| {
         let mut brokers = image.brokers.iter();

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// The maximum number of problems of one kind. Further ones are counted.
+/// The maximum number of problems of one kind. The rest are only counted.
 const SAME_KIND_MAX: usize = 5;
 
 /// A problem of the cluster.
@@ -46,17 +46,17 @@ pub enum ProblemKind {
     BrokerOffline,
     /// A broker is about to leave the cluster.
     BrokerDraining,
-    /// A broker runs, but a readiness check fails.
+    /// A broker is running, but fails a readiness check.
     BrokerImpaired,
     /// The controller reaches a broker, but the observer does not.
     BrokerUnreachable,
-    /// The disk of a broker is almost full.
+    /// A broker's disk is almost full.
     DiskFull,
-    /// A data directory of a broker has failed.
+    /// One of a broker's data directories has failed.
     DiskFailed,
-    /// The clock of a broker is wrong.
+    /// A broker's clock is wrong.
     ClockWrong,
-    /// A certificate of a broker expires soon.
+    /// One of a broker's certificates expires soon.
     CertificateExpires,
     /// Replicas are not in sync. Value: the number of partitions.
     UnderReplicated,

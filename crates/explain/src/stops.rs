@@ -1,4 +1,4 @@
-//! Whether a process can be stopped without an interruption for clients.
+//! Whether a process can be stopped without interrupting clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,9 +30,9 @@ pub struct StopCheck {
 /// The partitions that need a broker.
 #[derive(Default)]
 struct NeededBy {
-    /// It has the only in-sync replica.
+    /// Partitions whose only in-sync replica is on the broker.
     available: Examples,
-    /// They have no in-sync replica to spare.
+    /// Partitions that have no in-sync replica to spare.
     writable: Examples,
 }
 
@@ -107,7 +107,7 @@ fn check_node(
     if remaining < needed {
         return check(false, format!("only {remaining} of {total} would remain, and {needed} {are} needed"));
     }
-    let successor = if controller.node_id == id { "; another one becomes the controller" } else { "" };
+    let successor = if controller.node_id == id { "; another node becomes the controller" } else { "" };
     check(true, format!("{remaining} of {total} remain, and {needed} {are} needed{successor}"))
 }
 
@@ -115,7 +115,7 @@ fn check_broker(broker: &BrokerInfo, has_controller: bool, needed: Option<&Neede
     let unavailable = || needed?.available.describe("would not be available");
     let refusing = || needed?.writable.describe("would refuse writes with acks=all");
     let (can_stop, reason) = if broker.status == BrokerStatus::Offline {
-        (true, "it is OFFLINE already".to_owned())
+        (true, "it is already OFFLINE".to_owned())
     } else if !has_controller {
         (false, "there is no controller, so its partitions would not get new leaders".to_owned())
     } else if let Some(reason) = unavailable().or_else(refusing) {
@@ -131,7 +131,7 @@ fn check_broker(broker: &BrokerInfo, has_controller: bool, needed: Option<&Neede
 /// not count, unless they would lose their leader.
 fn needed_brokers(image: &ClusterImage) -> BTreeMap<BrokerId, NeededBy> {
     let mut needed: BTreeMap<BrokerId, NeededBy> = BTreeMap::new();
-    // The topics of users are the better examples.
+    // User topics make better examples than internal topics.
     let topics = |is_internal: bool| {
         image.topics.iter().filter(move |topic| topic.topic_name.is_internal() == is_internal)
     };

@@ -372,7 +372,7 @@ fn groups_that_are_behind_are_warnings_with_a_cause() {
     assert_eq!(stuck.next[0], "dmq consume orders -p 0 --from 42 -n 1   # the next record");
 
     let slow = &explain(slow_group(1_000))[0].text;
-    assert!(slow.ends_with("it commits, but has not caught up yet"), "{slow}");
+    assert!(slow.ends_with("it is committing offsets, but has not caught up yet"), "{slow}");
 
     let mut rebalancing = slow_group(1_000);
     rebalancing.summary.state = "PreparingRebalance".to_owned();
@@ -422,7 +422,7 @@ fn a_member_that_repeats_its_commit_is_stuck() {
         stuck.ends_with("worker is stuck; it has not changed its offset in orders:0 for 5 min"),
         "{stuck}"
     );
-    assert!(explain(20_000).ends_with("it commits, but has not caught up yet"));
+    assert!(explain(20_000).ends_with("it is committing offsets, but has not caught up yet"));
 }
 
 #[test]
@@ -477,8 +477,8 @@ fn processes_without_a_substitute_cannot_be_stopped() {
     assert_eq!(answer.text, "The cluster works without broker 103.");
     assert_eq!(
         answer.detail,
-        "Replicas are missing in 1 of 1 partitions. It needs metadata node 1, metadata node 2, broker 101 and \
-         1 more to accept all writes and changes."
+        "Replicas are missing from 1 of 1 partitions. It needs metadata node 1, metadata node 2, broker 101 \
+         and 1 more to accept all writes and changes."
     );
 }
 
@@ -582,7 +582,7 @@ fn groups_that_keep_up_are_explained() {
     });
     assert!(share.starts_with("billing is a share group"), "{share}");
     let keeps_up = text(|group| group.offsets[0].lag_ms = Some(4_000));
-    assert_eq!(keeps_up, "billing keeps up: its first unread record is 4 s old");
+    assert_eq!(keeps_up, "billing is keeping up: its first unread record is 4 s old");
     let complete = text(|group| {
         group.offsets.remove(0);
         group.lag = 0;

@@ -18,7 +18,7 @@ pub fn count(number: impl Display, noun: &str) -> String {
     format!("{} {noun}{ending}", with_commas(&number))
 }
 
-/// Separates the thousands.
+/// Inserts thousands separators.
 fn with_commas(digits: &str) -> String {
     let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
     groups.join(",")
@@ -53,7 +53,7 @@ pub(crate) fn size(bytes: u64) -> String {
     }
 }
 
-/// Joins names and counts those after the first ones: `a and b`, `a, b, c and 2 more`.
+/// Joins names, and summarizes the rest of a long list: `a and b`, `a, b, c and 2 more`.
 pub fn names(all: &[impl Display]) -> String {
     let mut named: Vec<String> = all.iter().take(NAMES_MAX).map(ToString::to_string).collect();
     if all.len() > NAMES_MAX {

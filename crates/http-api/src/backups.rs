@@ -9,7 +9,7 @@ use uuid::Uuid;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HoldMarkersRequest {
-    /// Maximum delay of transaction markers, up to 1000 ms. 0 ends the delay.
+    /// Maximum time to hold back transaction markers, up to 1000 ms. 0 ends the hold.
     pub limit_ms: u64,
 }
 
@@ -20,8 +20,8 @@ pub const HOLD_MS_MAX: u64 = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HoldMarkersResponse {
-    /// Whether the markers of all earlier transactions are written. At the end of a delay: whether
-    /// it has lasted until now.
+    /// Whether the markers of all earlier transactions are written. For a request that ends a hold:
+    /// whether the hold was still in effect.
     pub complete: bool,
 }
 
@@ -42,7 +42,7 @@ pub const PAUSE_MS_MAX: u64 = 60_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PauseCompactionResponse {
-    /// Whether the pause was not extended in time.
+    /// Whether the pause expired because it was not extended in time.
     pub expired: bool,
 }
 
@@ -67,8 +67,8 @@ pub struct ImportQuery {
     pub start: Option<Offset>,
 }
 
-/// Maximum size of the batches in an import request, in bytes. By default, requests of producers
-/// can be as large.
+/// Maximum size of the batches in an import request, in bytes. This equals the default limit for
+/// produce requests.
 pub const IMPORT_BYTES_MAX: usize = 100 << 20;
 
 /// The end of the log after an import.

@@ -24,7 +24,7 @@ pub struct DeadLettersQuery {
     /// Maximum number of dead letters: 1 to 1,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
-    /// Continue here: the `next` of a response, or the id of a dead letter.
+    /// Where to continue: the `next` value from a response, or a dead letter id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
 }
@@ -48,7 +48,7 @@ pub struct DeadLetters {
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DeadLetter {
-    /// Its partition and offset in the topic for dead letters: `0:17`.
+    /// Its partition and offset in the dead letter topic, such as `0:17`.
     pub id: String,
     /// The topic of the record.
     pub topic: String,
@@ -56,14 +56,14 @@ pub struct DeadLetter {
     pub partition: PartitionId,
     /// The offset of the record.
     pub offset: Offset,
-    /// How often the record was delivered.
+    /// Number of times the record was delivered.
     pub delivery_count: i16,
-    /// The reason why the group gave up: the `error` of the rejection, or the number of deliveries.
+    /// Why the group gave up: the `error` of the rejection, or the number of deliveries.
     pub error: String,
     /// When the dead letter was written, in Unix milliseconds.
     pub timestamp: i64,
-    /// Size of the record in bytes, if it is too large for a response. Key and value are then
-    /// missing here, but not in the topic.
+    /// Size of the record in bytes, if it is too large for a response. In that case the key and
+    /// value are omitted here; the topic still contains them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub large_bytes: Option<u64>,
     /// Key of the record.
@@ -93,10 +93,10 @@ pub struct RedriveRequest {
     /// Redrive only dead letters whose `error` contains this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_contains: Option<String>,
-    /// Continue here: the `next` of a response, or the id of a dead letter.
+    /// Where to continue: the `next` value from a response, or a dead letter id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// Whether to only show the result without changing anything. Default: `true`.
+    /// Whether to show the result without changing anything. Default: `true`.
     #[serde(default = "yes")]
     pub dry_run: bool,
 }
@@ -132,7 +132,7 @@ pub struct RedrivenLetter {
     /// The new offset of the record. Absent in a dry run and after an error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offset: Option<Offset>,
-    /// The reason why the record was not sent. The dead letter remains.
+    /// Why the record was not sent. The dead letter remains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
 }

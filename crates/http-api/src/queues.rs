@@ -1,4 +1,4 @@
-//! Job queues. Any HTTP client can enqueue jobs and work on them, on any broker.
+//! Job queues. Any HTTP client can enqueue jobs and work on them, through any broker.
 
 use std::fmt;
 
@@ -33,7 +33,8 @@ pub const LEASE_MS: std::ops::RangeInclusive<i64> = 100..=43_200_000;
 /// Maximum delay of a job in ms: ten years.
 pub const DELAY_MS_MAX: i64 = 315_360_000_000;
 
-/// `PUT /api/v1/queues/{queue}`. Absent settings do not change. New queues start with the defaults.
+/// `PUT /api/v1/queues/{queue}`. Omitted settings are left unchanged. New queues start with the
+/// defaults.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PutQueueRequest {
@@ -43,24 +44,25 @@ pub struct PutQueueRequest {
     /// Delay after a failed attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backoff: Option<Backoff>,
-    /// A job overtakes jobs of the next lower priority that are older by at most this time, in ms.
-    /// Default: 60,000. With 0, priorities have no effect.
+    /// Head start in ms for each priority level: a job overtakes jobs of the next lower priority
+    /// that are at most this much older. Default: 60,000. With 0, priorities have no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aging_ms: Option<i64>,
     /// Whether jobs with a higher priority always come first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strict: Option<bool>,
-    /// Whether the queue is paused, so that workers get no jobs.
+    /// Whether the queue is paused. Workers receive no jobs from a paused queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
-    /// Makes the topic with the name of the queue a delay topic: its records are written to this
+    /// Makes the topic with the queue's name a delay topic: its records are written to this
     /// topic when they are due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub deliver_to: Option<TopicName>,
 }
 
-/// The delay after a failed attempt. It doubles with each attempt, plus up to 20 % at random.
+/// The delay after a failed attempt. It doubles with each attempt, plus up to 20 % of random
+/// jitter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Backoff {
@@ -76,40 +78,41 @@ pub struct Backoff {
 pub struct QueueInfo {
     /// Name of the queue.
     pub name: String,
-    /// Jobs that wait for a worker.
+    /// Jobs that are waiting for a worker.
     pub ready: usize,
-    /// Jobs that wait for their time.
+    /// Jobs that are not yet due.
     pub scheduled: usize,
-    /// Jobs that a worker has.
+    /// Jobs that are leased to a worker.
     pub taken: usize,
     /// Jobs whose last attempt has failed.
     pub dead: usize,
-    /// Time since which the oldest ready job waits, in Unix milliseconds.
+    /// When the oldest ready job became ready, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_since: Option<i64>,
-    /// Workers that wait for jobs.
+    /// Workers that are waiting for jobs.
     pub waiting_workers: usize,
-    /// Events of the last minute.
+    /// Event counts for the last minute.
     pub last_minute: JobRates,
     /// A job is dead after this many attempts.
     pub max_attempts: u32,
     /// Delay after a failed attempt.
     pub backoff: Backoff,
-    /// A job overtakes jobs of the next lower priority that are older by at most this time, in ms.
+    /// Head start in ms for each priority level: a job overtakes jobs of the next lower priority
+    /// that are at most this much older.
     pub aging_ms: i64,
     /// Whether jobs with a higher priority always come first.
     pub strict: bool,
-    /// Whether the queue is paused, so that workers get no jobs.
+    /// Whether the queue is paused. Workers receive no jobs from a paused queue.
     pub paused: bool,
     /// The topic to which the records of a delay topic are written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub deliver_to: Option<TopicName>,
-    /// Id of the broker that has the queue.
+    /// Id of the broker that owns the queue.
     pub broker_id: BrokerId,
 }
 
-/// Events of the last minute. They are lost when another broker takes over the queue.
+/// Event counts for the last minute. They are reset when another broker takes over the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JobRates {
@@ -130,8 +133,8 @@ pub struct EnqueueRequest {
     pub jobs: Vec<NewJob>,
 }
 
-/// Reads a list of new jobs. Each job needs many times the memory of its shortest text, so the
-/// limit applies while the list is read.
+/// Reads a list of new jobs. A parsed job can take many times the memory of its JSON text, so the
+/// limit is enforced during parsing.
 fn new_jobs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NewJob>, D::Error> {
     struct NewJobs;
 
@@ -146,7 +149,7 @@ fn new_jobs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NewJob>, D
             let mut jobs = Vec::new();
             while let Some(job) = list.next_element()? {
                 if jobs.len() >= NEW_JOBS_MAX {
-                    return Err(A::Error::custom(format!("more than {NEW_JOBS_MAX} jobs; divide the list")));
+                    return Err(A::Error::custom(format!("more than {NEW_JOBS_MAX} jobs; split the list")));
                 }
                 jobs.push(job);
             }
@@ -167,19 +170,19 @@ pub struct NewJob {
     /// The id. A repeated request with the same id does not enqueue the job again. Default: a UUID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// Priority from 0 to 9. Higher ones come first. Default: 0.
+    /// Priority from 0 to 9. Higher priorities run first. Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
-    /// Time of the first attempt in Unix milliseconds. Default: now.
+    /// When the first attempt is due, in Unix milliseconds. Default: now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_at: Option<i64>,
-    /// Delay of the first attempt in ms.
+    /// Delay before the first attempt, in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay_ms: Option<i64>,
     /// The job is dropped if no worker has taken it by this time, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<i64>,
-    /// Maximum number of attempts. Default: that of the queue.
+    /// Maximum number of attempts. Default: the queue's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_attempts: Option<u32>,
 }
@@ -197,7 +200,7 @@ impl NewJob {
     }
 }
 
-/// The fields that both requests for new jobs have.
+/// The fields shared by both requests that enqueue jobs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct JobOptions {
     /// See [`NewJob::priority`].
@@ -212,7 +215,7 @@ pub struct JobOptions {
     pub max_attempts: Option<u32>,
 }
 
-/// `PATCH /api/v1/queues/{queue}/jobs/{id}`. Absent fields do not change.
+/// `PATCH /api/v1/queues/{queue}/jobs/{id}`. Omitted fields are left unchanged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PatchJobRequest {
@@ -222,7 +225,7 @@ pub struct PatchJobRequest {
     /// Time of the next attempt in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_at: Option<i64>,
-    /// Delay of the next attempt in ms.
+    /// Delay before the next attempt, in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay_ms: Option<i64>,
     /// The job is dropped if no worker has taken it by this time, in Unix milliseconds.
@@ -250,11 +253,11 @@ pub struct PutJobQuery {
     #[serde(default)]
     #[param(required = false)]
     pub create: bool,
-    /// Priority from 0 to 9. Higher ones come first.
+    /// Priority from 0 to 9. Higher priorities run first.
     pub priority: Option<u8>,
-    /// Time of the first attempt in Unix milliseconds.
+    /// When the first attempt is due, in Unix milliseconds.
     pub run_at: Option<i64>,
-    /// Delay of the first attempt in ms.
+    /// Delay before the first attempt, in ms.
     pub delay_ms: Option<i64>,
     /// The job is dropped if no worker has taken it by this time, in Unix milliseconds.
     pub expires_at: Option<i64>,
@@ -279,19 +282,19 @@ impl PutJobQuery {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum JobState {
-    /// The job waits for a worker.
+    /// The job is waiting for a worker.
     Ready,
-    /// The job waits for its time.
+    /// The job is not yet due.
     Scheduled,
-    /// A worker has the job.
+    /// The job is leased to a worker.
     Taken,
-    /// The last attempt has failed. The job stays until it is sent back or deleted.
+    /// The last attempt has failed. The job is kept until it is redriven or deleted.
     Dead,
     /// A worker has finished the job. Its id is remembered for five minutes.
     Done,
     /// The job was deleted. Its id is remembered for five minutes.
     Cancelled,
-    /// No worker has taken the job in time. Its id is remembered for five minutes.
+    /// The job expired before a worker took it. Its id is remembered for five minutes.
     Expired,
 }
 
@@ -358,10 +361,10 @@ fn lease_ms() -> i64 {
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TakeResponse {
-    /// Id of the lease. Absent without jobs.
+    /// Id of the lease. Absent if no jobs were taken.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Uuid>,
-    /// Time at which other workers can take the jobs, in Unix milliseconds. Absent without jobs.
+    /// When the lease expires, in Unix milliseconds. Absent if no jobs were taken.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ends_at: Option<i64>,
     /// The jobs.
@@ -382,11 +385,11 @@ pub struct TakenJob {
     pub body_bytes: u64,
     /// The priority.
     pub priority: u8,
-    /// Number of this attempt, from 1.
+    /// Number of this attempt, starting at 1.
     pub attempt: u32,
     /// Maximum number of attempts.
     pub max_attempts: u32,
-    /// Time of enqueueing in Unix milliseconds.
+    /// When the job was enqueued, in Unix milliseconds.
     pub enqueued_at: i64,
     /// Error of the last failed attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -402,10 +405,11 @@ pub struct AckJobsRequest {
     /// Ids of the finished jobs. Default: all jobs of the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Vec<String>>,
-    /// Whether other workers can take the other jobs of the lease immediately.
+    /// Whether to release the lease's remaining jobs, so that other workers can take them
+    /// immediately.
     #[serde(default)]
     pub release: bool,
-    /// New duration of the lease for the other jobs, in ms from now.
+    /// New lease duration for the remaining jobs, in ms from now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<i64>,
 }
@@ -416,15 +420,15 @@ pub struct AckJobsRequest {
 pub struct AckJobsResponse {
     /// Number of finished jobs.
     pub acknowledged: usize,
-    /// Number of jobs that the worker still has.
+    /// Number of jobs that the worker still holds.
     pub left: usize,
-    /// End of the lease in Unix milliseconds, if the worker still has jobs.
+    /// When the lease expires, in Unix milliseconds, if the worker still holds jobs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ends_at: Option<i64>,
-    /// Jobs that were deleted while the worker had them.
+    /// Jobs that were deleted while the worker held them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cancelled: Vec<String>,
-    /// Jobs that other workers can have, because the lease had expired.
+    /// Jobs that other workers may have taken, because the lease had expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
 }
@@ -438,13 +442,13 @@ pub struct FailJobsRequest {
     /// Ids of the failed jobs. Default: all jobs of the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Vec<String>>,
-    /// Description of the error.
+    /// Error message.
     #[serde(default)]
     pub error: String,
-    /// Delay before the next attempt in ms. Default: the back-off of the queue.
+    /// Delay before the next attempt in ms. Default: the queue's back-off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_in_ms: Option<i64>,
-    /// Whether this was the last attempt.
+    /// Whether to mark the jobs as dead instead of retrying them.
     #[serde(default)]
     pub dead: bool,
 }
@@ -473,16 +477,16 @@ pub struct JobInfo {
     /// Maximum number of attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_attempts: Option<u32>,
-    /// Time of enqueueing in Unix milliseconds.
+    /// When the job was enqueued, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enqueued_at: Option<i64>,
-    /// Time of the next attempt in Unix milliseconds, if the job waits.
+    /// Time of the next attempt in Unix milliseconds, if the job is ready or scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_at: Option<i64>,
-    /// End of the lease in Unix milliseconds, if a worker has the job.
+    /// When the lease expires, in Unix milliseconds, if a worker holds the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ends_at: Option<i64>,
-    /// Time at which the job expires in Unix milliseconds.
+    /// When the job expires, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<i64>,
     /// Error of the last failed attempt.
@@ -503,7 +507,7 @@ pub struct JobsQuery {
     pub state: Option<JobState>,
     /// Maximum number of jobs: 1 to 1,000. Default: 100.
     pub limit: Option<usize>,
-    /// `next` of the previous page.
+    /// The `next` value from the previous page.
     pub after: Option<String>,
 }
 
@@ -528,26 +532,26 @@ pub struct RedriveRequest {
     /// Redrive only jobs whose last error contains this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_contains: Option<String>,
-    /// Maximum number of jobs that become ready in each second: 1 to 100,000. Default: all are
+    /// Maximum number of jobs that become ready per second: 1 to 100,000. Default: all are
     /// ready immediately.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub per_second: Option<u32>,
-    /// Delay of the first job in ms. Default: 0. With `perSecond`, it continues after the jobs of
-    /// an earlier request.
+    /// Delay before the first job, in ms. Default: 0. With `perSecond`, use it to schedule the jobs
+    /// after those of an earlier request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay_ms: Option<i64>,
-    /// Whether to only list the jobs.
+    /// Whether to list the jobs without redriving them.
     #[serde(default)]
     pub dry_run: bool,
 }
 
-/// The dead jobs that were sent back, or would be.
+/// The dead jobs that were redriven, or would be in a dry run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RedriveResponse {
     /// Ids of the jobs, at most 1,000.
     pub jobs: Vec<String>,
-    /// Whether more dead jobs match. Repeat the request for them.
+    /// Whether more dead jobs match. Repeat the request to redrive them.
     pub more: bool,
 }
 
@@ -558,7 +562,7 @@ pub struct PutScheduleRequest {
     /// Interval in ms, at least 1,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every_ms: Option<i64>,
-    /// Times in UTC: minute, hour, day, month and weekday, such as `0 9 * * 1-5`.
+    /// Cron expression in UTC (minute, hour, day, month, weekday), such as `0 9 * * 1-5`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron: Option<String>,
     /// Body of each job, at most 64 KiB.
@@ -567,7 +571,7 @@ pub struct PutScheduleRequest {
     /// Priority of each job.
     #[serde(default)]
     pub priority: u8,
-    /// Maximum number of attempts. Default: that of the queue.
+    /// Maximum number of attempts. Default: the queue's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_attempts: Option<u32>,
 }
@@ -581,7 +585,7 @@ pub struct ScheduleInfo {
     /// Interval in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every_ms: Option<i64>,
-    /// Times in UTC.
+    /// Cron expression in UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron: Option<String>,
     /// Time of the next job in Unix milliseconds.

@@ -21,7 +21,7 @@ use crate::{
     partition_copy::{CopyClients, CopyError, Imported, Located, PartitionImport, PartitionPlan, locate},
 };
 
-/// The size of fetched records at which the copier fetches no more.
+/// The size of buffered records at which the copier stops fetching.
 const QUEUE_BYTES: usize = 32 << 20;
 
 /// The size up to which the results of several fetches are imported with one request.
@@ -30,10 +30,10 @@ const MERGED_BYTES: usize = 512 << 10;
 /// The pause after a temporary error.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// The pause after an error that an operator has to solve.
+/// The delay before retrying after an error that requires an operator.
 const FAILURE_PAUSE: Duration = Duration::from_secs(15);
 
-/// The number of temporary errors in a row after which the partition counts as failed.
+/// The number of temporary errors in a row after which the partition is reported as failed.
 const FAILURES_MAX: u32 = 20;
 
 /// The longest time that [`Copier::advance`] waits.
@@ -52,7 +52,7 @@ pub(crate) struct Copier {
     /// The id of the next copy.
     next_id: u64,
     bytes_per_second: Option<u64>,
-    /// The rate allows no fetch before this time.
+    /// The earliest time of the next fetch that the rate limit allows.
     next_fetch: Instant,
     reports: Vec<(String, Report)>,
 }
@@ -73,7 +73,7 @@ struct PartitionCopy {
     moves_start: bool,
     /// The number of errors in a row.
     failures: u32,
-    /// The last error was about records and not about the position.
+    /// Whether the last error concerned the records rather than the position.
     rejects_records: bool,
 }
 
@@ -224,7 +224,7 @@ impl Copier {
             | ConsumeError::InvalidBatch { topic, partition, .. } => {
                 (topic, partition, CopyError::Permanent(reason))
             }
-            // It does not name a partition. The consumer tries again.
+            // The error does not name a partition. The consumer retries.
             ConsumeError::Cluster(_) => return,
         };
         let partition = TopicPartition::new(&*topic, partition);

@@ -1,4 +1,4 @@
-//! The definition of a mirror and the state of its topics, as the key-value store has them.
+//! The definition of a mirror and the state of its topics, as stored in the key-value store.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,12 @@ const MISSING_MAX: usize = 100;
 pub struct MirrorDefinition {
     /// The bootstrap brokers of the source, `host:port`.
     pub source: Vec<String>,
-    /// The names of the topics to copy. `*` stands for any text.
+    /// The names of the topics to copy. `*` matches any text.
     pub topics: Vec<String>,
-    /// The text before the names of the topics in this cluster.
+    /// The prefix for the topic names in this cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub prefix: String,
-    /// Settings that replace those of the source.
+    /// Settings that override the source's values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configs: BTreeMap<String, String>,
     /// The maximum rate of the copy, in bytes per second.
@@ -30,7 +30,7 @@ pub struct MirrorDefinition {
     /// ACLs and quotas are not copied.
     #[serde(default)]
     pub without_acls: bool,
-    /// Brokers leave this mirror to `dmq mirror run`.
+    /// The mirror is run by `dmq mirror run`, not by a broker.
     #[serde(default)]
     pub external: bool,
     /// The mirror is stopped.
@@ -49,14 +49,14 @@ impl MirrorDefinition {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Phase {
-    /// The topic is copied. It is read-only in this cluster.
+    /// The topic is being copied. It is read-only in this cluster.
     #[default]
     Copying,
-    /// The process that copies has to stop, because the topic is being promoted.
+    /// The copying process must stop, because the topic is being promoted.
     Releasing,
-    /// No process copies the topic.
+    /// No process is copying the topic.
     Released,
-    /// The topic accepts records in this cluster.
+    /// The topic is writable in this cluster.
     Promoted,
 }
 
@@ -70,16 +70,16 @@ pub struct MirroredTopic {
     pub source_id: Uuid,
     /// The progress.
     pub phase: Phase,
-    /// The last time at which a compacted topic had all records of the source, in ms since 1970.
+    /// When a compacted topic was last fully caught up with the source, in ms since 1970.
     pub caught_up_ms: u64,
     /// The first offset of each partition that only this cluster has. Empty before the promotion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted_at: Vec<Offset>,
-    /// The end of each partition at the source when the way back began. Empty before.
+    /// The end offset of each source partition when the switch back began. Empty until then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned_at: Vec<Offset>,
-    /// The progress of the way back in each partition: the position in this cluster, and the same
-    /// position at the source.
+    /// The progress of the switch back in each partition: the position in this cluster, and the
+    /// corresponding position at the source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned_to: Vec<(Offset, Offset)>,
     /// Records that the source had deleted before they were copied.
@@ -90,7 +90,7 @@ pub struct MirroredTopic {
     pub failures: Vec<PartitionFailure>,
 }
 
-/// A range of offsets that the mirror lacks.
+/// A range of offsets that is missing from the mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MissingRecords {
@@ -112,14 +112,14 @@ pub struct PartitionFailure {
     pub reason: String,
 }
 
-/// Something that the copy of a partition reports to the operator.
+/// An event that the copy of a partition reports to the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Report {
-    /// The source has deleted records before they were copied.
+    /// The source deleted records before they were copied.
     Missing(MissingRecords),
     /// A partition cannot be copied.
     Failed(PartitionFailure),
-    /// A partition that could not be copied works again.
+    /// A partition that could not be copied has recovered.
     Recovered(PartitionId),
 }
 
@@ -151,7 +151,7 @@ impl MirroredTopic {
     }
 }
 
-/// Whether `text` matches a pattern, in which `*` stands for any text.
+/// Whether `text` matches a pattern, in which `*` matches any text.
 pub fn matches_pattern(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(mut text) = text.strip_prefix(start) else { return false };

@@ -10,10 +10,10 @@ pub enum MirrorError {
     /// The offsets of groups or the settings of topics cannot be read.
     #[error(transparent)]
     Read(#[from] BackupError),
-    /// The brokers do not respond or refuse.
+    /// The brokers did not respond or refused the request.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// The controllers or the REST API of a broker do not respond or refuse.
+    /// A controller or a broker's REST API did not respond or refused the request.
     #[error(transparent)]
     Call(#[from] CallError),
     /// A partition cannot be read.

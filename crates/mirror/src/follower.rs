@@ -30,7 +30,7 @@ use crate::{
 /// The interval for reading the state of the mirror, which changes with a promotion.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The shortest pause between two checks. Clients are stopped while a promotion waits for them.
+/// The minimum interval between checks. Clients are stopped while a promotion waits for them.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// The interval for reading the topics and groups of the source.
@@ -39,10 +39,10 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 /// Timeout for reading the source. A promotion waits until a read has ended.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The time between two writes of [`MirroredTopic::caught_up_ms`].
+/// The interval between updates of [`MirroredTopic::caught_up_ms`].
 const CAUGHT_UP_INTERVAL_MS: u64 = 60_000;
 
-/// The partitions to copy, by their names at the source.
+/// The partitions to copy, keyed by their names at the source.
 pub(crate) type CopyPlan = BTreeMap<TopicPartition, PartitionPlan>;
 
 type Topics = BTreeMap<String, Stored<MirroredTopic>>;
@@ -68,11 +68,11 @@ pub(crate) struct Follower<'a> {
     next_read: Instant,
     /// The pause before the next check. It is longer if there are many topics.
     pause: Duration,
-    /// Whether a promotion waits for the copier.
+    /// Whether a promotion is waiting for the copier.
     is_releasing: bool,
     /// The revision of the store up to which changes of the topics are known.
     revision: Revision,
-    /// The ends of the source at the last read.
+    /// The end offsets of the source partitions at the previous read.
     earlier_ends: LogEnds,
 }
 
@@ -139,8 +139,7 @@ impl<'a> Follower<'a> {
             self.next_read = Instant::now() + FOLLOW_INTERVAL;
             let mut topics = store.topics(name).await?;
             let followed = timeout(FOLLOW_TIMEOUT, self.follow(&mut topics)).await;
-            followed
-                .map_err(|_| MirrorError::Request("the source does not respond in time".to_owned()))??;
+            followed.map_err(|_| MirrorError::Request("the source did not respond in time".to_owned()))??;
         }
         Ok(true)
     }
@@ -161,7 +160,7 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Stops the copy of topics in promotion, and confirms when it has ended.
+    /// Stops copying the topics that are being promoted, and confirms once copying has ended.
     async fn release(&self, topics: &Topics) -> Result<(), MirrorError> {
         let in_phase = |phase: fn(Phase) -> bool| -> BTreeSet<String> {
             let found = topics.iter().filter(|(_, state)| phase(state.value.phase));
@@ -192,7 +191,7 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Adds new topics, applies changes of the source, makes a new plan and copies the groups.
+    /// Adds new topics, applies changes from the source, makes a new plan and copies the groups.
     async fn follow(&mut self, topics: &mut Topics) -> Result<(), MirrorError> {
         let Mirror { source, target, controllers, definition, .. } = self.mirror;
         let known = source.cluster.refresh_all().await?;
@@ -238,7 +237,7 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Adds the topics that the source has created.
+    /// Adds the topics that were created at the source.
     async fn add_topics(&self, topics: &mut Topics, known: &Metadata) -> Result<(), MirrorError> {
         let included = known.topics.values().filter(|topic| self.mirror.definition.includes(&topic.name));
         for found in included {
@@ -251,8 +250,8 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Begins again with a topic that does not exist in this cluster, and remembers when a topic
-    /// had all records of the source.
+    /// Restarts the copy of a topic that does not exist in this cluster, and records when a topic
+    /// was last caught up.
     async fn update_state(
         &self,
         topics: &mut Topics,
@@ -263,7 +262,7 @@ impl<'a> Follower<'a> {
     ) -> Result<(), MirrorError> {
         let Some(state) = topics.get_mut(topic) else { return Ok(()) };
         let now_ms = unix_ms();
-        // While producers write, the mirror never has exactly the current records.
+        // While producers are writing, the mirror is never fully caught up.
         let is_caught_up = |name: &str| {
             offsets.has_records(topic, name, &self.earlier_ends)
                 || offsets.has_records(topic, name, &offsets.source_ends)
@@ -345,8 +344,8 @@ impl<'a> Follower<'a> {
 fn check_topic(state: &MirroredTopic, desired: &DesiredTopic, existing: &TopicInfo) -> Result<(), String> {
     let name = &state.name;
     if !is_read_only(&existing.configs) {
-        let advice = "delete it, or set `read.only=true` if it has only records of the source";
-        return Err(format!("topic `{name}` exists in this cluster and accepts records; {advice}"));
+        let advice = "delete it, or set `read.only=true` if it contains only records from the source";
+        return Err(format!("topic `{name}` exists in this cluster and is writable; {advice}"));
     }
     if existing.num_partitions > desired.partitions {
         return Err(format!("topic `{name}` has more partitions in this cluster than at the source"));
@@ -357,7 +356,7 @@ fn check_topic(state: &MirroredTopic, desired: &DesiredTopic, existing: &TopicIn
     let is_late = age_ms > config.delete_retention_ms.saturating_add(2 * CAUGHT_UP_INTERVAL_MS as i64);
     if config.cleanup_policy.compact && is_late {
         let reason = "the mirror of the compacted topic was behind for longer than `delete.retention.ms`";
-        let advice = "deleted keys could come back; delete the topic here to copy it again";
+        let advice = "deleted keys could reappear; delete the topic here to copy it again";
         return Err(format!("{reason}: {advice}"));
     }
     Ok(())

@@ -1,9 +1,9 @@
 //! Copies the committed offsets of consumer groups, and the first unfinished offsets of share
 //! groups, to one of the two clusters.
 //!
-//! A group can begin to use that cluster at any time, and must then keep its offsets. This has
-//! happened if its offset there is not the last one that the mirror has written. The key-value
-//! store has these offsets, so that all processes of a mirror know them.
+//! A group can start using that cluster at any time, and must then keep its offsets. The mirror
+//! detects this when the group's offset differs from the last one that the mirror wrote. The
+//! written offsets are kept in the key-value store, so that all processes of a mirror know them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ const CONCURRENT_REQUESTS: usize = 16;
 /// The number of partitions in a [`WrittenOffsets`], which has to fit into one value of the store.
 const RANGE_PARTITIONS: i32 = 1_000;
 
-/// An offset of each partition. `None`: it is not known.
+/// An offset for each partition, or `None` if it is unknown.
 pub(crate) type LogEnds = BTreeMap<TopicPartition, Option<Offset>>;
 
 /// The offsets that the mirror has written, by the name of the group and the range of partitions.
@@ -38,11 +38,11 @@ pub(crate) struct CopiedGroups {
     pub(crate) copied: usize,
     /// The groups that use the receiving cluster, or have used it, and keep their offsets there.
     pub(crate) skipped: BTreeSet<String>,
-    /// The share groups that the receiving cluster cannot have.
+    /// The share groups that the receiving cluster does not support.
     pub(crate) unsupported: BTreeSet<String>,
 }
 
-/// Copies the offsets of all groups, except of those that use the receiving cluster.
+/// Copies the offsets of all groups, except those that use the receiving cluster.
 #[derive(Debug)]
 pub(crate) struct GroupCopier<'a> {
     consumers: OffsetCopier<'a>,
@@ -72,7 +72,7 @@ impl<'a> GroupCopier<'a> {
     }
 }
 
-/// The type of a group. Each one has its own requests for offsets.
+/// The type of a group. Each type has its own offset APIs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum GroupKind {
     Consumer,
@@ -153,7 +153,7 @@ impl<'a> OffsetCopier<'a> {
         if let Some(error) = refusal {
             return Err(error);
         }
-        // A failed copy can have changed the stored offsets.
+        // A failed copy may have changed the stored offsets.
         self.known = unsupported.is_empty().then_some(known);
         Ok(CopiedGroups { copied: self.copied.len(), skipped, unsupported })
     }
@@ -173,7 +173,8 @@ impl<'a> OffsetCopier<'a> {
         let ranges: Vec<String> = plan.written.keys().cloned().collect();
         let known = ranges.iter().filter_map(|range| Some((range.clone(), before.get(range)?.clone())));
         let mut copy = GroupCopy { known: known.collect(), is_skipped: plan.is_used };
-        // Stored first: after a crash, the next process must recognize the offsets.
+        // Store the offsets before committing them, so that the next process recognizes them after
+        // a crash.
         self.store_written(&mut copy.known, plan.written).await?;
         if plan.offsets.is_empty() {
             return Ok(copy);
@@ -185,7 +186,7 @@ impl<'a> OffsetCopier<'a> {
         match written {
             Ok(()) => copy.known.values_mut().for_each(|stored| keep_last(&mut stored.value)),
             Err(error) if error.is_group_in_use() => {
-                // The members can commit the same offsets, which then belong to them.
+                // Members may commit the same offsets, which are then no longer the mirror's.
                 let none = ranges.into_iter().map(|range| (range, WrittenOffsets::new()));
                 self.store_written(&mut copy.known, none.collect()).await?;
                 copy.is_skipped = true;
@@ -213,7 +214,7 @@ impl<'a> OffsetCopier<'a> {
         Ok(())
     }
 
-    /// Returns the receiving cluster, and the text before the names of its topics.
+    /// Returns the receiving cluster, and the prefix of its topic names.
     fn receiver(&self) -> (&'a Cluster, &'a str) {
         let Mirror { source, target, definition, .. } = self.mirror;
         match self.side {
@@ -228,7 +229,7 @@ fn is_refusal(error: &MirrorError) -> bool {
     matches!(error, MirrorError::Cluster(ClusterError::Refused { code, .. }) if !code.is_retriable())
 }
 
-/// Whether a cluster lacks a request, or has disabled it.
+/// Whether a cluster does not implement an API, or has disabled it.
 fn is_unsupported(error: &MirrorError) -> bool {
     matches!(
         error,
@@ -251,8 +252,8 @@ struct GroupPlan {
 }
 
 impl GroupPlan {
-    /// `current` has the offsets in the receiving cluster, and `prefix` is the text before the
-    /// names of its topics.
+    /// `current` contains the offsets in the receiving cluster, and `prefix` is the prefix of its
+    /// topic names.
     fn new(
         group: &str,
         prefix: &str,
@@ -260,7 +261,7 @@ impl GroupPlan {
         current: &CommittedOffsets,
         known: &KnownOffsets,
     ) -> Self {
-        // Keys of the store are shorter than the names of some groups.
+        // Some group ids are longer than the maximum key length.
         let hash: [u8; 32] = Sha256::digest(group).into();
         let group = hex::encode(&hash);
         let mut plan = Self::default();
@@ -299,9 +300,8 @@ fn keep_last(written: &mut WrittenOffsets) {
     }
 }
 
-/// Returns the committed offsets in mirrored topics, limited to the records that this cluster has.
-/// `topics` has the names in this cluster by those at the source, and `ends` the ends of the logs
-/// in this cluster.
+/// Returns the committed offsets in mirrored topics, clamped to the records in this cluster.
+/// `topics` maps source topic names to local names, and `ends` contains the local log end offsets.
 pub(crate) fn positions(
     offsets: CommittedOffsets,
     topics: &BTreeMap<String, String>,

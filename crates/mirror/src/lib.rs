@@ -1,4 +1,4 @@
-//! Mirrors: copies the topics, settings and groups of another cluster, and keeps them current.
+//! Mirrors: copies the topics, settings and groups of another cluster, and keeps them up to date.
 //!
 //! The source can be any cluster that implements the Kafka protocol. Offsets, timestamps and the
 //! bytes of all batches stay the same.

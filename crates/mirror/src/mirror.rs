@@ -19,7 +19,7 @@ use crate::{
 /// How long to wait for a leader at the source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The interval in which the copier reads the decisions of the follower.
+/// The interval at which the copier reads the follower's decisions.
 const EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A mirror with connections to both clusters.
@@ -40,7 +40,7 @@ pub struct Mirror {
 }
 
 impl Mirror {
-    /// Finds the brokers of the target. Connects to the source when this is necessary.
+    /// Finds the brokers of the target. Connects to the source on demand.
     ///
     /// # Errors
     /// Returns an error if an address of the source is invalid, or if no metadata node responds.
@@ -83,7 +83,7 @@ impl Mirror {
     }
 
     /// Copies until the mirror is stopped, deleted or changed. Several processes can do this at the
-    /// same time without damage, but only one should. See [`runner`](crate::runner).
+    /// same time safely, but only one should. See [`runner`](crate::runner).
     pub async fn copy(&self) {
         let exchange = RefCell::new(Exchange::default());
         let clients =

@@ -7,7 +7,7 @@ use kafka_client::{Cluster, ClusterError, IsolationLevel, OffsetSpec, TopicParti
 
 use crate::groups::LogEnds;
 
-/// The time that a cluster has to report offsets.
+/// How long to wait for a cluster to report offsets.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The offsets of mirrored topics. Partitions without a leader have none.
@@ -17,12 +17,12 @@ pub(crate) struct MirrorOffsets {
     pub(crate) starts: LogEnds,
     /// The high watermarks at the source.
     pub(crate) source_ends: LogEnds,
-    /// The high watermarks in this cluster, by the names of this cluster.
+    /// The high watermarks in this cluster, keyed by local topic name.
     pub(crate) target_ends: LogEnds,
 }
 
 impl MirrorOffsets {
-    /// Reads the offsets. `names` has the names in this cluster by those at the source.
+    /// Reads the offsets. `names` maps source topic names to local names.
     pub(crate) async fn read(
         source: &Cluster,
         target: &Cluster,
@@ -38,8 +38,8 @@ impl MirrorOffsets {
                 here.push(TopicPartition::new(name.clone(), id));
             }
         }
-        // Of the target first. Otherwise, records that are copied in the meantime would look as if
-        // the source lacked them.
+        // Read the target first. Otherwise, records that are copied in the meantime would appear to
+        // be missing at the source.
         let target_ends = read(target, here, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
         let starts = read(source, there.clone(), OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await;
         let source_ends = read(source, there, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
@@ -95,7 +95,8 @@ impl MirrorOffsets {
         lags.try_fold(0_i64, |sum, lag| Some(sum.saturating_add(lag?)))
     }
 
-    /// Whether all partitions of a topic have the records below `source_ends`, which can be older.
+    /// Whether all partitions of a topic have the records below `source_ends`, which may be from an
+    /// earlier read.
     pub(crate) fn has_records(&self, topic: &str, name: &str, source_ends: &LogEnds) -> bool {
         let mut partitions = source_ends.iter().filter(|(partition, _)| partition.topic == topic).peekable();
         partitions.peek().is_some()

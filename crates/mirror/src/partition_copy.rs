@@ -14,7 +14,7 @@ use metadata_client::{CallError, MetadataClient, api};
 use tokio::time::sleep;
 use uuid::Uuid;
 
-/// The leader epochs in this cluster are raised by this number above those of the source, so that a
+/// How far the local leader epochs are raised above the source's, so that a
 /// few elections at the source cause no change here.
 const EPOCH_RESERVE: i32 = 100;
 
@@ -36,7 +36,7 @@ pub(crate) struct PartitionPlan {
 pub(crate) enum CopyError {
     /// A broker does not respond, or a partition has no leader.
     Temporary(String),
-    /// An operator has to act.
+    /// The error requires operator intervention.
     Permanent(String),
 }
 
@@ -89,14 +89,16 @@ pub(crate) async fn locate(
     let end = log.log_end;
     if source.look_up(&partition.topic).await?.id != plan.source_id {
         let advice = "delete the topic here to copy the new one";
-        return Err(CopyError::Permanent(format!("the source has created the topic again; {advice}")));
+        return Err(CopyError::Permanent(format!(
+            "the topic was deleted and created again at the source; {advice}"
+        )));
     }
     let start = offset(source, &partition, OffsetSpec::Earliest).await?;
     if end > Offset(0) {
         let latest = offset(source, &partition, OffsetSpec::Latest).await?;
         if end > latest {
             // A new leader at the source may not know yet which records are committed.
-            let reason = format!("the mirror ends at offset {end}, but the source at {latest}");
+            let reason = format!("the mirror ends at offset {end}, but the source ends at {latest}");
             return Err(CopyError::Temporary(diverged(&reason)));
         }
         check_epoch(source, &partition, log.leader_epoch, end).await?;
@@ -111,7 +113,7 @@ async fn offset(source: &Cluster, partition: &TopicPartition, spec: OffsetSpec) 
 }
 
 /// Checks that the source has all records of `epoch` up to `end`. After an unclean election, it can
-/// have other records at the same offsets.
+/// contain different records at the same offsets.
 async fn check_epoch(
     source: &Cluster,
     partition: &TopicPartition,
@@ -197,8 +199,8 @@ impl PartitionImport {
     }
 }
 
-/// Raises the leader epochs of a topic above `epoch`. Clients ignore leaders with lower epochs than
-/// those that they know. Returns the new epoch.
+/// Raises the leader epochs of a topic above `epoch`. Clients ignore a leader whose epoch is lower
+/// than one they have already seen. Returns the new epoch.
 pub(crate) async fn raise_epochs(
     metadata: &MetadataClient,
     topic: &str,

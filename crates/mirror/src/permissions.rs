@@ -1,8 +1,8 @@
 //! The ACLs, quotas and users of the source that this cluster lacks.
 //!
-//! ACLs and quotas are copied when an operator starts the mirror, and with the permissions of the
-//! operator. They are not followed: before a promotion, ACLs at the source stop the producers. The
-//! Kafka protocol does not reveal passwords, so users cannot be copied.
+//! ACLs and quotas are copied when an operator starts the mirror, using the operator's permissions.
+//! Later changes are not mirrored, because operators add ACLs at the source to stop producers
+//! before a promotion. The Kafka protocol does not reveal passwords, so users cannot be copied.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +28,7 @@ use metadata_client::api;
 
 use crate::{Mirror, MirrorError, definition::MirrorDefinition};
 
-/// Kafka's number for all types, patterns, operations and permissions.
+/// Kafka's wildcard code for resource types, patterns, operations and permissions.
 const ANY: i8 = 1;
 
 /// The number of ACLs that are created with one request.
@@ -37,7 +37,7 @@ const ACLS_PER_REQUEST: usize = 500;
 /// The permissions that the source has and this cluster lacks.
 #[derive(Debug, Default)]
 pub struct MissingPermissions {
-    /// The ACLs, with the names of this cluster.
+    /// The ACLs, with local resource names.
     pub acls: Vec<AclBinding>,
     /// The quotas of clients that have none in this cluster.
     pub quotas: Vec<AlterQuotasRequest>,
@@ -77,8 +77,8 @@ impl MissingPermissions {
     /// Creates the ACLs and quotas in this cluster.
     ///
     /// # Errors
-    /// Returns an error if the controllers do not respond or refuse. Some ACLs and quotas can then
-    /// exist.
+    /// Returns an error if the controllers do not respond or refuse. Some ACLs and quotas may have
+    /// been created.
     pub async fn copy(&self, mirror: &Mirror) -> Result<(), MirrorError> {
         let metadata = &mirror.controllers.metadata;
         for acls in self.acls.chunks(ACLS_PER_REQUEST) {
@@ -94,7 +94,7 @@ impl MissingPermissions {
     /// Returns nothing and notes the reason if the source has refused.
     fn unless_refused<T>(&mut self, what: &str, read: Result<Vec<T>, ClusterError>) -> Vec<T> {
         read.unwrap_or_else(|error| {
-            self.problems.push(format!("the {what} of the source are not known: {error}"));
+            self.problems.push(format!("cannot read the source's {what}: {error}"));
             Vec::new()
         })
     }
@@ -183,7 +183,7 @@ async fn read_users(source: &Cluster) -> Result<Vec<String>, ClusterError> {
     Ok(response.results.into_iter().map(|result| result.user).collect())
 }
 
-/// Returns `None` if this project does not have such ACLs.
+/// Returns `None` if DistributedMQ does not support the ACL.
 fn parse_acl(resource: &DescribeAclsResource, acl: &AclDescription) -> Option<AclBinding> {
     let acl = AclBinding {
         resource_type: ResourceType::from_code(resource.resource_type)?,
@@ -203,8 +203,8 @@ fn is_for_other_topic(definition: &MirrorDefinition, acl: &AclBinding) -> bool {
     acl.resource_type == ResourceType::Topic && is_single && !definition.includes(&acl.resource_name)
 }
 
-/// Returns the ACL with the names of this cluster. `None`: it would apply to more than the mirrored
-/// topics, or it is only for brokers.
+/// Returns the ACL with local resource names. Returns `None` if it would apply to more than the
+/// mirrored topics, or it is only for brokers.
 fn translate_acl(definition: &MirrorDefinition, acl: &AclBinding) -> Option<AclBinding> {
     let mut acl = acl.clone();
     let prefix = definition.prefix.as_str();
@@ -233,7 +233,7 @@ fn describe(acl: &AclBinding) -> String {
     format!("ACL `{permission} {principal} {operation}` for {resource_type} `{resource_name}`")
 }
 
-/// Returns `None` if this project does not have such quotas.
+/// Returns `None` if DistributedMQ does not support the quotas.
 fn parse_quotas(entry: &EntryData) -> Option<AlterQuotasRequest> {
     let mut entity = QuotaEntity::default();
     for EntityData { entity_type, entity_name } in &entry.entity {
@@ -255,7 +255,7 @@ fn parse_quotas(entry: &EntryData) -> Option<AlterQuotasRequest> {
     Some(AlterQuotasRequest { entity, limits })
 }
 
-/// Returns the only form of an address that quotas in this cluster can have.
+/// Returns the canonical form of an address, which quotas in this cluster require.
 fn shortest_address(target: QuotaTarget) -> QuotaTarget {
     match target {
         QuotaTarget::Named(text) => {

@@ -1,4 +1,4 @@
-//! The plan of a new mirror: what will be copied, and what prevents it.
+//! The plan for a new mirror: the topics to copy, and any conflicts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ const NAME_LENGTH_MAX: usize = 100;
 /// The first steps of a mirror.
 #[derive(Debug, Default)]
 pub struct MirrorPlan {
-    /// The topics that the source has at present.
+    /// The topics that currently exist at the source.
     pub topics: Vec<PlannedTopic>,
     /// The reasons why the mirror cannot start.
     pub conflicts: Vec<String>,
@@ -44,7 +44,7 @@ pub struct PlannedTopic {
     pub replication_factor: usize,
     /// The number of offsets to copy. Compacted topics have fewer records.
     pub offsets: i64,
-    /// Whether the topic exists and is continued.
+    /// Whether the topic already exists and its copy is resumed.
     pub exists: bool,
 }
 
@@ -58,7 +58,7 @@ impl MirrorPlan {
         let known = source.cluster.refresh_all().await?;
         let here = target.cluster.refresh_all().await?;
         let mut plan = Self::default();
-        // Different clusters can have the default id.
+        // Different clusters can share the default cluster id.
         if known.cluster_id == here.cluster_id && known.brokers == here.brokers {
             plan.conflicts.push("the source is this cluster".to_owned());
         }
@@ -70,7 +70,7 @@ impl MirrorPlan {
             .collect();
         if included.is_empty() {
             let patterns = definition.topics.join(", ");
-            plan.conflicts.push(format!("no topic of the source has the name {patterns}"));
+            plan.conflicts.push(format!("no topic at the source matches {patterns}"));
         }
         let names = included.iter().map(|(topic, state)| (topic.clone(), state.name.clone())).collect();
         let offsets = MirrorOffsets::read(&source.cluster, &target.cluster, &known, &names).await;
@@ -117,8 +117,7 @@ impl MirrorPlan {
         let is_promoted = own.is_some_and(|own| own.value.phase == Phase::Promoted);
         if existing.is_some_and(|existing| !is_read_only(&existing.configs)) && !is_promoted {
             let advice = "use --prefix, or delete the topic";
-            self.conflicts
-                .push(format!("topic `{name}` exists in this cluster and accepts records; {advice}"));
+            self.conflicts.push(format!("topic `{name}` exists in this cluster and is writable; {advice}"));
         }
         for setting in &desired.unsupported {
             self.warnings.push(format!("topic `{name}`: setting `{setting}` is not copied"));
@@ -127,8 +126,8 @@ impl MirrorPlan {
         if config.cleanup_policy.compact {
             let limit = config.delete_retention_ms;
             self.warnings.push(format!(
-                "topic `{name}` is compacted: if the mirror is behind for {limit} ms \
-                 (`delete.retention.ms`), the topic has to be copied again"
+                "topic `{name}` is compacted: if the mirror lags for more than {limit} ms \
+                 (`delete.retention.ms`), the topic must be copied again"
             ));
         }
     }
@@ -158,13 +157,13 @@ pub async fn create(mirror: &Mirror) -> Result<(), MirrorError> {
         return Err(MirrorError::Request(format!("`{name}` is not a valid name for a mirror; {rule}")));
     }
     if mirror.store.find(name).await?.is_some() {
-        let advice = "continue it without --from, or delete it with `dmq mirror stop --delete`";
+        let advice = "resume it by omitting --from, or delete it with `dmq mirror stop --delete`";
         return Err(MirrorError::Request(format!("mirror `{name}` exists; {advice}")));
     }
     mirror.store.put_definition(name, &mirror.definition, Revision(0)).await
 }
 
-/// Stops or continues a mirror.
+/// Stops or resumes a mirror.
 ///
 /// # Errors
 /// Returns an error if the mirror does not exist, or if the controller does not respond.

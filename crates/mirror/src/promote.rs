@@ -36,10 +36,10 @@ use crate::{
     store::Side,
 };
 
-/// How long to wait until the process that copies has released the topics.
+/// How long to wait until the copying process has released the topics.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The same, if the source is lost.
+/// The release timeout if the source is lost.
 const FORCED_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause between two reads of the state.
@@ -80,9 +80,9 @@ pub struct PromotedTopics {
 #[derive(Debug)]
 pub struct Promotion<'a> {
     mirror: &'a Mirror,
-    /// The state by the names at the source.
+    /// The topic states, keyed by source topic name.
     topics: BTreeMap<String, MirroredTopic>,
-    /// The names in this cluster by those at the source.
+    /// Maps source topic names to local names.
     names: BTreeMap<String, String>,
 }
 
@@ -107,7 +107,7 @@ impl<'a> Promotion<'a> {
         Ok(Self { mirror, topics, names })
     }
 
-    /// Checks all conditions. Takes at least the time `quiet`, in which the source must not receive
+    /// Checks all conditions. Takes at least `quiet`, during which the source must not receive
     /// records.
     pub async fn check(&self, quiet: Duration) -> Vec<Check> {
         let mut checks = self.check_topics();
@@ -133,7 +133,7 @@ impl<'a> Promotion<'a> {
                 Check::new("source", false, "transactions are open; end or abort them".to_owned())
             }
             (false, _) => {
-                let advice = "stop its producers, or deny them Write";
+                let advice = "stop its producers, or deny them the Write permission";
                 Check::new(
                     "source",
                     false,
@@ -159,7 +159,13 @@ impl<'a> Promotion<'a> {
     async fn check_permissions(&self) -> Vec<Check> {
         let missing = match MissingPermissions::find(self.mirror).await {
             Ok(missing) => missing,
-            Err(error) => return vec![Check::new("users", true, format!("they are not known: {error}"))],
+            Err(error) => {
+                return vec![Check::new(
+                    "users",
+                    true,
+                    format!("cannot compare users, ACLs and quotas: {error}"),
+                )];
+            }
         };
         let mut checks = Vec::new();
         if !missing.acls.is_empty() || !missing.quotas.is_empty() {
@@ -169,7 +175,10 @@ impl<'a> Promotion<'a> {
                 "create them here".to_owned()
             } else {
                 // ACLs can be the reason why the source is idle.
-                format!("`dmq mirror start {}` copies them, also if they stop producers", self.mirror.name)
+                format!(
+                    "`dmq mirror start {}` copies them, including ACLs that block producers",
+                    self.mirror.name
+                )
             };
             checks.push(Check::new("acls", true, format!("only at the source: {acls}, {quotas}; {advice}")));
         }
@@ -252,7 +261,7 @@ impl<'a> Promotion<'a> {
         stable != offsets.source_ends
     }
 
-    /// Returns the groups with members that read the topics at the source, and their numbers.
+    /// Returns the groups with members that read the topics at the source, and their member counts.
     async fn active_groups(&self) -> Result<BTreeMap<String, usize>, MirrorError> {
         let source = &self.mirror.source.cluster;
         let groups = stream::iter(source.group_ids().await?).map(async |group| {
@@ -269,7 +278,7 @@ impl<'a> Promotion<'a> {
         Ok(groups.into_iter().filter(|(_, members)| *members > 0).collect())
     }
 
-    /// Promotes the topics. `force` accepts that the source is lost or not idle.
+    /// Promotes the topics. With `force`, proceeds even if the source is lost or not idle.
     ///
     /// # Errors
     /// Returns an error if the source has received records since the checks, or if the groups
@@ -348,7 +357,8 @@ impl<'a> Promotion<'a> {
             if current.all(|(_, state)| state.value.phase != Phase::Releasing) {
                 return Ok(());
             }
-            // A process that is late does no damage: imports name the expected end of the log.
+            // A late process is harmless, because each import specifies the expected log end
+            // offset.
             if store.runner(name).await?.is_none() || Instant::now() >= deadline {
                 return self.set_released().await;
             }
@@ -383,7 +393,7 @@ impl<'a> Promotion<'a> {
         let Mirror { name, store, .. } = self.mirror;
         for (topic, state) in &mut self.topics {
             let change = |state: &mut MirroredTopic| {
-                // Another process can have ended or canceled the promotion in the meantime.
+                // Another process may have finished or canceled the promotion in the meantime.
                 if state.phase == Phase::Releasing {
                     state.phase = Phase::Released;
                 }

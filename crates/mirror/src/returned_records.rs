@@ -1,6 +1,7 @@
-//! Finds out which of the last records of the source were returned by an interrupted process.
+//! Determines which of the source's last records were copied back by an interrupted process.
 //!
-//! The end of the source does not show this: a forgotten producer can have written there, too.
+//! The source's end offset does not show this, because a forgotten producer may have written there,
+//! too.
 
 use std::{collections::VecDeque, ops::Range, time::Duration};
 
@@ -14,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::{Mirror, MirrorError};
 
-/// The time after which a partition without a response counts as unavailable.
+/// How long to wait for a response before a partition is considered unavailable.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Compares the records of this cluster from `start` on with the `offsets` of the source. Returns
@@ -70,7 +71,9 @@ impl RecordDigests {
             let records = match timeout(READ_TIMEOUT, consumer.next()).await {
                 Ok(Err(ConsumeError::OffsetOutOfRange { .. })) => break,
                 Ok(records) => records?,
-                Err(_) => return Err(MirrorError::Request(format!("the leader of {name} sends no records"))),
+                Err(_) => {
+                    return Err(MirrorError::Request(format!("the leader of {name} returned no records")));
+                }
             };
             let visited = records.for_each_record(|record| {
                 if remaining.contains(&record.offset) {

@@ -1,4 +1,5 @@
-//! Selects the process that copies a mirror. Any broker can do it, so no broker has to survive.
+//! Selects the process that copies a mirror. Any broker can do it, so the mirror survives the loss
+//! of a broker.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use metadata_client::KeptSession;
 
 use crate::{Mirror, MirrorError, store::MirrorStore};
 
-/// The time after which another process continues if this one or its network fails.
+/// The session timeout. Another process takes over after this time if this process or its network
+/// fails.
 const SESSION_TIME: Duration = Duration::from_secs(6);
 
 /// Returns the mirrors that no process copies, except stopped ones and those of `dmq mirror run`.

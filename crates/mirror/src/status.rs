@@ -20,7 +20,7 @@ pub struct MirrorStatus {
     pub source: Vec<String>,
     /// Whether the mirror was stopped by an operator.
     pub stopped: bool,
-    /// The process that copies, if there is one.
+    /// The copying process, if there is one.
     pub runner: Option<String>,
     /// The reason why the source does not report its offsets.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,7 +51,7 @@ impl MirrorStatus {
     /// Reads the state from both clusters.
     ///
     /// # Errors
-    /// Returns an error if the controllers do not respond. The source does not have to.
+    /// Returns an error if the controllers do not respond. An unreachable source is not an error.
     pub async fn read(mirror: &Mirror) -> Result<Self, MirrorError> {
         let Mirror { name, definition, source, target, store, .. } = mirror;
         let topics = store.topics(name).await?;

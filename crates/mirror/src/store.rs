@@ -1,4 +1,5 @@
-//! The state of all mirrors in the key-value store of the controllers. It survives every process.
+//! The state of all mirrors in the key-value store of the controllers. It outlives any single
+//! process.
 //!
 //! | key | value |
 //! |---|---|
@@ -127,7 +128,7 @@ impl MirrorStore {
         Ok(found.reset || !found.changes.is_empty())
     }
 
-    /// Writes a mirror, if it still has this revision. 0: if it does not exist.
+    /// Writes a mirror, if it still has this revision. Revision 0 means that it must not exist.
     ///
     /// # Errors
     /// Returns an error if another process has changed it, or if the controller does not respond.
@@ -144,8 +145,8 @@ impl MirrorStore {
         }
     }
 
-    /// Writes the state of a topic, if it still has this revision. 0: if it does not exist. Returns
-    /// the new revision.
+    /// Writes the state of a topic, if it still has this revision. Revision 0 means that it must
+    /// not exist. Returns the new revision.
     ///
     /// # Errors
     /// Returns an error if another process has changed it, or if the controller does not respond.
@@ -160,7 +161,7 @@ impl MirrorStore {
         written.ok_or_else(|| changed(&format!("the state of topic `{topic}`")))
     }
 
-    /// Changes the state of a topic. Repeats this if another process changes it at the same time.
+    /// Changes the state of a topic. Retries if another process changes it at the same time.
     /// Returns the new state.
     ///
     /// # Errors
@@ -203,8 +204,8 @@ impl MirrorStore {
         Ok(found)
     }
 
-    /// Stores committed offsets before they are written, if the state still has this revision. 0:
-    /// if it does not exist. Returns the new revision.
+    /// Stores committed offsets before they are written, if the state still has this revision.
+    /// Revision 0 means that it must not exist. Returns the new revision.
     pub(crate) async fn put_written_offsets(
         &self,
         mirror: &str,

@@ -1,9 +1,10 @@
-//! The way back: writes the records that promoted topics have received to the source.
+//! Switch back: copies the new records of promoted topics to the source.
 //!
 //! Both clusters have the same records below the offsets of the promotion. The source gets each
-//! later record in the same order, so its offsets follow from counting. Two values are stored:
+//! later record in the same order, so the source offsets can be derived by counting. Two values are
+//! stored:
 //!
-//! - the end of the source at the beginning, because a forgotten producer can have written there
+//! - the source's end offset at the start, because a forgotten producer may have written there
 //! - the progress, because compaction and retention remove records that were counted before
 //!
 //! After an interruption, the records of the source after the progress are compared with those
@@ -32,7 +33,8 @@ use crate::{
     store::Side,
 };
 
-/// The time between two copies of the groups. The copy ends after this time without new records.
+/// The interval at which committed offsets are copied. The copy ends after this time without new
+/// records.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The maximum size of a request to the source.
@@ -48,7 +50,8 @@ pub struct ReturnedRecords {
     /// The groups that use the source, or have used it since the last copy, and therefore keep
     /// their offsets there.
     pub skipped_groups: BTreeSet<String>,
-    /// The share groups whose progress does not return, because the source has no share groups.
+    /// The share groups whose offsets are not copied back, because the source does not support
+    /// share groups.
     pub unsupported_groups: BTreeSet<String>,
 }
 
@@ -59,8 +62,8 @@ struct OffsetMap {
     ranges: Vec<(Offset, Offset)>,
     /// The offset of the next record at the source.
     next: Offset,
-    /// The progress of an earlier process: equal positions here and at the source. Since then,
-    /// compaction and retention can have removed earlier records here.
+    /// The progress of an earlier process: corresponding positions here and at the source. Since
+    /// then, compaction and retention may have removed earlier records here.
     known: (Offset, Offset),
 }
 
@@ -74,10 +77,10 @@ struct ReturnedPartition {
     source_start: Offset,
     /// The first offset of the log in this cluster.
     log_start: Offset,
-    /// Equal positions here and at the source. All records before them are returned.
+    /// Corresponding positions here and at the source. All earlier records have been copied back.
     progress: (Offset, Offset),
     map: OffsetMap,
-    /// The end of the source at the start. It has the records below.
+    /// The source's end offset when this process started. The source has all records below it.
     known_end: Offset,
     /// The offsets at the source that other clients have written since the last process.
     foreign: Range<Offset>,
@@ -207,7 +210,7 @@ impl<'a> SwitchBack<'a> {
             let written = delivery.acked().await?.offset;
             if written.is_some_and(|written| written != offset) {
                 let (topic, id) = (&source.topic, source.partition);
-                let reason = format!("another client writes to partition {topic}-{id} of the source");
+                let reason = format!("another client is writing to partition {topic}-{id} at the source");
                 return Err(MirrorError::Request(format!("{reason}; stop it and copy the topic again")));
             }
         }
@@ -353,7 +356,7 @@ impl ReturnedPartition {
         Ok(())
     }
 
-    /// Notes that all records before a position in this cluster are returned.
+    /// Records that everything before a position in this cluster has been copied back.
     fn advance(&mut self, here: Offset) {
         // Before the known progress, the count can be too low.
         if here > self.progress.0 {

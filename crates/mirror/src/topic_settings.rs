@@ -1,4 +1,4 @@
-//! The settings and the size of a mirrored topic, as they follow from the source.
+//! The settings and the size of a mirrored topic, as derived from the source.
 
 use std::collections::BTreeMap;
 

@@ -5,14 +5,14 @@ use common::Offset;
 /// The maximum number of batches in a state. It limits the size of a record.
 pub(crate) const STATE_BATCHES_MAX: usize = 20_000;
 
-/// How far a record is processed. Records that a consumer holds are stored as available.
+/// The processing state of a record. Records that a consumer holds are stored as available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeliveryState {
     /// The record can be delivered.
     Available,
     /// A consumer has processed the record.
     Acknowledged,
-    /// The record is not delivered again, and its dead letter is not written yet.
+    /// The record is not delivered again, and its dead letter has not been written yet.
     Archiving,
     /// The record is not delivered again: a consumer rejected it, or it was delivered too often.
     Archived,
@@ -55,7 +55,7 @@ pub struct StateBatch {
     pub last: Offset,
     /// The state.
     pub state: DeliveryState,
-    /// How often the records were delivered.
+    /// The number of times the records were delivered.
     pub delivery_count: i16,
 }
 

@@ -24,7 +24,7 @@ use crate::{TierPartition, manifest::TierManifest, records::CachedBatches};
 /// How long batches are protected from eviction so that clients can read them.
 const PROTECTED: Duration = Duration::from_secs(10);
 
-/// The time between two attempts to find room.
+/// The interval between attempts to find room.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The name of a cached value.

@@ -55,7 +55,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         self.pointer = Some(next);
         tracing::warn!(
             event = "tier.recovered", topic = %self.topic, partition = %self.partition.partition,
-            start = %next.start, end = %next.end, "found copied records that the metadata did not mention",
+            start = %next.start, end = %next.end,
+            "found records in object storage that the metadata does not list",
         );
         Ok(())
     }

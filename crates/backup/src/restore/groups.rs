@@ -28,15 +28,17 @@ pub(super) async fn restore(
             Ok(()) => restored.groups.push(group),
             Err(error) if error.is_group_in_use() => restored.skipped_groups.push(group),
             Err(error) if error.is_retriable() => return Err(error.into()),
-            // It would be refused again, and the topics would stay read-only.
-            Err(error) => restored.skipped_metadata.push(format!("positions of group `{group}`: {error}")),
+            // A retry would be refused too, and the topics would stay read-only.
+            Err(error) => {
+                restored.skipped_metadata.push(format!("committed offsets of group `{group}`: {error}"))
+            }
         }
     }
     Ok(())
 }
 
-/// Returns the committed offsets in the restored topics, under their new names. They are limited to
-/// the restored records. The key is the group id, and whether it is a share group.
+/// Returns the committed offsets in the restored topics, under their new names. They are clamped to
+/// the range of restored records. The key is the group id, and whether it is a share group.
 fn positions(plan: &RestorePlan, offsets: Vec<GroupOffset>) -> BTreeMap<(String, bool), CommittedOffsets> {
     let mut groups: BTreeMap<(String, bool), CommittedOffsets> = BTreeMap::new();
     for GroupOffset { group, topic, partition, offset, metadata, share } in offsets {

@@ -1,8 +1,8 @@
-//! Lets restored queues continue in their delay topics.
+//! Lets restored queues resume reading their delay topics.
 //!
 //! `__jobs` is restored like any other topic. But the key of a position contains the id of the
-//! delay topic, which changes with a restoration. Without a position for the new id, the queue
-//! would deliver all records again.
+//! delay topic, which changes when the topic is restored. Without a position for the new id, the
+//! queue would deliver all records again.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,14 @@ use uuid::Uuid;
 
 use crate::{BackupError, cut::Controllers, import::ImportBatches, manifest::Manifest};
 
-/// The beginning of the key of a position in `__jobs`. `QUEUE/TOPIC ID/PARTITION` follows.
+/// The prefix of a position key in `__jobs`. It is followed by `QUEUE/TOPIC ID/PARTITION`.
 const POSITION_KEY: [u8; 2] = 4_u16.to_be_bytes();
 
 /// The maximum size of a record after decompression.
 const RECORD_BYTES_MAX: usize = 100 << 20;
 
-/// The topics that can be delay topics: their ids in this cluster by those in the backup.
+/// Maps the topic ids in the backup to those in this cluster, for all topics that can be delay
+/// topics.
 #[derive(Debug)]
 pub(super) struct DelayTopics(BTreeMap<Uuid, Uuid>);
 
@@ -51,7 +52,7 @@ impl DelayTopics {
 #[derive(Debug)]
 pub(super) struct DelayPositions<'a> {
     topics: &'a DelayTopics,
-    /// The values by their new keys.
+    /// The values, indexed by their new keys.
     values: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The leader epoch and the time in ms of the last batch.
     last_batch: (LeaderEpoch, i64),

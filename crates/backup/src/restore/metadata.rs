@@ -23,11 +23,12 @@ pub(super) async fn restore(
     key: Option<&MetadataKey>,
 ) -> Result<Vec<String>, BackupError> {
     let Some(file) = &manifest.metadata else {
-        return Ok(vec!["the backup has no users, ACLs and quotas".to_owned()]);
+        return Ok(vec!["the backup contains no users, ACLs or quotas".to_owned()]);
     };
     if file.encrypted && key.is_none() {
         return Ok(vec![
-            "users, ACLs, quotas and settings are encrypted; repeat this with --resume and --key-file"
+            "users, ACLs, quotas and settings are encrypted; run the command again with --resume \
+             and --key-file"
                 .to_owned(),
         ]);
     }
@@ -74,7 +75,8 @@ impl<'a> MetadataTarget<'a> {
                     .collect();
                 if !configs.is_empty() {
                     let request = AlterBrokerConfigsRequest { configs };
-                    self.send("settings of all brokers", &api::alter_broker_configs(None, &request)).await;
+                    self.send("cluster-wide broker settings", &api::alter_broker_configs(None, &request))
+                        .await;
                 }
             }
             Record::GroupConfigs { group_id, configs } if !self.groups.contains(&group_id) => {
@@ -101,11 +103,11 @@ impl<'a> MetadataTarget<'a> {
                 }
                 for credential in user.credentials {
                     if credential.secret == ScramKeys::default() {
-                        self.skipped.push(format!("the backup has no password of user `{name}`"));
+                        self.skipped.push(format!("the backup has no password for user `{name}`"));
                         continue;
                     }
                     let request = SetCredentialRequest { credential };
-                    let what = format!("password of user `{name}`");
+                    let what = format!("password for user `{name}`");
                     self.send(&what, &api::set_credential(name, &request)).await;
                 }
                 for role in &user.roles {
@@ -121,7 +123,7 @@ impl<'a> MetadataTarget<'a> {
         Ok(())
     }
 
-    /// Sends a change. One that is refused does not prevent the others.
+    /// Sends a change. If it is refused, the remaining changes are still sent.
     async fn send<T: DeserializeOwned>(&mut self, what: &str, call: &Call<T>) {
         if let Err(error) = self.controllers.metadata.call(call).await {
             self.skipped.push(format!("{what}: {error}"));

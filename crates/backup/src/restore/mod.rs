@@ -4,7 +4,7 @@
 //! - `topic`: creates a read-only topic and imports its records.
 //! - `reader`: reads the records from the objects.
 //! - `groups`: sets the committed offsets of groups.
-//! - `jobs`: lets restored queues continue in their delay topics.
+//! - `jobs`: lets restored queues resume reading their delay topics.
 //! - `metadata`: settings, users, ACLs and quotas.
 
 mod groups;
@@ -30,12 +30,12 @@ pub struct RestoreOptions {
     pub new_name: Option<String>,
     /// Settings that replace those of the backup.
     pub configs: BTreeMap<String, String>,
-    /// Continue an interrupted restoration: read-only topics are completed, and others do not
-    /// change.
+    /// Resume an interrupted restore: read-only topics are completed, and writable topics are left
+    /// unchanged.
     pub resume: bool,
     /// Leave the topics read-only.
     pub read_only: bool,
-    /// The key of encrypted metadata.
+    /// The key that decrypts the metadata.
     pub key: Option<MetadataKey>,
     /// The current time, in ms since 1970.
     pub now_ms: u64,
@@ -80,7 +80,7 @@ pub fn restore<'a>(
         }
         let mut restored = RestoredBackup::default();
         if options.topics.is_empty() {
-            // The settings of all brokers apply to new topics.
+            // Cluster-wide settings apply to the topics that are created next.
             restored.skipped_metadata =
                 metadata::restore(controllers, storage, manifest, options.key.as_ref()).await?;
             keys::restore(controllers, storage, manifest, options, &mut restored).await?;
@@ -93,8 +93,8 @@ pub fn restore<'a>(
         }
         groups::restore(&target.cluster, storage, manifest, plan, &mut restored).await?;
         if !options.read_only {
-            // Until now, all topics are read-only. So `resume` finds those that are incomplete or
-            // have no group positions.
+            // All topics stay read-only until this point, so `resume` can recognize those with
+            // missing records or committed offsets.
             for topic in &plan.topics {
                 topic::make_writable(controllers, topic).await?;
             }

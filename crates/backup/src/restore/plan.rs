@@ -1,4 +1,4 @@
-//! The plan of a restoration: what will be restored, and what prevents it.
+//! The restore plan: the topics to restore, and any conflicts.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +19,9 @@ use crate::{
 pub struct RestorePlan {
     /// The topics to restore.
     pub topics: Vec<PlannedTopic>,
-    /// The reasons why nothing can be restored.
+    /// Conflicts that prevent the restore.
     pub conflicts: Vec<String>,
-    /// Details that differ from the backup.
+    /// Ways in which the result will differ from the backup.
     pub warnings: Vec<String>,
 }
 
@@ -38,7 +38,7 @@ pub struct PlannedTopic {
     pub configs: BTreeMap<String, String>,
     /// The size of the records.
     pub bytes: u64,
-    /// Whether the topic exists and is continued.
+    /// Whether the topic already exists and its restore is resumed.
     pub exists: bool,
     /// The partitions in the backup.
     pub partitions: Vec<PartitionBackup>,
@@ -61,7 +61,7 @@ impl RestorePlan {
         for topic in &plan.topics {
             for partition in topic.partitions.iter().filter(|partition| !partition.missing.is_empty()) {
                 let (name, id) = (&topic.original_name, partition.partition);
-                plan.warnings.push(format!("the backup lacks records of partition {name}-{id}"));
+                plan.warnings.push(format!("the backup is missing records of partition {name}-{id}"));
             }
         }
         let is_encrypted = manifest.metadata.as_ref().is_some_and(|metadata| metadata.encrypted);
@@ -71,7 +71,8 @@ impl RestorePlan {
             plan.warnings.push(warning.to_owned());
         }
         if !manifest.has_whole_transactions {
-            let warning = "a transaction at the time of the backup can be complete in some partitions only";
+            let warning =
+                "a transaction that ended during the backup may be restored in only some of its partitions";
             plan.warnings.push(warning.to_owned());
         }
         Ok(plan)
@@ -94,11 +95,13 @@ impl RestorePlan {
             // Queues refer to their delay topics, and deliver as soon as they are writable.
             topics.sort_by_key(|topic| topic.name == JOBS_TOPIC);
         } else if options.topics.iter().any(|name| name == JOBS_TOPIC) {
-            let reason = "job queues are restored together with all topics; replace --topic with --resume";
+            let reason = "job queues cannot be restored separately; replace --topic with --resume";
             return Err(BackupError::Request(reason.to_owned()));
         }
         if options.new_name.is_some() && topics.len() != 1 {
-            return Err(BackupError::Request("a new name needs exactly one topic".to_owned()));
+            return Err(BackupError::Request(
+                "exactly one topic must be selected to restore it under a new name".to_owned(),
+            ));
         }
         let mut plan = Self::default();
         for topic in topics {
@@ -111,11 +114,11 @@ impl RestorePlan {
                     plan.conflicts.extend((!is_same).then(conflict));
                 }
                 Some(_) if options.resume => {
-                    plan.warnings.push(format!("topic `{name}` accepts records and is not changed"));
+                    plan.warnings.push(format!("topic `{name}` is writable and is left unchanged"));
                     continue;
                 }
                 Some(_) if name == JOBS_TOPIC => {
-                    let advice = "with --resume, it keeps them and does not get those of the backup";
+                    let advice = "add --resume to keep them and skip the queues in the backup";
                     plan.conflicts.push(format!("the cluster has job queues in topic `{name}`; {advice}"));
                 }
                 Some(_) => plan.conflicts.push(format!("topic `{name}` exists")),
@@ -159,7 +162,7 @@ impl RestorePlan {
     }
 }
 
-/// Whether a setting of all brokers is known to this version.
+/// Whether this version supports a cluster-wide setting.
 pub(super) fn is_supported(name: &str, value: &str) -> bool {
     broker_config::setting(name).is_some_and(|known| known.setting.kind.accepts(value))
 }

@@ -19,7 +19,7 @@ const WHOLE_BYTES: u64 = 4 << 20;
 pub(super) struct BatchReader<'a> {
     storage: &'a ObjectStorage,
     objects: slice::Iter<'a, ObjectRef>,
-    /// Earlier records are not needed.
+    /// Records before this offset are skipped.
     from: Offset,
     /// The object that is being read, and its next index entry.
     current: Option<(&'a ObjectRef, LogObjectFooter, usize)>,

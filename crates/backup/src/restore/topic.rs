@@ -25,7 +25,7 @@ use crate::{
 /// fetch all of them together, so more partitions need fewer round trips.
 const CONCURRENT_IMPORTS: usize = 16;
 
-/// Creates a read-only topic and imports all records, or continues this.
+/// Creates a read-only topic and imports all records, or resumes an interrupted import.
 pub(super) async fn restore(
     controllers: &Controllers,
     storage: &ObjectStorage,
@@ -35,7 +35,7 @@ pub(super) async fn restore(
     if !topic.exists {
         create(controllers, topic).await?;
     }
-    // Clients ignore leaders with lower epochs than those that they know.
+    // Clients ignore a leader whose epoch is lower than one they have already seen.
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.objects);
     let leader_epoch =
         epochs.map(|object| object.leader_epoch).max().map_or(LeaderEpoch(0), LeaderEpoch::next);
@@ -96,9 +96,9 @@ struct PartitionImport<'a> {
     delay_topics: Option<&'a DelayTopics>,
 }
 
-/// Whether a log without all records of `objects` can be continued with them. The batch that ends
-/// an import has a higher leader epoch than all imported records, so this finds the end of another
-/// one.
+/// Whether a partially restored log can be continued from `objects`. The batch that ends
+/// an import has a higher leader epoch than all imported records, so this also detects a finished
+/// import of another backup.
 fn can_continue(log: &ImportResponse, objects: &[ObjectRef]) -> bool {
     let epoch = objects.iter().map(|object| object.leader_epoch).max();
     objects.last().is_none_or(|last| log.log_end >= last.end_offset || log.leader_epoch <= epoch)
@@ -109,7 +109,7 @@ impl PartitionImport<'_> {
         let log = self.target.log_end().await?;
         if !can_continue(&log, &self.partition.objects) {
             let partition = name_of(self.topic, self.partition.partition);
-            let advice = "delete the topic, and restore it again";
+            let advice = "delete the topic and restore it again";
             return Err(BackupError::Request(format!(
                 "{partition} has records that differ from the backup; {advice}"
             )));
@@ -132,7 +132,7 @@ impl PartitionImport<'_> {
             if end >= expected {
                 return Ok(());
             }
-            // A new leader lacks some of the records.
+            // A new leader is missing some of the imported records.
         }
     }
 
@@ -163,7 +163,7 @@ impl PartitionImport<'_> {
             let (sent, read) = join(self.target.send(&query, &request.records), reader.next()).await;
             (end, next) = (sent?.log_end, read?);
             if end < request.end {
-                // A new leader lacks some of the records.
+                // A new leader is missing some of the imported records.
                 reader = BatchReader::new(storage, &partition.objects, end);
                 next = reader.next().await?;
             }

@@ -33,7 +33,7 @@ use crate::{
     output::{Render, Table, count, say},
 };
 
-/// The estimated speed of a restoration, for the plan.
+/// Estimated restore throughput, used to predict the duration in the plan.
 const RESTORED_BYTES_PER_SECOND: u64 = 100_000_000;
 
 /// Commands for backups.
@@ -66,34 +66,34 @@ pub(crate) enum BackupCommand {
     Verify {
         #[command(flatten)]
         storage: StorageArgs,
-        /// Id of the backup
+        /// Backup id
         #[arg(default_value = "latest")]
         id: String,
-        /// Compare only the sizes of the objects
+        /// Check only the object sizes
         #[arg(long)]
         quick: bool,
     },
     /// Restore topics with their offsets, and the committed offsets of all groups
     Restore(RestoreArgs),
-    /// Delete old backups; the last complete one always remains
+    /// Delete old backups; the last complete backup is always kept
     Expire {
         #[command(flatten)]
         storage: StorageArgs,
-        /// Keep the backups that are not older than this, such as 30d
+        /// Keep backups up to this age, such as 30d
         #[arg(long, value_name = "TIME", value_parser = parse_age)]
         keep: Duration,
     },
 }
 
-/// The place of the backups.
+/// The backup location.
 #[derive(Debug, Args)]
 pub(crate) struct StorageArgs {
-    /// A directory, s3://bucket/path, gs://bucket/path or az://container/path; credentials are in
-    /// the usual environment variables, such as AWS_ACCESS_KEY_ID
+    /// A directory, s3://bucket/path, gs://bucket/path or az://container/path; credentials are read
+    /// from the usual environment variables, such as AWS_ACCESS_KEY_ID
     #[arg(value_name = "URL")]
     url: String,
-    /// File with 64 hexadecimal digits that encrypt users, settings and keys; without it, a backup
-    /// contains no passwords
+    /// File with the key (64 hexadecimal digits) that encrypts users, settings and the key-value
+    /// store; without it, a backup contains no passwords
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
@@ -103,26 +103,26 @@ pub(crate) struct StorageArgs {
 pub(crate) struct RestoreArgs {
     #[command(flatten)]
     storage: StorageArgs,
-    /// Id of the backup; `latest` is the newest backup of all topics
+    /// Backup id; `latest` is the newest backup of all topics
     #[arg(default_value = "latest")]
     id: String,
     /// Restore only this topic; can be repeated [default: all topics, jobs, keys, settings, users,
     /// ACLs and quotas]
     #[arg(long = "topic", value_name = "NAME")]
     topics: Vec<String>,
-    /// New name of the topic
+    /// Restore the topic under this name
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
     /// Setting that overrides the one in the backup, such as retention.ms=-1; can be repeated
     #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
-    /// Continue a restoration that was interrupted; topics that accept records are not changed
+    /// Resume an interrupted restore; writable topics are left unchanged
     #[arg(long)]
     resume: bool,
-    /// Leave the topics read-only, so that nothing is written to them or deleted
+    /// Leave the topics read-only, so that no records are written or deleted
     #[arg(long)]
     read_only: bool,
-    /// Show what would be restored, and what prevents it
+    /// Show what would be restored, and any conflicts
     #[arg(long)]
     dry_run: bool,
 }
@@ -132,7 +132,7 @@ impl StorageArgs {
         open_storage(&self.url)
     }
 
-    /// Returns the metadata of the last backup, and the name of the backup.
+    /// Returns the name and the metadata of the latest backup.
     pub(super) async fn last_metadata(
         url: String,
         key_file: Option<PathBuf>,
@@ -156,7 +156,7 @@ impl StorageArgs {
     }
 }
 
-/// Opens a storage with the credentials in the environment variables.
+/// Opens object storage with credentials from the environment.
 pub(super) fn open_storage(url: &str) -> Result<ObjectStorage, Failure> {
     // `std::env::vars` panics if another variable is not UTF-8.
     let variables = std::env::vars_os();
@@ -207,7 +207,7 @@ impl BackupCommand {
                     say!("backup {} is intact: {objects}, {size}", manifest.id);
                     return Ok(());
                 }
-                let advice = "later backups share them, so create one with --full";
+                let advice = "later backups share these objects, so create a new backup with --full";
                 let message =
                     format!("the backup is damaged: {} of {objects}; {advice}", verified.damage.len());
                 Err(Failure::new(Exit::VerdictFail, message))
@@ -218,9 +218,9 @@ impl BackupCommand {
                 let expired = expire(&storage.open()?, keep_ms, clock::unix_ms()).await.map_err(failure)?;
                 let (backups, objects) =
                     (count(expired.backups.len(), "backup"), count(expired.objects, "object"));
-                say!("deleted {backups} and {objects} with {}", byte_size(expired.bytes));
+                say!("deleted {backups} and {objects} ({})", byte_size(expired.bytes));
                 if let Some(running) = expired.running {
-                    say!("backup {running} is being created; repeat this later to free the space");
+                    say!("backup {running} is being created; run the command again later to free the space");
                 }
                 Ok(())
             }
@@ -243,7 +243,7 @@ impl RestoreArgs {
         let target = own_cluster(connection).await?;
         let manifest = Manifest::load(&storage, &self.id).await.map_err(failure)?;
         let (time, topics) = (utc(manifest.created_ms), count(manifest.topics.len(), "topic"));
-        say!("backup {} of {time} UTC has {topics}", manifest.id);
+        say!("backup {} from {time} UTC contains {topics}", manifest.id);
         let plan = RestorePlan::new(&target, &manifest, &options).await.map_err(failure)?;
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
         if self.dry_run {
@@ -263,7 +263,10 @@ impl RestoreArgs {
         })?;
         restored.skipped_metadata.iter().for_each(|skipped| say!("not restored: {skipped}"));
         for group in &restored.skipped_groups {
-            say!("group `{group}` has members and keeps its offsets; stop them and use `dmq group reset`");
+            say!(
+                "group `{group}` has members and keeps its offsets; stop its consumers and use `dmq \
+                  group reset`"
+            );
         }
         let (topics, groups) = (count(restored.topics, "topic"), count(restored.groups.len(), "group"));
         let size = byte_size(restored.bytes);
@@ -294,7 +297,7 @@ async fn print_space(target: &Source, plan: &RestorePlan) {
     let copies = plan.topics.iter().map(|topic| topic.bytes.saturating_mul(topic.replication_factor as u64));
     let copies = copies.fold(0, u64::saturating_add);
     let seconds = bytes / RESTORED_BYTES_PER_SECOND;
-    say!("all replicas need {}; this takes about {seconds} s", byte_size(copies));
+    say!("all replicas together require {}; the restore takes about {seconds} s", byte_size(copies));
 }
 
 fn report_missing(manifest: &Manifest, allow_missing: bool) -> Result<(), Failure> {
@@ -307,7 +310,7 @@ fn report_missing(manifest: &Manifest, allow_missing: bool) -> Result<(), Failur
                 let (name, id, start, end) = (&topic.name, partition.partition, missing.start, missing.end);
                 let reason = &missing.reason;
                 if end == Offset(i64::MAX) {
-                    say!("{name}-{id}: the offsets from {start} on are missing: {reason}");
+                    say!("{name}-{id}: offsets from {start} onward are missing: {reason}");
                 } else {
                     say!("{name}-{id}: offsets {start} to {end} are missing: {reason}");
                 }
@@ -380,7 +383,7 @@ impl Render for BackupList {
     }
 }
 
-/// The plan of a restoration.
+/// A restore plan.
 #[derive(Serialize)]
 #[serde(transparent)]
 struct PlanReport(Vec<PlannedTopicReport>);

@@ -24,7 +24,7 @@ pub(super) const DEFAULT_PORT: u16 = 8080;
 /// Worker threads of the console's runtime.
 const WORKER_THREADS: usize = 2;
 
-/// How long open requests may take to end.
+/// How long to wait for open requests at shutdown.
 const DRAIN_GRACE: Duration = Duration::from_secs(5);
 
 /// Serve the web console of a cluster.

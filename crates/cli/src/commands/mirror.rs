@@ -30,41 +30,42 @@ use crate::{
     output::{Render, Table, count, or_dash, say},
 };
 
-/// The pause before `dmq mirror run` tries again.
+/// How long `dmq mirror run` waits before it retries.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 /// Commands for mirrors.
 #[derive(Debug, Subcommand)]
 pub(crate) enum MirrorCommand {
-    /// Copy topics and groups of another cluster to this one and keep them current
+    /// Copy topics and groups of another cluster to this one and keep them up to date
     ///
     /// The source can be Apache Kafka, Redpanda or DistributedMQ. Offsets and timestamps stay the
     /// same. The copies are read-only until they are promoted.
     Start(StartArgs),
-    /// Copy with this process and not with a broker, for example if the source requires a login
+    /// Run the mirror in this process instead of on a broker, for example if the source requires a
+    /// login
     Run {
         /// Name of the mirror
         name: String,
     },
-    /// Show the progress of all mirrors or of one
+    /// Show the progress of one mirror or of all mirrors
     Status {
         /// Name of the mirror
         name: Option<String>,
     },
-    /// Make topics writable in this cluster, after a check of the source and its clients
+    /// Check the source and its clients, then make the mirrored topics writable in this cluster
     Promote(PromoteArgs),
     /// Write the new records of promoted topics to the source, to move the clients back
     Back {
         /// Name of the mirror
         name: String,
-        /// Copy only this topic; can be repeated, and `*` stands for any text
+        /// Copy only this topic; can be repeated, and `*` matches any text
         #[arg(long = "topic", value_name = "NAME")]
         topics: Vec<String>,
-        /// Continue until Ctrl-C and not only until the source has all records
+        /// Keep copying until Ctrl-C instead of exiting when the source has caught up
         #[arg(long)]
         follow: bool,
     },
-    /// Stop copying; `dmq mirror start` continues
+    /// Stop copying; resume with `dmq mirror start`
     Stop {
         /// Name of the mirror
         name: String,
@@ -79,28 +80,28 @@ pub(crate) enum MirrorCommand {
 pub(crate) struct StartArgs {
     /// Name of the mirror
     name: String,
-    /// Brokers of the source [default: continue a mirror that was stopped]
+    /// Bootstrap brokers of the source [default: resume a stopped mirror]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     from: Vec<Address>,
-    /// Topic to copy; can be repeated, and `*` stands for any text
+    /// Topic to copy; can be repeated, and `*` matches any text
     #[arg(long = "topic", value_name = "NAME", default_value = "*", requires = "from")]
     topics: Vec<String>,
-    /// Text before the names of the topics in this cluster
+    /// Prefix for the topic names in this cluster
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true, requires = "from")]
     prefix: String,
-    /// Setting that overrides the one of the source, such as retention.ms=-1; can be repeated
+    /// Topic setting that overrides the source's value, such as retention.ms=-1; can be repeated
     #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting, requires = "from")]
     configs: Vec<(String, String)>,
-    /// Maximum size of the records that are copied per second, such as 50MB
+    /// Maximum bytes to copy per second, such as 50MB
     #[arg(long, value_name = "SIZE", value_parser = parse_rate, requires = "from")]
     rate: Option<u64>,
-    /// Do not copy the ACLs and quotas of the source
+    /// Do not copy the source's ACLs and quotas
     #[arg(long, requires = "from")]
     no_acls: bool,
-    /// Do not copy with a broker; start `dmq mirror run` next
+    /// Do not run the mirror on a broker; run it with `dmq mirror run` instead
     #[arg(long, requires = "from")]
     external: bool,
-    /// Show what would be copied, and what prevents it
+    /// Show what would be copied, and any conflicts
     #[arg(long, requires = "from")]
     dry_run: bool,
 }
@@ -110,13 +111,13 @@ pub(crate) struct StartArgs {
 pub(crate) struct PromoteArgs {
     /// Name of the mirror
     name: String,
-    /// Promote only this topic; can be repeated, and `*` stands for any text
+    /// Promote only this topic; can be repeated, and `*` matches any text
     #[arg(long = "topic", value_name = "NAME")]
     topics: Vec<String>,
-    /// Time for which the source must not have received records
+    /// How long the source must have received no records
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_timeout)]
     quiet: Duration,
-    /// Promote although a check fails, for example because the source is lost
+    /// Promote even if a check fails, for example because the source is lost
     #[arg(long)]
     force: bool,
     /// Check the conditions without promoting
@@ -153,7 +154,7 @@ impl MirrorCommand {
                 let back = SwitchBack::new(&mirror, &topics).await.map_err(failure)?;
                 for (TopicPartition { topic, partition }, Range { start, end }) in back.source_only() {
                     let name = format!("{topic}-{partition}");
-                    say!("{name}: only the source has the offsets {start} to {end}; groups skip them");
+                    say!("{name}: offsets {start} to {end} exist only at the source; groups skip them");
                 }
                 let mut last = ReturnedRecords::default();
                 let report = |returned: ReturnedRecords| {
@@ -162,7 +163,7 @@ impl MirrorCommand {
                 };
                 let returned = back.run(follow, report).await.map_err(failure)?;
                 let records = count(returned.records, "record");
-                say!("the source has all records; this command has written {records}");
+                say!("the source has all records; this command wrote {records}");
                 Ok(())
             }
             Self::Stop { name, delete } => {
@@ -188,7 +189,7 @@ impl StartArgs {
             let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;
             set_stopped(&mirror, false, false).await.map_err(failure)?;
             copy_permissions(&mirror, false).await?;
-            say!("a broker continues mirror `{name}` within a few seconds");
+            say!("a broker will resume mirror `{name}` within a few seconds");
             return Ok(());
         }
         let definition = MirrorDefinition {
@@ -241,10 +242,10 @@ impl PromoteArgs {
             say!("{}-{} continues after offset {end}", partition.topic, partition.partition);
         }
         for group in skipped_groups {
-            say!("group `{group}` uses this cluster, or has used it, and keeps its offsets");
+            say!("group `{group}` has already used this cluster and keeps its offsets");
         }
-        say!("promoted {}; start the clients with the brokers of this cluster", topics.join(", "));
-        say!("`dmq mirror back {}` writes new records to the source if you have to return", self.name);
+        say!("promoted {}; point the clients at this cluster and start them", topics.join(", "));
+        say!("to switch back, run `dmq mirror back {}`, which writes new records to the source", self.name);
         Ok(())
     }
 }
@@ -269,7 +270,7 @@ async fn copy_permissions(mirror: &Mirror, is_dry_run: bool) -> Result<(), Failu
     Ok(())
 }
 
-/// Copies a mirror with this process until it is stopped or deleted.
+/// Runs a mirror in this process until the mirror is stopped or deleted.
 async fn copy_here(name: &str, controllers: &Controllers) -> Result<(), Failure> {
     let mirror = Mirror::open(name, controllers.clone()).await.map_err(failure)?;
     set_stopped(&mirror, false, true).await.map_err(failure)?;
@@ -283,22 +284,22 @@ async fn copy_here(name: &str, controllers: &Controllers) -> Result<(), Failure>
         if found.is_ok_and(|found| found.is_none_or(|found| found.value.stopped)) {
             return Ok(());
         }
-        // Another process copies, or a cluster does not respond.
+        // Another process is running the mirror, or a cluster does not respond.
         sleep(RETRY_PAUSE).await;
     }
 }
 
-/// Prints what has changed since the last report of the way back.
+/// Prints the progress of `dmq mirror back` since the previous report.
 fn print_progress(last: &ReturnedRecords, returned: &ReturnedRecords) {
     if (last.records, last.groups) != (returned.records, returned.groups) {
         let (records, groups) = (count(returned.records, "record"), count(returned.groups, "group"));
         say!("{records} and the offsets of {groups}");
     }
     for group in returned.skipped_groups.difference(&last.skipped_groups) {
-        say!("group `{group}` uses the source, or has used it since, and keeps its offsets there");
+        say!("group `{group}` has used the source since the promotion and keeps its offsets there");
     }
     for group in returned.unsupported_groups.difference(&last.unsupported_groups) {
-        say!("the source does not support share groups, so the progress of `{group}` does not return");
+        say!("the source does not support share groups, so the offsets of `{group}` are not copied back");
     }
 }
 
@@ -318,7 +319,7 @@ fn print_problems(status: &MirrorStatus) {
     if status.stopped {
         say!("mirror `{mirror}` is stopped; continue with `dmq mirror start {mirror}`");
     } else if status.runner.is_none() && is_copying {
-        say!("mirror `{mirror}`: no process is copying; a broker starts within a few seconds");
+        say!("mirror `{mirror}`: no process is copying; a broker will take over within a few seconds");
     }
     for topic in &status.topics {
         for failure in &topic.failures {
@@ -327,7 +328,10 @@ fn print_problems(status: &MirrorStatus) {
         }
         for missing in &topic.missing {
             let (id, start, end) = (missing.partition, missing.start, missing.end);
-            say!("{}-{id}: the source had deleted the offsets from {start} to {end}", topic.topic);
+            say!(
+                "{}-{id}: the source had deleted the offsets from {start} to {end} before they were copied",
+                topic.topic
+            );
         }
     }
 }

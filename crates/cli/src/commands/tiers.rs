@@ -41,7 +41,7 @@ impl TierCommand {
 }
 
 /// Returns the sizes of the tiered topics among `topics`. Partitions whose leader does not respond
-/// are missing in the sums.
+/// are left out of the totals.
 pub(super) async fn fetch_tier_sizes(
     client: &MetadataClient,
     topics: &[TopicInfo],

@@ -51,7 +51,7 @@ async fn commands_for_operators() {
     .await;
     for (id, exit, answer) in [
         ("101", 1, "broker 101 must not be stopped now: "),
-        ("103", 0, "broker 103 can be stopped: it is OFFLINE already"),
+        ("103", 0, "broker 103 can be stopped: it is already OFFLINE"),
         ("1", 0, "metadata node 1 can be stopped: 2 of 3 metadata nodes remain"),
     ] {
         let output = run(&metadata, &["node", "can-stop", id]).await;

@@ -221,7 +221,7 @@ async fn conflicts_and_changes_of_the_source_are_reported() {
     run(&new_shell, &["mirror", "start", "old"]).await;
     eventually("the new topic is detected", DEADLINE, async || {
         let status = new_shell.run(&["mirror", "status", "old"]).await;
-        let is_reported = status.stderr.contains("the source has created the topic again");
+        let is_reported = status.stderr.contains("the topic was deleted and created again at the source");
         if is_reported { Ok(()) } else { Err(status.stderr) }
     })
     .await;
@@ -275,7 +275,7 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
     run(&new_shell, &["kv", "put", "_mirrors/definitions/newer", "{}"]).await;
     for _ in 0..2 {
         let back = run(&new_shell, &["mirror", "back", "old"]).await;
-        assert!(back.stderr.contains("only the source has the offsets 1 to 2"), "{}", back.stderr);
+        assert!(back.stderr.contains("offsets 1 to 2 exist only at the source"), "{}", back.stderr);
         assert_eq!(run(&old_shell, &["consume", "orders"]).await.stdout, "a\nforgotten\nb\n");
     }
 
@@ -284,7 +284,7 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
     produce(&old_shell, "orders", "c\nlate\n").await;
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
     assert_eq!(run(&old_shell, &["consume", "orders"]).await.stdout, "a\nforgotten\nb\nc\nlate\nd\ne\n");
-    assert!(back.stderr.contains("only the source has the offsets 4 to 5"), "{}", back.stderr);
+    assert!(back.stderr.contains("offsets 4 to 5 exist only at the source"), "{}", back.stderr);
 }
 
 /// Commits an offset of a group at the source, and waits until the mirror has copied it.
@@ -354,14 +354,14 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     stop_share_group(&old, &new_shell).await;
     let promoted = run(&new_shell, &["mirror", "promote", "old", "--quiet", "1s"]).await;
     assert_eq!(kafka(&new).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 1));
-    assert!(promoted.stderr.contains("group `billing` uses this cluster"), "{}", promoted.stderr);
+    assert!(promoted.stderr.contains("group `billing` has already used this cluster"), "{}", promoted.stderr);
     assert_eq!(kafka(&new).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
 
     // On the way back, the same rule protects the offsets at the source.
     kafka(&new).set_committed_offsets("other", &position("orders", 3)).await.unwrap();
     kafka(&new).set_share_offsets(SHARE_GROUP, &share_position("orders", 3)).await.unwrap();
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
-    assert!(back.stderr.contains("group `billing` uses the source"), "{}", back.stderr);
+    assert!(back.stderr.contains("group `billing` has used the source"), "{}", back.stderr);
     assert_eq!(kafka(&old).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 3));
     assert_eq!(kafka(&old).committed_offsets(GROUP).await.unwrap(), position("orders", 2));
     assert_eq!(kafka(&old).committed_offsets("other").await.unwrap(), position("orders", 3));

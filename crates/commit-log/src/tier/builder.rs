@@ -36,8 +36,8 @@ pub struct LogObjectBuilder {
 }
 
 impl LogObjectBuilder {
-    /// Begins an object at the end of the previous one. `open` are the transactions that were open
-    /// there.
+    /// Starts an object where the previous one ends. `open` lists the transactions that were open
+    /// at that point.
     pub fn new(first_offset: Offset, open: &[ObjectTransaction]) -> Self {
         let open = open.iter().map(|open| (open.producer(), open.first_offset)).collect();
         Self { footer: LogObjectFooter::new(first_offset), open }

@@ -19,7 +19,7 @@ use crate::{
     upstream::{READ_TIMEOUT, Upstream, UpstreamError},
 };
 
-/// Number of processes that are asked at the same time. Each one can return 4 MiB.
+/// Number of processes that are queried concurrently. Each can return up to 4 MiB.
 const CONCURRENT_PROCESSES: usize = 8;
 
 /// A process with a log.

@@ -15,11 +15,11 @@ use crate::{
     upstream::{READ_TIMEOUT, Upstream},
 };
 
-/// Number of brokers that are asked at the same time.
+/// Number of brokers that are queried concurrently.
 const CONCURRENT_BROKERS: usize = 32;
 
-/// The pause between two requests is longer than the response took by this factor. So a loaded
-/// broker spends about one percent of a processor on them, or less.
+/// The interval between requests, as a multiple of the response time. This limits the cost to a
+/// loaded broker to about one percent of a CPU.
 pub(super) const PAUSE_FACTOR: u32 = 100;
 
 /// The brokers to read, with their base URLs.
@@ -38,7 +38,7 @@ pub(super) struct BrokerResponse {
 /// The responses from all brokers at one moment.
 #[derive(Debug)]
 pub(super) struct BrokerReading {
-    /// The start of the requests.
+    /// When the requests were sent.
     pub(super) read_at: Instant,
     ended_at: Instant,
     pub(super) responses: Vec<BrokerResponse>,
@@ -62,7 +62,7 @@ impl BrokerReading {
         Self { read_at, ended_at: Instant::now(), responses, brokers }
     }
 
-    /// The longest time that a broker needed for its metrics. Includes requests that timed out.
+    /// The longest time that a broker took to return its metrics. Includes requests that timed out.
     pub(super) fn duration(&self) -> Duration {
         self.responses.iter().map(|response| response.duration).max().unwrap_or_default()
     }
@@ -80,8 +80,8 @@ impl BrokerReading {
 pub(super) struct SharedReading(Arc<Mutex<Option<Arc<BrokerReading>>>>);
 
 impl SharedReading {
-    /// Returns the last responses if they are younger than `age_max`. Otherwise, reads the brokers.
-    /// Only for users with the permission to describe the cluster.
+    /// Returns the last responses if they are more recent than `age_max`. Otherwise, reads the
+    /// brokers. Only for users with the permission to describe the cluster.
     pub(super) async fn get(
         &self,
         upstream: &Upstream,

@@ -25,15 +25,13 @@ use crate::{
     upstream::{READ_TIMEOUT, Upstream, UpstreamError},
 };
 
-/// The shortest time between two requests to the brokers.
+/// The minimum interval between requests to the brokers.
 const BROKER_INTERVAL_MIN: Duration = Duration::from_millis(STEP_MS);
 
-/// The longest time between two requests to the brokers. The throughput is an average over this
-/// time.
+/// The maximum interval between requests to the brokers. Throughput is averaged over this interval.
 const BROKER_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
-/// The pause after a request for which the user lacks the permission. The audit log contains each
-/// of them.
+/// How long to wait after a request is denied. Each denied request is written to the audit log.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
 
 /// Collects the state of the cluster with the login of one user.
@@ -52,7 +50,7 @@ pub(super) struct Collector {
     /// The `ETag` of `image`.
     image_tag: Option<HeaderValue>,
     topics: TopicTable,
-    /// Whether `topics` lacks changes of `image`.
+    /// Whether `image` has changes that `topics` does not reflect yet.
     has_new_topics: bool,
     readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
     samples: BTreeMap<BrokerId, BrokerSamples>,
@@ -62,7 +60,7 @@ pub(super) struct Collector {
     findings: Option<(FindingsBasis, Arc<Findings>)>,
 }
 
-/// The time at which the user lacked a permission.
+/// When a request was last denied for lack of a permission.
 #[derive(Debug, Clone, Copy, Default)]
 struct Refusal(Option<Instant>);
 
@@ -214,7 +212,8 @@ impl Collector {
         nodes
     }
 
-    /// Reads the metadata if it has changed. `reads_all`: also if that needs several requests.
+    /// Reads the metadata if it has changed. If `reads_all` is set, does so even if it takes
+    /// several requests.
     async fn read_image(&mut self, nodes: &[NodeView], reads_all: bool) -> Result<(), UpstreamError> {
         let Some(url) = newest(nodes).map(|(_, url)| url.to_owned()).or_else(|| readable_node(nodes)) else {
             return Ok(());

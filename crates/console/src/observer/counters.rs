@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// The values of a broker at one moment. Counters begin with 0 when the broker starts.
+/// A snapshot of a broker's metrics. Counters start at 0 when the broker starts.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct BrokerCounters {
     /// Records written by producers.
@@ -17,7 +17,8 @@ pub(super) struct BrokerCounters {
     pub(super) size_bytes: f64,
     /// By topic, for partitions that this broker leads.
     pub(super) topics: BTreeMap<String, TopicCounters>,
-    /// The number of produce requests by their maximum duration in seconds, in ascending order.
+    /// The histogram of produce request durations: upper bounds in seconds with their counts, in
+    /// ascending order.
     pub(super) produce_durations: Vec<(f64, f64)>,
 }
 
@@ -88,8 +89,8 @@ fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     labels.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix("=\"")?.strip_suffix('"'))
 }
 
-/// Returns the duration in seconds that 99% of the requests between two moments did not exceed.
-/// `None` without a request.
+/// Returns the 99th percentile of the request duration between two snapshots, in seconds. `None` if
+/// there were no requests.
 pub(super) fn p99(before: &[(f64, f64)], now: &[(f64, f64)]) -> Option<f64> {
     let count_before = |bound: f64| {
         let found = before.iter().find(|(other, _)| *other == bound);

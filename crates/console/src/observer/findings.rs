@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 use super::quorum::NodeView;
 
-/// Values that change all the time, such as the ends of the logs, count after this time.
+/// How long findings stay valid when only continuously changing values, such as log end offsets,
+/// differ.
 const AGE_MAX: Duration = Duration::from_secs(2);
 
 /// The part of the overview that follows from the rules of the crate `explain`.
@@ -43,7 +44,8 @@ impl Findings {
     }
 }
 
-/// The values of a metadata node that change the findings at once. `None`: it does not respond.
+/// A metadata node's values whose change invalidates the findings immediately. `None` if the node
+/// does not respond.
 type NodeState = Option<(RaftState, Term, Option<NodeId>, Option<String>)>;
 
 /// The state that the last findings describe.

@@ -18,27 +18,27 @@ use crate::{
 /// How long a broker may take to list all groups with their lag.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of groups whose lag is explained. Further ones are counted.
+/// Maximum number of groups whose lag is explained. The remaining groups are only counted.
 const EXPLAINED_MAX: usize = 5;
 
-/// The shortest pause between two lists.
+/// The minimum interval between group listings.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// The pause is longer than the request by this factor, because brokers ask the leaders of all
-/// partitions.
+/// The interval as a multiple of the request duration. A listing is expensive because brokers query
+/// the leaders of all partitions.
 const PAUSE_FACTOR: u32 = 20;
 
-/// The longest pause between two lists. After a timeout, the groups would otherwise be outdated for
-/// many minutes.
+/// The maximum interval between group listings. After a timeout, the groups would otherwise be
+/// outdated for many minutes.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// The pause while no page is open. It continues the history of the lag.
+/// The interval while no page is open. These listings keep the lag history continuous.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// All consumer groups.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ListedGroups {
-    /// Those that are furthest behind come first.
+    /// The groups, sorted by lag in descending order.
     pub(super) all: Arc<Vec<GroupListEntry>>,
     pub(super) observed: ObservedGroups,
 }

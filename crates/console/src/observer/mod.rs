@@ -1,7 +1,7 @@
 //! Observes the cluster for the pages.
 //!
 //! Each login has one [`Observer`], because users may see different topics. All tabs and windows of
-//! the user share it, so a further page costs the cluster nothing.
+//! the user share it, so additional pages add no load to the cluster.
 //!
 //! - `registry`: the observers of all logins; `run`: one of them
 //! - `collector`: reads the metadata, the quorum and the metrics; `quorum`, `groups`,
@@ -9,7 +9,7 @@
 //! - `findings`: the problems of the cluster
 //! - `counters`, `samples`, `series`: the throughput
 //! - `trends`: the lag of groups, and the throughput of topics and brokers over time
-//! - `topics`: the list of topics, which only changes update
+//! - `topics`: the list of topics, which is updated incrementally
 //! - `overview`: the result for the pages
 
 mod broker_reading;
@@ -69,6 +69,6 @@ pub(crate) struct Observed {
     pub(crate) readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) topics: Arc<Vec<TopicRow>>,
-    /// Those that are furthest behind come first.
+    /// The groups, sorted by lag in descending order.
     pub(crate) groups: Arc<Vec<GroupListEntry>>,
 }

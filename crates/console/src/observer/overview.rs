@@ -28,7 +28,7 @@ pub(super) struct Overview {
     pub(super) version: u64,
     /// The highest Raft term. `None` if no metadata node responds.
     pub(super) term: Option<u64>,
-    /// The election of the current controller, as seen by itself.
+    /// The election of the current controller, as reported by that controller.
     pub(super) last_election: Option<RaftTerm>,
     #[serde(flatten)]
     pub(super) findings: Arc<Findings>,

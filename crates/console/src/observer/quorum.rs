@@ -13,7 +13,7 @@ use crate::{
     upstream::{READ_TIMEOUT, Upstream},
 };
 
-/// The pause between two requests for an election whose result is not known yet. Older releases do
+/// The interval between requests for an election whose result is not known yet. Older releases do
 /// not support the request.
 const ELECTION_PAUSE: Duration = Duration::from_secs(2);
 

@@ -30,8 +30,8 @@ impl Observers {
         Self { upstream, login_attempts, tasks, shared_reading, running: Arc::default() }
     }
 
-    /// Returns the observer of a login. Starts it if necessary. If there are too many, ends the one
-    /// that was unused for the longest time.
+    /// Returns the observer of a login. Starts it if necessary. At the limit, evicts the least
+    /// recently used observer.
     ///
     /// # Errors
     /// Returns `OVERLOADED` if too many users have an open page.
@@ -45,7 +45,7 @@ impl Observers {
             let unused = running.iter().filter(|(login, it)| !login.is_anonymous() && !it.is_watched());
             let unused = unused.min_by_key(|(_, it)| it.used_at()).map(|(login, _)| login.clone());
             let ended = unused.and_then(|login| running.remove(&login)).ok_or_else(|| {
-                let detail = format!("the console has {OBSERVERS_MAX} users already");
+                let detail = format!("the console already has the maximum of {OBSERVERS_MAX} users");
                 Problem::new(ErrorCode::Overloaded, detail)
             })?;
             ended.end();

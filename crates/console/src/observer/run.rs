@@ -24,16 +24,17 @@ use crate::{login::Login, login_attempts::LoginAttempts, upstream::Upstream};
 /// The interval of observations while a page is open.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The interval of observations while no page is open. They continue the history.
+/// The interval of observations while no page is open. These observations keep the history
+/// continuous.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A page counts as open for this time after its last request.
+/// How long a page is considered open after its last request.
 const USE_TIME: Duration = Duration::from_secs(15);
 
-/// The observer of a user who has logged in ends after this time without a page or a request.
+/// How long the observer of a logged-in user is kept without an open page or a request.
 const UNUSED_TIME_MAX: Duration = Duration::from_secs(3600);
 
-/// An older observation is not returned.
+/// The maximum age of an observation that is returned.
 const AGE_MAX: Duration = Duration::from_secs(3);
 
 /// How long a request waits for a recent observation. It covers several processes that do not
@@ -92,7 +93,7 @@ impl Observer {
             self.add_to_history(&observed);
             self.latest.send_replace(Some(Arc::new(observed)));
             if is_refused {
-                // Further attempts would count as attacks. The next request begins again.
+                // Further attempts would count as attacks. The next request starts a new observer.
                 return;
             }
             sleep(ACTIVE_INTERVAL.saturating_sub(started.elapsed())).await;
@@ -159,7 +160,7 @@ impl Observer {
 
     pub(super) fn set_groups(&self, groups: ListedGroups) {
         let lags = groups.all.iter().filter_map(|group| {
-            // More than 49 days count as 49 days.
+            // Durations are capped at 49 days.
             let lag_ms = u32::try_from(group.lag_ms?.max(0)).unwrap_or(u32::MAX);
             Some((group.summary.group_id.as_str(), f64::from(lag_ms)))
         });
@@ -200,12 +201,12 @@ impl Observer {
         }
     }
 
-    /// Returns the throughput since this time in Unix milliseconds, at most of the last hour.
+    /// Returns the throughput since this time in Unix milliseconds, up to one hour back.
     pub(crate) fn series_since(&self, from_ms: u64) -> SeriesInfo {
         self.series.lock().unwrap_or_else(PoisonError::into_inner).since(from_ms)
     }
 
-    /// Returns a trend since this time in Unix milliseconds, at most of the last hour.
+    /// Returns a trend since this time in Unix milliseconds, up to one hour back.
     pub(crate) fn trend_since(&self, kind: TrendKind, name: &str, from_ms: u64) -> Trend {
         self.trends(kind).since(name, from_ms)
     }

@@ -9,10 +9,10 @@ use tokio::time::Instant;
 
 use super::counters::{BrokerCounters, TopicCounters, p99};
 
-/// Rates are averages over this time.
+/// The window over which rates are averaged.
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// The counters of a broker in the last seconds.
+/// A broker's counters over the last few seconds.
 #[derive(Debug, Default)]
 pub(super) struct BrokerSamples {
     /// Oldest first.
@@ -59,7 +59,7 @@ impl BrokerSamples {
         self.rates.as_ref()
     }
 
-    /// The beginning of the time of the averages.
+    /// The start of the averaging window.
     pub(super) fn since(&self) -> Option<Instant> {
         self.samples.front().map(|(time, _)| *time)
     }

@@ -1,4 +1,4 @@
-//! One hour of the throughput of the cluster.
+//! The cluster's throughput over the last hour.
 
 use std::{collections::VecDeque, iter};
 
@@ -10,11 +10,11 @@ pub(super) const STEP_MS: u64 = 2_000;
 /// The number of values: one hour.
 const VALUES_MAX: usize = 1_800;
 
-/// While no page is open, the cluster is observed every 10 s. Each value is an average of that
-/// time, so it also applies to the steps since the previous one.
+/// While no page is open, the cluster is observed every 10 s. Each value is an average over that
+/// interval, so it also applies to the steps since the previous one.
 const GAP_MAX: usize = 8;
 
-/// The throughput of the cluster in the last seconds. `None` for values without data.
+/// The cluster's throughput over the last few seconds. Values without data are `None`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Throughput {
@@ -24,7 +24,7 @@ pub(crate) struct Throughput {
     pub(crate) bytes_in: Option<f64>,
     /// Bytes per second sent to consumers.
     pub(crate) bytes_out: Option<f64>,
-    /// The time that 99% of the produce requests did not exceed, on the slowest broker.
+    /// The 99th percentile of the produce latency on the slowest broker.
     pub(crate) produce_p99_ms: Option<f64>,
 }
 

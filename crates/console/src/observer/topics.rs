@@ -11,7 +11,7 @@ use super::{
     samples::{BrokerRates, BrokerSamples},
 };
 
-/// All topics. A cluster can have 100,000 of them, so only changes cause work.
+/// All topics. A cluster can have 100,000 of them, so the list is updated incrementally.
 #[derive(Debug, Default)]
 pub(super) struct TopicTable {
     rows: Arc<Vec<TopicRow>>,
@@ -34,7 +34,7 @@ pub(crate) struct TopicRow {
     pub(crate) metrics: TopicMetrics,
 }
 
-/// The values of a topic that change without its metadata. `None` while they are unknown.
+/// A topic's values that change independently of its metadata. `None` while they are unknown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TopicMetrics {

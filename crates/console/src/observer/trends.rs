@@ -1,4 +1,4 @@
-//! One hour of the lag of consumer groups, and of the throughput of topics and brokers.
+//! Consumer group lag, and topic and broker throughput, over the last hour.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -13,7 +13,7 @@ const STEP_MS: u64 = 10_000;
 /// The number of values: one hour.
 const VALUES_MAX: usize = 360;
 
-/// The number of names with a history. Each one needs 3 KB.
+/// The maximum number of names with a history. Each takes 3 KB.
 const NAMES_MAX: usize = 1_000;
 
 /// While no page is open, groups are listed once per minute. The values between two lists are

@@ -1,6 +1,6 @@
-//! Large bodies of jobs. Small ones are part of the job.
+//! Large job bodies. Small bodies are stored inline in the job.
 //!
-//! A large body is split into records of the partition that has its queue. The job contains their
+//! A large body is split into records in its queue's partition. The job contains their
 //! offsets. They stay valid, because compaction and replication keep offsets. The records are
 //! written before the job, and removed with it.
 
@@ -18,7 +18,7 @@ use uuid::Uuid;
 use super::codec;
 use crate::host::CoordinatorError;
 
-/// Larger bodies are records of their own, in bytes.
+/// The maximum size of an inline body, in bytes. Larger bodies are stored as separate records.
 pub const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// The maximum size of a body, in bytes.
@@ -80,7 +80,7 @@ async fn await_first(in_flight: &mut VecDeque<PendingAck>) -> Result<(), Coordin
     let Some(ack) = in_flight.pop_front() else { return Ok(()) };
     match ack.await {
         Ok(Ok(())) => Ok(()),
-        // No job has the body yet, so the request can be repeated.
+        // No job refers to the body yet, so the request can be retried.
         Ok(Err(_)) | Err(_) => Err(CoordinatorError::NotAvailable),
     }
 }

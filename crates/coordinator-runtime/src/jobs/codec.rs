@@ -1,7 +1,7 @@
 //! Converts the records of `__jobs` between bytes and the types of the crate `coordinator`.
 //!
 //! A key is the number of the record type and a text. A value is a version, the length of a JSON
-//! object, the object, and the body of the job. The object can get more fields without a new
+//! object, the object, and the body of the job. Fields can be added to the object without a new
 //! version.
 
 use std::sync::Arc;
@@ -142,7 +142,7 @@ struct PositionValue {
     offset: Offset,
 }
 
-/// Encodes a record. A part of a large body has no value here, see [`encode_chunk`].
+/// Encodes a record. A part of a large body has no value here; see [`encode_chunk`].
 pub(super) fn encode(record: JobRecord) -> EncodedRecord {
     let name = |key: &JobKey| format!("{}/{}", key.queue, key.id);
     match record {
@@ -321,7 +321,7 @@ fn decode_schedule(schedule: ScheduleValue, body: &[u8]) -> Result<Schedule, Rep
             let expression = text.parse::<CronExpression>().map_err(|error| malformed(error.to_string()))?;
             Recurrence::Cron(expression)
         }
-        (None, None) => return Err(malformed("it has no times".to_owned())),
+        (None, None) => return Err(malformed("it has neither an interval nor a cron expression".to_owned())),
     };
     Ok(Schedule {
         number: schedule.number,

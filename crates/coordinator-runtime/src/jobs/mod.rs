@@ -1,7 +1,7 @@
 //! Job queues on the partitions of `__jobs`.
 //!
 //! - [`requests`]: [`JobQueues`] sends requests to the owner of a queue.
-//! - [`bodies`]: large bodies, which are records of their own.
+//! - [`bodies`]: large bodies, which are stored as separate records.
 //! - [`machine`]: the queues of the crate `coordinator` as a replicated state machine. [`codec`]
 //!   converts its records to bytes.
 

@@ -31,7 +31,7 @@ pub struct JobQueues {
 }
 
 impl JobQueues {
-    /// Starts to serve queues, as soon as this broker leads partitions of `__jobs`.
+    /// Starts serving queues as soon as this broker leads partitions of `__jobs`.
     pub fn start(
         tasks: &Tasks,
         config: LiveConfig,
@@ -51,7 +51,8 @@ impl JobQueues {
         self.host.topic()
     }
 
-    /// Returns the current feature level if it is too low for job queues, and the required one.
+    /// Returns the current and the required feature level if the current level is too low for job
+    /// queues.
     pub fn missing_level(&self) -> Option<(u16, u16)> {
         let level = self.topic().feature_level();
         (level < JOBS_LEVEL).then_some((level, JOBS_LEVEL))
@@ -98,14 +99,15 @@ impl JobQueues {
         C::reply(reply).ok_or(CoordinatorError::NotCoordinator)
     }
 
-    /// Prepares the body of a new job. Large bodies are stored before this returns. If no job gets
-    /// such a body, it is removed after a while.
+    /// Prepares the body of a new job. Large bodies are stored before this returns. A stored body
+    /// that no job refers to is removed later.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`].
     pub async fn store_body(&self, queue: &str, body: Bytes) -> Result<JobBody, CoordinatorError> {
         if body.len() <= INLINE_BYTES_MAX {
-            // The buffer of the request can be much larger, and would stay in memory.
+            // The request buffer can be much larger than the body, and would otherwise stay in
+            // memory.
             return Ok(JobBody::Inline(Bytes::copy_from_slice(&body)));
         }
         let partition = self.host.partition_of(queue)?;
@@ -143,8 +145,8 @@ impl JobQueues {
     }
 }
 
-/// Provides the maximum memory for jobs. It has the same value as that for groups, and is counted
-/// separately.
+/// Provides the maximum memory for jobs. The limit has the same value as the limit for groups, but
+/// usage is counted separately.
 struct JobInputs {
     config: LiveConfig,
 }

@@ -23,10 +23,10 @@ use tokio::sync::Mutex;
 use super::ShareGroupStates;
 use crate::host::CoordinatorError;
 
-/// Means that an epoch is unknown.
+/// The sentinel for an unknown epoch.
 const UNKNOWN: i32 = -1;
 
-/// Means that an offset is unknown.
+/// The sentinel for an unknown offset.
 const UNKNOWN_OFFSET: i64 = -1;
 
 /// Finds the owner of each state. Clones share the connections.
@@ -211,7 +211,7 @@ impl ShareStateClient {
     }
 
     /// Returns the connection to a broker. Opens it without the lock, so that a broker that does
-    /// not respond delays no other one.
+    /// not respond does not delay requests to other brokers.
     async fn connection(&self, broker: BrokerId) -> Option<Arc<Connection>> {
         let known = self.shared.connections.lock().await.get(&broker).cloned();
         if let Some(connection) = known.filter(|connection| !connection.is_closed()) {

@@ -18,10 +18,10 @@ use crate::state_machine::{EncodedRecord, ReplayError};
 /// The version in which values are written.
 const VALUE_VERSION: i16 = 0;
 
-/// Means that an epoch is absent.
+/// The sentinel for an absent epoch.
 const NO_EPOCH: i32 = -1;
 
-/// Means that an offset is absent.
+/// The sentinel for an absent offset.
 const NO_OFFSET: i64 = -1;
 
 /// Encodes a record that is written at this time, in ms since 1970.

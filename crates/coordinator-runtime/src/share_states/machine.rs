@@ -100,7 +100,7 @@ impl StateMachine for ShareStateMachine {
     fn set_config(&mut self, (): ()) {}
 
     /// Removes the states of topics whose records were deleted since the last call. A topic that
-    /// this broker does not know yet is not a deleted one.
+    /// this broker does not know yet is not treated as deleted.
     fn set_context(&mut self, topics: Arc<Topics>, now: Now) -> Decided<Self> {
         let before = std::mem::replace(&mut self.topics, topics);
         let after = &self.topics;
@@ -162,8 +162,8 @@ impl ShareStateMachine {
 }
 
 /// Returns the epoch of a new state. If a group is deleted and created again, it differs from the
-/// previous one. Otherwise, partition leaders would take the dead letters of the new group for
-/// repeated ones of the previous group.
+/// previous one. Otherwise, partition leaders would mistake the new group's dead letters for
+/// duplicates of the previous group's.
 fn first_epoch(now: Now) -> i32 {
     let seconds = now.unix_ms.saturating_sub(STATE_EPOCHS_BEGIN_MS) / 1_000;
     // Resets need room for higher epochs.

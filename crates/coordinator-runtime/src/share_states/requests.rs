@@ -23,7 +23,7 @@ pub struct ShareGroupStates {
 }
 
 impl ShareGroupStates {
-    /// Starts to store states, as soon as this broker leads partitions of `__share_group_state`.
+    /// Starts storing states as soon as this broker leads partitions of `__share_group_state`.
     pub fn start(
         tasks: &Tasks,
         image: &SharedImage,
@@ -97,8 +97,8 @@ impl ShareGroupStates {
         }
     }
 
-    /// Returns the states on this broker with records whose dead letters are not written. Skips
-    /// states that are being loaded.
+    /// Returns the states on this broker with records whose dead letters have not been written yet.
+    /// Skips states that are being loaded.
     pub async fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
         let mut found = Vec::new();
         for partition in self.host.partitions() {

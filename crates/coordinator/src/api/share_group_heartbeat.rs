@@ -10,7 +10,7 @@ pub struct ShareGroupHeartbeat {
     pub group_id: GroupId,
     /// The member id, which the client generates.
     pub member_id: MemberId,
-    /// 0 to join, -1 to leave, else the epoch of the last response.
+    /// 0 to join, -1 to leave, otherwise the epoch from the last response.
     pub member_epoch: i32,
     /// The rack of the client.
     pub rack_id: Option<String>,

@@ -42,7 +42,7 @@ pub struct ConvertToShareGroup {
 /// The reply to [`ConvertToShareGroup`]: the committed offsets of the partitions.
 pub type ConvertToShareGroupReply = Result<Vec<FetchedTopic>, GroupError>;
 
-/// Deletes the committed offsets of a share group, which it had as a group of another type.
+/// Deletes the committed offsets that a share group had before it was converted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteConvertedOffsets {
     /// The group id.

@@ -19,9 +19,9 @@ pub struct JobsDecision {
 pub(super) struct QueueContext {
     /// The time of the current request.
     pub(super) now: Now,
-    /// The memory of all jobs of the broker.
+    /// The memory budget for all jobs on the broker.
     pub(super) budget: MemoryBudget,
-    /// The part of it that the jobs of this partition use.
+    /// The portion of the budget that this partition's jobs use.
     pub(super) memory: MemoryShare,
     pub(super) timers: JobTimers,
     /// The number of the next job, queue or schedule.
@@ -65,13 +65,13 @@ pub(super) struct JobTimers {
 }
 
 impl JobTimers {
-    /// Returns the first time on the wall clock.
+    /// Returns the earliest deadline on the wall clock.
     pub(super) fn first_wall_ms(&self) -> Option<i64> {
         let first = |timers: &BTreeMap<(i64, u64), JobKey>| timers.keys().next().map(|(ms, _)| *ms);
         [&self.jobs, &self.finished, &self.schedules].into_iter().filter_map(first).min()
     }
 
-    /// Returns the end of the first lease on the monotonic clock.
+    /// Returns the earliest lease expiry on the monotonic clock.
     pub(super) fn first_lease_ms(&self) -> Option<i64> {
         self.leases.keys().next().map(|(ms, _)| *ms)
     }

@@ -1,8 +1,8 @@
 //! Cron expressions: `minute hour day month weekday`, in UTC.
 //!
 //! Each field is `*` or a list of numbers and ranges, with an optional step: `*/15`, `9-17`,
-//! `1,15`. Weekday 0 and 7 are Sunday. If both the day and the weekday are restricted, either of
-//! them is sufficient, as in cron.
+//! `1,15`. Weekdays 0 and 7 both mean Sunday. If both the day and the weekday are restricted, a
+//! date matches if either matches, as in cron.
 
 use std::{fmt, str::FromStr};
 
@@ -38,7 +38,7 @@ struct Numbers {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidCron {
     /// The number of fields is wrong.
-    #[error("the expression has {0} fields; it needs 5: minute, hour, day, month and weekday")]
+    #[error("the expression has {0} fields; it must have 5: minute, hour, day, month and weekday")]
     Fields(usize),
     /// A field is invalid.
     #[error("{field}: `{part}` is invalid; use numbers from {min} to {max}, `*`, or a list such as `1,3-5`")]
@@ -52,7 +52,7 @@ pub enum InvalidCron {
         /// The highest number.
         max: u32,
     },
-    /// No date has the day and the month.
+    /// No date matches the day and the month.
     #[error("no date matches the day and the month")]
     Never,
 }

@@ -18,13 +18,13 @@ pub struct NewJob {
     pub id: JobId,
     /// The body.
     pub body: JobBody,
-    /// The priority, from 0 to 9. Higher ones come first.
+    /// The priority, from 0 to 9. Higher priorities run first.
     pub priority: u8,
     /// The time of the first attempt.
     pub start: JobStart,
-    /// The job is dropped if no worker has it at this time, in ms since 1970.
+    /// The job is dropped if no worker has taken it by this time, in ms since 1970.
     pub expires_ms: Option<i64>,
-    /// Replaces the setting of the queue.
+    /// Overrides the queue's setting.
     pub max_attempts: Option<u32>,
 }
 

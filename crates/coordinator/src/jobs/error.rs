@@ -8,32 +8,32 @@ pub enum JobsError {
     /// The queue does not exist.
     #[error("the queue does not exist")]
     UnknownQueue,
-    /// The job does not exist, or is over and forgotten.
+    /// The job does not exist, or it ended and is no longer remembered.
     #[error("the job does not exist")]
     UnknownJob,
     /// The schedule does not exist.
     #[error("the schedule does not exist")]
     UnknownSchedule,
-    /// The job does not wait for its time or for a worker.
-    #[error("only jobs that wait for their time or for a worker can be changed")]
+    /// The job is neither ready nor scheduled.
+    #[error("only ready or scheduled jobs can be changed")]
     NotWaiting,
-    /// Another job has the id.
-    #[error("another job with another body has this id")]
+    /// A different job with this id already exists.
+    #[error("a job with this id but a different body already exists")]
     JobExists,
-    /// The lease has none of the jobs any more.
+    /// The lease no longer holds any of the jobs.
     #[error("the lease has expired, and its jobs are available to other workers")]
     LeaseExpired,
     /// The memory for jobs is exhausted.
     #[error(
-        "the jobs of this broker use all {max} bytes of `group.coordinator.memory.max.bytes`; finish or \
-         delete jobs, or raise the limit"
+        "the jobs on this broker use all {max} bytes of `group.coordinator.memory.max.bytes`; \
+         finish or delete jobs, or raise the limit"
     )]
     MemoryExhausted {
         /// The maximum, in bytes.
         max: usize,
     },
-    /// Too many workers wait for jobs of the queue.
-    #[error("{max} workers wait for jobs of this queue, which is the maximum")]
+    /// Too many workers are waiting for jobs from the queue.
+    #[error("{max} workers are already waiting for jobs from this queue, which is the maximum")]
     TooManyWorkers {
         /// The maximum.
         max: usize,
@@ -41,7 +41,7 @@ pub enum JobsError {
     /// The queue belongs to a delay topic, or does not.
     #[error("the queue belongs to a delay topic; write to the topic, and read from its target")]
     Delivers,
-    /// A queue of workers cannot become the queue of a delay topic.
+    /// A worker queue cannot be converted to a delay topic's queue.
     #[error("the queue has jobs or schedules, so it cannot deliver records; delete them first")]
     HasJobs,
     /// Another broker has already read these records of a delay topic.

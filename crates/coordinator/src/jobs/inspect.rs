@@ -20,9 +20,9 @@ pub struct QueueDescription {
     pub settings: QueueSettings,
     /// The number of jobs in each state.
     pub counts: JobCounts,
-    /// The number of workers that wait for jobs.
+    /// The number of workers that are waiting for jobs.
     pub waiting_workers: usize,
-    /// The time since which the oldest ready job waits, in ms since 1970.
+    /// When the oldest ready job became ready, in ms since 1970.
     pub ready_since_ms: Option<i64>,
     /// The number of jobs that were enqueued in the last minute.
     pub enqueued: u64,
@@ -43,7 +43,7 @@ pub struct JobDescription {
     pub details: Option<JobDetails>,
 }
 
-/// The details of a job that is not over.
+/// The details of a job that has not ended.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JobDetails {
     /// The body.
@@ -54,11 +54,11 @@ pub struct JobDetails {
     pub attempt: u32,
     /// The maximum number of attempts.
     pub max_attempts: u32,
-    /// The time of enqueueing, in ms since 1970.
+    /// When the job was enqueued, in ms since 1970.
     pub enqueued_ms: i64,
-    /// The time of the next attempt, in ms since 1970, if the job waits.
+    /// When the next attempt is due, in ms since 1970, if the job is ready or scheduled.
     pub run_at_ms: Option<i64>,
-    /// The end of the lease, in ms since 1970, if a worker has the job.
+    /// When the lease expires, in ms since 1970, if a worker holds the job.
     pub lease_ends_ms: Option<i64>,
     /// The time at which the job expires, in ms since 1970.
     pub expires_ms: Option<i64>,
@@ -68,7 +68,7 @@ pub struct JobDetails {
     pub failed_ms: Option<i64>,
 }
 
-/// A part of the list of jobs.
+/// A page of jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JobPage {
     /// The jobs.

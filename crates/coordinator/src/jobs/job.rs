@@ -3,24 +3,24 @@
 use super::{JobBody, JobContent, JobPhase, JobProgress, JobResult, QueueSettings};
 use crate::{JobId, Now};
 
-/// The time until the next check of a job that has expired according to an unconfirmed clock.
+/// How long to wait before checking again a job that has expired according to an unconfirmed clock.
 const EXPIRY_CHECK_MS: i64 = 10_000;
 
-/// The memory of a job in addition to its id, its body and its error, in bytes.
+/// The memory overhead of a job, excluding its id, body and error, in bytes.
 const JOB_BYTES: usize = 768;
 
-/// The size of the bodies after which a list of jobs ends, in bytes. The response can have six
-/// times as many.
+/// The total body size at which a list of jobs is cut off, in bytes. The encoded response can be
+/// six times as large.
 pub(super) const PAGE_BYTES: usize = 8 << 20;
 
 /// The state of a job. Lists use this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JobState {
-    /// The job waits for a worker.
+    /// The job is waiting for a worker.
     Ready,
-    /// The job waits for its time.
+    /// The job is not yet due.
     Scheduled,
-    /// A worker has the job.
+    /// The job is leased to a worker.
     Taken,
     /// The last attempt has failed.
     Dead,
@@ -42,16 +42,16 @@ impl From<JobResult> for JobState {
     }
 }
 
-/// A job that is not over.
+/// A job that has not ended.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Job {
     pub(super) content: JobContent,
     pub(super) progress: JobProgress,
-    /// Whether the log has a record with the progress.
+    /// Whether the log contains a progress record for the job.
     pub(super) has_progress_record: bool,
 }
 
-/// The place of a job in the order of its queue: first by state, then as workers take the jobs.
+/// A job's sort key in its queue: first by state, then in the order in which workers take jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JobPlace {
     /// The state.
@@ -81,7 +81,7 @@ pub(super) enum JobTimer {
 }
 
 impl Job {
-    /// Creates a job without attempts.
+    /// Creates a job that has not been attempted yet.
     pub(super) fn new(content: JobContent) -> Self {
         let run_at_ms = content.run_at_ms;
         let progress =
@@ -109,7 +109,7 @@ impl Job {
         JobPlace { state, rank, minor, number: self.content.number }
     }
 
-    /// Returns the time of the next change without a request.
+    /// Returns when the job next changes state without a request.
     pub(super) fn timer(&self, now: Now) -> Option<JobTimer> {
         match self.progress.phase {
             JobPhase::Waiting => {
@@ -133,16 +133,16 @@ impl Job {
         now.is_confirmed && self.expiry_ms().is_some_and(|expires_ms| expires_ms <= now.unix_ms)
     }
 
-    /// Returns the time at which the job is dropped, in ms since 1970. A job that a worker has had
-    /// stays, also after it was sent back.
+    /// Returns the time at which the job is dropped, in ms since 1970. A job that a worker has
+    /// taken at least once never expires, even after a redrive.
     fn expiry_ms(&self) -> Option<i64> {
         let JobProgress { phase, attempt, failure, .. } = &self.progress;
         let is_untouched = *phase == JobPhase::Waiting && *attempt == 0 && failure.is_none();
         self.content.expires_ms.filter(|_| is_untouched)
     }
 
-    /// Whether the job is dead if its current attempt fails. Deliveries of delay topics are always
-    /// repeated, also after a long outage.
+    /// Whether the job is dead if its current attempt fails. Deliveries from delay topics are
+    /// always retried, even after a long outage.
     pub(super) fn is_last_attempt(&self, settings: &QueueSettings) -> bool {
         settings.deliver_to.is_none() && self.progress.attempt >= self.max_attempts(settings)
     }

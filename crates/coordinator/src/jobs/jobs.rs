@@ -52,7 +52,7 @@ impl Jobs {
         self.memory_bytes_max = memory_bytes_max;
     }
 
-    /// Handles a request. A later decision may have the reply.
+    /// Handles a request. The reply may be part of a later decision.
     pub fn handle(&mut self, token: Token, request: Request, now: Now) -> JobsDecision {
         self.context.now = now;
         let reply = match request {

@@ -14,15 +14,14 @@ use super::{
 };
 use crate::{JobId, Now};
 
-/// After a failover, workers have at least this much time for their jobs, in ms.
+/// The minimum remaining lease time after a failover, in ms.
 const LEASE_AFTER_FAILOVER_MS: i64 = 5_000;
 
-/// The time after which the parts of a body that has no job are removed, in ms. No upload takes
-/// longer.
+/// How long the parts of a body are kept if no job refers to it, in ms. No upload takes longer.
 const UPLOAD_MS_MAX: i64 = 600_000;
 
-/// The replayed state that does not belong to a queue yet. The log can have the record of a queue
-/// after those of its jobs.
+/// The replayed state that does not belong to a queue yet. In the log, a queue's record can follow
+/// the records of its jobs.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
     /// The jobs are boxed, because an insertion moves the other values of its node.
@@ -69,7 +68,7 @@ struct Upload {
 }
 
 impl Loading {
-    /// Returns the monotonic time of the next work, in ms.
+    /// Returns the next deadline on the monotonic clock, in ms.
     pub(super) fn next_deadline(&self) -> Option<i64> {
         self.uploads.values().map(|upload| upload.ends_ms).min()
     }
@@ -80,7 +79,7 @@ impl Loading {
         self.uploads.insert(upload, Upload { chunks: (0..chunks).collect(), ends_ms });
     }
 
-    /// Records that a job has this body.
+    /// Records that a job refers to this body.
     pub(super) fn use_body(&mut self, body: &JobBody) {
         if let JobBody::Stored(stored) = body {
             self.uploads.remove(&stored.upload);
@@ -164,7 +163,7 @@ impl Jobs {
         }
     }
 
-    /// Starts to serve requests, after all records were replayed.
+    /// Starts serving requests after all records have been replayed.
     pub fn activate(&mut self, now: Now) -> JobsDecision {
         self.context.now = now;
         for upload in self.loading.uploads.values_mut() {

@@ -1,4 +1,4 @@
-//! Creates, changes and deletes queues, changes and deletes jobs, and sends dead jobs back.
+//! Creates, changes and deletes queues, changes and deletes jobs, and redrives dead jobs.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +13,12 @@ use super::{
 };
 use crate::JobId;
 
-/// The jobs that were sent back.
+/// The jobs that were redriven.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RedrivenJobs {
     /// The ids of the jobs.
     pub jobs: Vec<JobId>,
-    /// Whether more dead jobs match. Repeat the request for them.
+    /// Whether more dead jobs match. Repeat the request to redrive them.
     pub has_more: bool,
 }
 
@@ -71,7 +71,7 @@ impl Jobs {
         Ok(())
     }
 
-    /// Removes the records of a job later.
+    /// Schedules the removal of a job's records.
     pub(super) fn discard(&mut self, key: JobKey, body: &JobBody, has_progress_record: bool) {
         if has_progress_record {
             self.garbage.push_back(JobRecord::Progress(key.clone(), None));
@@ -79,18 +79,18 @@ impl Jobs {
         if let JobBody::Stored(stored) = body {
             self.garbage.extend(stored.chunks().map(|chunk| JobRecord::Chunk(chunk, ChunkState::Removed)));
         }
-        // The last one, because the others are found only with it.
+        // Removed last, because the other records can be found only through it.
         self.garbage.push_back(JobRecord::Job(key, None));
     }
 
-    /// Changes a job that waits for its time or for a worker.
+    /// Changes a ready or scheduled job.
     pub(super) fn change(&mut self, request: &ChangeJob) -> Result<JobStatus, JobsError> {
         let queue = self.queues.get_mut(&request.queue).ok_or(JobsError::UnknownQueue)?;
         let status = queue.status(&request.id).ok_or(JobsError::UnknownJob)?;
         if !matches!(status.state, JobState::Ready | JobState::Scheduled) {
             return Err(JobsError::NotWaiting);
         }
-        // The target may have the record already, and soon forgets its idempotency key.
+        // The target may already contain the record, and retains its idempotency key only briefly.
         let has_attempts = queue.jobs.get(&request.id).is_some_and(|found| found.job.progress.attempt > 0);
         if queue.settings.deliver_to.is_some() && has_attempts {
             return Err(JobsError::NotWaiting);
@@ -100,7 +100,7 @@ impl Jobs {
         queue.status(&request.id).ok_or(JobsError::UnknownJob)
     }
 
-    /// Deletes a job, even if a worker has it.
+    /// Deletes a job, even if a worker holds it.
     pub(super) fn cancel(&mut self, queue: &TopicName, id: &JobId) -> Result<(), JobsError> {
         let queue = self.queues.get_mut(queue).ok_or(JobsError::UnknownQueue)?;
         if queue.status(id).is_none() {
@@ -110,7 +110,7 @@ impl Jobs {
         Ok(())
     }
 
-    /// Sends dead jobs back to the workers, with all of their attempts.
+    /// Makes dead jobs available to workers again, and resets their attempt counts.
     pub(super) fn redrive(&mut self, request: &RedriveJobs) -> Result<RedrivenJobs, JobsError> {
         let queue = self.queues.get_mut(&request.queue).ok_or(JobsError::UnknownQueue)?;
         let mut jobs = queue.dead_jobs(request);
@@ -134,7 +134,7 @@ impl Jobs {
 }
 
 impl Queue {
-    /// Prepares a queue of workers for the records of a delay topic, which no worker may get.
+    /// Converts a worker queue to a delay topic's queue, whose records must never reach a worker.
     fn start_delivery(&mut self, context: &mut QueueContext) -> Result<(), JobsError> {
         if !self.jobs.is_empty() || !self.schedules.is_empty() {
             return Err(JobsError::HasJobs);

@@ -6,8 +6,8 @@
 //!
 //! - `queue.rs` has the jobs of a queue and their indexes, `job.rs` the order of the jobs.
 //! - `enqueue.rs`, `take.rs` and `settle.rs` follow a job from its producer to its end.
-//! - `tick.rs` does what is due, `load.rs` rebuilds the state after a failover.
-//! - `tests.rs` compares random histories with failovers with a simple model.
+//! - `tick.rs` handles timers, and `load.rs` rebuilds the state after a failover.
+//! - `tests.rs` checks random histories, including failovers, against a simple model.
 
 mod context;
 mod cron;

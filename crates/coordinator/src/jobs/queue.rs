@@ -20,20 +20,20 @@ use crate::{JobId, Now};
 /// How long the id of a finished job is remembered, in ms.
 const REMEMBERED_MS: i64 = 300_000;
 
-/// The memory of the id of a finished job in addition to its text, in bytes.
+/// The memory overhead of a remembered job id, excluding its text, in bytes.
 const FINISHED_BYTES: usize = 384;
 
-/// The memory of a queue in addition to its name and its jobs, in bytes.
+/// The memory overhead of a queue, excluding its name and jobs, in bytes.
 const QUEUE_BYTES: usize = 2_048;
 
 /// The number of jobs in each state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct JobCounts {
-    /// Jobs that wait for a worker.
+    /// Jobs that are waiting for a worker.
     pub ready: usize,
-    /// Jobs that wait for their time.
+    /// Jobs that are not yet due.
     pub scheduled: usize,
-    /// Jobs that a worker has.
+    /// Jobs that are leased to a worker.
     pub taken: usize,
     /// Jobs whose last attempt has failed.
     pub dead: usize,
@@ -66,13 +66,13 @@ pub(super) struct Queue {
     pub(super) number: u64,
     pub(super) settings: QueueSettings,
     pub(super) jobs: BTreeMap<JobId, IndexedJob>,
-    /// Jobs that are over and whose ids are remembered.
+    /// Jobs that have ended and whose ids are still remembered.
     pub(super) finished: BTreeMap<JobId, FinishedJob>,
-    /// All jobs in the order of lists. Workers take the first ready ones.
+    /// All jobs in listing order. Workers take the first ready ones.
     pub(super) order: BTreeMap<JobPlace, JobId>,
-    /// The ready jobs by the time since which they wait.
+    /// The ready jobs, ordered by when they became ready.
     pub(super) ready_since: BTreeSet<(i64, u64)>,
-    /// The jobs of each lease, also finished ones and those whose lease has expired.
+    /// The jobs of each lease, including finished jobs and those whose lease has expired.
     pub(super) leases: BTreeMap<JobLease, BTreeSet<JobId>>,
     pub(super) counts: JobCounts,
     /// Workers that wait for jobs, in order.
@@ -112,7 +112,7 @@ impl Queue {
         JobRecord::Queue(self.name.clone(), Some(stored))
     }
 
-    /// Adds a job that the queue does not have, and returns its state.
+    /// Adds a job that is not in the queue yet, and returns its state.
     pub(super) fn insert(&mut self, context: &mut QueueContext, id: &JobId, job: Job) -> JobState {
         let (place, timer) = (job.place(&self.settings, context.now), job.timer(context.now));
         match timer {
@@ -164,8 +164,8 @@ impl Queue {
         }
     }
 
-    /// Changes the progress of a job and records it. Returns the new state. `None` if the job is
-    /// over.
+    /// Changes the progress of a job and records it. Returns the new state, or `None` if the job
+    /// has ended.
     pub(super) fn update(
         &mut self,
         context: &mut QueueContext,

@@ -1,10 +1,10 @@
-//! Counts events of the last minute. The counts are only in memory.
+//! Counts events over the last minute. The counts are not persisted.
 
 use crate::Now;
 
 const SECONDS: usize = 60;
 
-/// The events of a queue that have rates.
+/// The queue events whose rates are tracked.
 #[derive(Debug, Default)]
 pub(super) struct JobRates {
     /// Jobs that were enqueued.

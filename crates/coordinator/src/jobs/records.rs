@@ -1,8 +1,8 @@
 //! The records of one partition of `__jobs`.
 //!
-//! A job has up to two records. The first one has its content, until the job has ended. The second
-//! one has the progress, and is written with each change. A change of the content writes both.
-//! Therefore, the content always comes first in the log, also after compaction.
+//! A job has up to two records. The first stores its content until the job ends. The second stores
+//! its progress, and is written on each change. Changing the content writes both records, so the
+//! content always comes first in the log, even after compaction.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ pub struct StoredQueue {
 /// A job in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoredJob {
-    /// The job is not over.
+    /// The job has not ended.
     Active(JobContent),
     /// The job has ended. Its id is remembered for a while, so that a repeated request does not
     /// enqueue it again.
@@ -75,15 +75,15 @@ pub struct JobContent {
     pub number: u64,
     /// The body.
     pub body: JobBody,
-    /// The priority, from 0 to 9. Higher ones come first.
+    /// The priority, from 0 to 9. Higher priorities run first.
     pub priority: u8,
-    /// The time of enqueueing, in ms since 1970.
+    /// When the job was enqueued, in ms since 1970.
     pub enqueued_ms: i64,
     /// The time of the first attempt, in ms since 1970.
     pub run_at_ms: i64,
-    /// The job is dropped if no worker has it at this time, in ms since 1970.
+    /// The job is dropped if no worker has taken it by this time, in ms since 1970.
     pub expires_ms: Option<i64>,
-    /// Replaces the setting of the queue.
+    /// Overrides the queue's setting.
     pub max_attempts: Option<u32>,
 }
 
@@ -92,7 +92,7 @@ pub struct JobContent {
 pub enum JobBody {
     /// A small body, which is in memory.
     Inline(Bytes),
-    /// A large body, which is in records of its own.
+    /// A large body, which is stored as separate records.
     Stored(StoredBody),
 }
 
@@ -173,7 +173,7 @@ pub struct JobLease(pub Uuid);
 pub struct JobProgress {
     /// The phase.
     pub phase: JobPhase,
-    /// The time since which the job could run, or at which it can run, in ms since 1970.
+    /// When the job became or will become ready, in ms since 1970.
     pub run_at_ms: i64,
     /// The number of attempts, including the current one.
     pub attempt: u32,
@@ -184,17 +184,17 @@ pub struct JobProgress {
     pub failure: Option<JobFailure>,
 }
 
-/// The phase of a job that is not over.
+/// The phase of a job that has not ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JobPhase {
-    /// The job waits for its time, or for a worker.
+    /// The job is scheduled or ready.
     Waiting,
-    /// A worker has the job.
+    /// The job is leased to a worker.
     Taken {
         /// The end of the lease, in ms since 1970.
         ends_ms: i64,
     },
-    /// The last attempt has failed. The job stays until it is sent back or deleted.
+    /// The last attempt has failed. The job is kept until it is redriven or deleted.
     Dead,
 }
 
@@ -220,7 +220,7 @@ pub struct FinishedJob {
     pub lease: Option<JobLease>,
 }
 
-/// The way in which a job ended.
+/// How a job ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JobResult {
     /// A worker has acknowledged it.
@@ -234,7 +234,7 @@ pub enum JobResult {
 /// A partition of a delay topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SourcePartition {
-    /// The topic. A topic that was created again has another id.
+    /// The topic. A topic that was created again has a different id.
     pub topic_id: TopicId,
     /// The partition.
     pub partition: i32,

@@ -52,25 +52,25 @@ pub struct EnqueueJobs {
     pub source: Option<SourceRange>,
 }
 
-/// Takes the first ready jobs. If the request is repeated with the same lease, the reply has the
-/// same jobs.
+/// Takes the first ready jobs. If the request is repeated with the same lease, the reply contains
+/// the same jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakeJobs {
     /// The queue.
     pub queue: TopicName,
-    /// The lease, which no other request has.
+    /// The lease id, which is unique to this request.
     pub lease: JobLease,
     /// The maximum number of jobs, at least 1.
     pub jobs_max: usize,
     /// The duration of the lease, in ms.
     pub lease_ms: i64,
-    /// Whether the reply waits for a job, or for [`StopWaiting`].
+    /// Whether to hold the reply until a job is ready or [`StopWaiting`] arrives.
     pub waits: bool,
-    /// Whether the jobs are delivered to the topic of the queue.
+    /// Whether the jobs are taken for delivery to the queue's target topic.
     pub is_delivery: bool,
 }
 
-/// Ends the wait of [`TakeJobs`]. Its reply is then empty, unless it already has jobs.
+/// Ends a waiting [`TakeJobs`] request. Its reply is empty, unless it has already been given jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StopWaiting {
     /// The queue.
@@ -79,7 +79,7 @@ pub struct StopWaiting {
     pub lease: JobLease,
 }
 
-/// Ends the wait of [`TakeJobs`], and returns jobs that the worker has never received.
+/// Ends a waiting [`TakeJobs`] request, and releases the jobs that the worker never received.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReturnJobs {
     /// The queue.
@@ -112,13 +112,13 @@ pub struct FailJobs {
     pub jobs: Option<Vec<JobId>>,
     /// The error.
     pub error: String,
-    /// The delay before the next attempt, in ms. `None`: the queue determines it.
+    /// The delay before the next attempt, in ms. `None` uses the queue's back-off.
     pub retry_in_ms: Option<i64>,
-    /// Whether this was the last attempt.
+    /// Whether to mark the jobs as dead instead of retrying them.
     pub is_final: bool,
 }
 
-/// Changes a job that waits for its time or for a worker. `None`: unchanged.
+/// Changes a ready or scheduled job. Fields that are `None` are left unchanged.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ChangeJob {
     /// The queue.
@@ -129,7 +129,7 @@ pub struct ChangeJob {
     pub priority: Option<u8>,
     /// The time of the next attempt.
     pub start: Option<JobStart>,
-    /// The job is dropped if no worker has it at this time, in ms since 1970.
+    /// The job is dropped if no worker has taken it by this time, in ms since 1970.
     pub expires_ms: Option<i64>,
 }
 
@@ -164,7 +164,7 @@ pub struct ListJobs {
     pub after: Option<JobPlace>,
 }
 
-/// Sends dead jobs back.
+/// Redrives dead jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RedriveJobs {
     /// The queue.
@@ -175,15 +175,15 @@ pub struct RedriveJobs {
     pub error_contains: Option<String>,
     /// The maximum number of jobs.
     pub limit: usize,
-    /// The number of jobs that become ready in each second. `None`: all at once.
+    /// The number of jobs that become ready per second. `None`: all at once.
     pub per_second: Option<u32>,
-    /// The delay of the first job in ms.
+    /// The delay before the first job, in ms.
     pub delay_ms: i64,
-    /// Whether to change nothing.
+    /// Whether to list the jobs without redriving them.
     pub is_dry_run: bool,
 }
 
-/// Announces the records of a large body. If no job gets the body in time, they are removed.
+/// Announces the records of a large body. If no job refers to the body in time, they are removed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BeginUpload {
     /// The id in the keys of the records.
@@ -199,17 +199,17 @@ pub struct PutSchedule {
     pub queue: TopicName,
     /// The name.
     pub name: JobId,
-    /// The times.
+    /// The interval or cron expression.
     pub recurrence: Recurrence,
     /// The body of each job.
     pub body: Bytes,
     /// The priority of each job.
     pub priority: u8,
-    /// Replaces the setting of the queue.
+    /// Overrides the queue's setting.
     pub max_attempts: Option<u32>,
 }
 
-/// Deletes a schedule. Jobs that it has already enqueued stay.
+/// Deletes a schedule. Jobs that it has already enqueued are kept.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DeleteSchedule {
     /// The queue.

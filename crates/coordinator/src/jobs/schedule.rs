@@ -1,7 +1,7 @@
 //! Schedules, which enqueue jobs periodically.
 //!
-//! The id of each job is `name@time`. The job and the next time share a decision, so each time has
-//! exactly one job, also after a failover.
+//! The id of each job is `name@time`. The job and the next due time are written in the same
+//! decision, so each occurrence enqueues exactly one job, even after a failover.
 
 use bytes::Bytes;
 use common::TopicName;
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::JobId;
 
-/// The memory of a schedule in addition to its name and its body, in bytes.
+/// The memory overhead of a schedule, excluding its name and body, in bytes.
 const SCHEDULE_BYTES: usize = 1_024;
 
 /// Returns the memory of a schedule, in bytes.
@@ -25,19 +25,19 @@ pub(super) fn schedule_memory_bytes(name: &JobId, body: &Bytes) -> usize {
 pub struct Schedule {
     /// The number, which is unique in the partition.
     pub number: u64,
-    /// The times.
+    /// The interval or cron expression.
     pub recurrence: Recurrence,
     /// The body of each job.
     pub body: Bytes,
     /// The priority of each job.
     pub priority: u8,
-    /// Replaces the setting of the queue.
+    /// Overrides the queue's setting.
     pub max_attempts: Option<u32>,
     /// The time of the next job, in ms since 1970.
     pub next_ms: i64,
 }
 
-/// The times of a schedule.
+/// When a schedule is due.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Recurrence {
     /// An interval in ms.
@@ -107,7 +107,7 @@ impl Jobs {
         Ok(queue.schedules.iter().map(|(name, schedule)| (name.clone(), schedule.clone())).collect())
     }
 
-    /// Enqueues the job of a schedule whose timer has ended.
+    /// Enqueues the job of a schedule whose timer has fired.
     pub(super) fn run_schedule(&mut self, key: &JobKey) {
         let Some(queue) = self.queues.get_mut(&key.queue) else { return };
         let Some(schedule) = queue.schedules.get_mut(&key.id) else { return };
@@ -126,7 +126,7 @@ impl Jobs {
         self.context.record(JobRecord::Schedule(key.clone(), Some(schedule.clone())));
         let id = JobId::from(format!("{}@{due_ms}", key.id));
         let bytes = job_memory_bytes(&id, &content.body);
-        // Without memory, this time is skipped.
+        // If the memory limit is reached, this occurrence is skipped.
         if queue.status(&id).is_some() || !self.context.budget.has_room(bytes, self.memory_bytes_max) {
             return;
         }

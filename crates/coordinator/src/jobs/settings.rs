@@ -11,7 +11,8 @@ pub struct QueueSettings {
     pub first_retry_ms: i64,
     /// The maximum delay between two attempts, in ms.
     pub max_retry_ms: i64,
-    /// A job overtakes jobs of the next lower priority that are older by at most this time, in ms.
+    /// Head start in ms for each priority level: a job overtakes jobs of the next lower priority
+    /// that are at most this much older.
     pub aging_ms: i64,
     /// Whether jobs with a higher priority always come first. Those with a low priority can starve.
     pub is_strict: bool,
@@ -36,7 +37,7 @@ impl Default for QueueSettings {
 }
 
 impl QueueSettings {
-    /// Whether jobs have the same order with other settings.
+    /// Whether both settings result in the same job order.
     pub(super) fn has_order_of(&self, other: &Self) -> bool {
         (self.aging_ms, self.is_strict) == (other.aging_ms, other.is_strict)
     }

@@ -14,8 +14,9 @@ const LEASE_EXPIRED: &str = "the lease expired before the worker acknowledged th
 /// The error of a job that was released after its last attempt.
 const RELEASED: &str = "the worker released the job without an error";
 
-/// The error of a failed attempt if the memory does not suffice for the worker's message.
-const OMITTED: &str = "the message is missing, because the jobs use all memory";
+/// The error that is stored for a failed attempt if there is not enough memory for the worker's
+/// message.
+const OMITTED: &str = "the error message was dropped because the memory limit for jobs was reached";
 
 /// The effect of an acknowledgement on the other jobs of the lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub enum OtherJobs {
     Keep,
     /// Other workers can take them immediately.
     Release,
-    /// The worker keeps them for this time from now, in ms.
+    /// Their lease is extended to this many ms from now.
     Extend(i64),
 }
 
@@ -33,13 +34,13 @@ pub enum OtherJobs {
 pub struct AckedJobs {
     /// The number of acknowledged jobs.
     pub acknowledged: usize,
-    /// The number of jobs that the worker still has.
+    /// The number of jobs that the worker still holds.
     pub left: usize,
     /// The end of the lease, in ms since 1970. `None` if the worker has no jobs.
     pub lease_ends_ms: Option<i64>,
-    /// Jobs that were deleted while the worker had them.
+    /// Jobs that were deleted while the worker held them.
     pub cancelled: Vec<JobId>,
-    /// Jobs that other workers can have, because the lease had expired.
+    /// Jobs that other workers may have taken, because the lease had expired.
     pub lost: Vec<JobId>,
 }
 
@@ -53,7 +54,7 @@ impl Jobs {
 
     pub(super) fn fail(&mut self, request: &FailJobs) -> Result<Vec<JobStatus>, JobsError> {
         let queue = self.queues.get_mut(&request.queue).ok_or(JobsError::UnknownQueue)?;
-        // A job must be able to fail without memory for the message.
+        // Failing a job must succeed even without memory for the message.
         let bytes = request.error.len().saturating_mul(queue.taken_by(request.lease).len());
         let has_room = self.context.budget.has_room(bytes, self.memory_bytes_max);
         let error = if has_room { request.error.as_str() } else { OMITTED };
@@ -109,7 +110,7 @@ impl Queue {
         if has_jobs || !has_lost_jobs { Ok(result) } else { Err(JobsError::LeaseExpired) }
     }
 
-    /// Returns the jobs of a lease that are over.
+    /// Returns the lease's jobs that have ended.
     fn over(&self, lease: JobLease) -> Vec<(JobId, JobResult)> {
         let ids = self.leases.get(&lease).into_iter().flatten();
         ids.filter_map(|id| Some((id.clone(), self.finished.get(id)?.result))).collect()
@@ -124,7 +125,7 @@ impl Queue {
         }
     }
 
-    /// Whether the worker has a job, or no other worker has taken it since its lease expired.
+    /// Whether the worker holds a job, or no other worker has taken it since its lease expired.
     fn holds(&self, lease: JobLease, id: &JobId) -> bool {
         self.jobs.get(id).is_some_and(|found| found.job.progress.lease == Some(lease))
     }
@@ -147,7 +148,7 @@ impl Queue {
         });
     }
 
-    /// Ends attempts. Skips jobs that the worker does not have any more, so that the request can be
+    /// Ends attempts. Skips jobs that the worker no longer holds, so that the request can be
     /// repeated.
     fn fail(&mut self, context: &mut QueueContext, request: &FailJobs, error: &str) -> Vec<JobStatus> {
         let ids = self.selected(request.lease, request.jobs.as_deref()).unwrap_or_default();

@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{JobId, Token};
 
-/// The maximum number of workers that wait for jobs of a queue.
+/// The maximum number of waiting workers per queue.
 const WAITING_MAX: usize = 10_000;
 
-/// A job that a worker has.
+/// A leased job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakenJob {
     /// The id.
@@ -24,11 +24,11 @@ pub struct TakenJob {
     pub body: JobBody,
     /// The priority.
     pub priority: u8,
-    /// The number of this attempt, from 1.
+    /// The number of this attempt, starting at 1.
     pub attempt: u32,
     /// The maximum number of attempts.
     pub max_attempts: u32,
-    /// The time of enqueueing, in ms since 1970.
+    /// When the job was enqueued, in ms since 1970.
     pub enqueued_ms: i64,
     /// The error of the last failed attempt.
     pub error: Option<Arc<str>>,
@@ -50,7 +50,7 @@ impl Jobs {
         }
     }
 
-    /// Returns the jobs of a worker that has never received them. Their attempts do not count.
+    /// Releases jobs that the worker never received. The attempts are not counted.
     pub(super) fn return_jobs(&mut self, request: &ReturnJobs) {
         let Some(queue) = self.queues.get_mut(&request.queue) else { return };
         queue.end_wait(&mut self.context, request.lease);
@@ -105,7 +105,7 @@ impl Queue {
         }
     }
 
-    /// Gives ready jobs to the workers that wait, in order.
+    /// Hands ready jobs to waiting workers, in order.
     pub(super) fn serve_workers(&mut self, context: &mut QueueContext) {
         while self.counts.ready > 0 && !self.settings.is_paused {
             let Some((token, request)) = self.waiting.remove_first() else { return };
@@ -155,7 +155,7 @@ impl Queue {
         (place.state == JobState::Ready).then(|| id.clone())
     }
 
-    /// Returns the jobs that a worker has. Those whose lease ends first come first.
+    /// Returns the jobs that a worker holds, ordered by lease expiry.
     pub(super) fn taken_by(&self, lease: JobLease) -> Vec<JobId> {
         let jobs = self.leases.get(&lease).into_iter().flatten();
         let taken = jobs.filter_map(|id| Some((self.jobs.get(id)?.place, id)));

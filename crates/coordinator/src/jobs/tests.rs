@@ -342,7 +342,7 @@ fn queues_schedules_and_messages_need_memory() {
     partition.fail(1).unwrap();
     let failed = partition.call(DescribeJob { queue: queue(), id: "b".into() }).unwrap();
     let error = failed.details.unwrap().error.unwrap();
-    assert!(error.starts_with("the message is missing"), "{error}");
+    assert!(error.starts_with("the error message was dropped"), "{error}");
 
     partition.fail_over(true);
     partition.call(DeleteQueue { queue: queue() }).unwrap();

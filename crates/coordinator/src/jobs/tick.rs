@@ -1,4 +1,4 @@
-//! Does the work that no request causes: jobs become ready or expire, leases end, schedules
+//! Time-driven work: jobs become ready or expire, leases end, schedules
 //! enqueue jobs, and old ids are forgotten.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,11 +11,11 @@ use crate::{JobId, Now};
 /// The maximum number of jobs of each kind that one tick handles. Requests are served in between.
 const JOBS_PER_TICK: usize = 1_000;
 
-/// The maximum number of remembered ids of finished jobs. At 10,000 jobs per second, this is enough
-/// for the time in which brokers repeat requests.
+/// The maximum number of remembered ids of finished jobs. At 10,000 jobs per second, this covers
+/// the period during which brokers retry requests.
 const FINISHED_MAX: usize = 100_000;
 
-/// The maximum time between two reads of the wall clock, which can be set forward, in ms.
+/// The maximum interval between reads of the wall clock, in ms. The clock can jump forward.
 const CLOCK_CHECK_MS: i64 = 10_000;
 
 impl Jobs {
@@ -53,8 +53,8 @@ impl Jobs {
         self.end_decision()
     }
 
-    /// Returns the decision in progress. Each one with records limits the remembered ids, because
-    /// ticks alone cannot keep up with requests that finish many jobs.
+    /// Returns the decision in progress. Each decision that writes records also trims the
+    /// remembered ids, because ticks alone cannot keep up with requests that finish many jobs.
     pub(super) fn end_decision(&mut self) -> JobsDecision {
         let has_records = !self.context.decision.records.is_empty();
         while has_records && self.context.timers.finished.len() > FINISHED_MAX {
@@ -126,7 +126,7 @@ impl Jobs {
         changed
     }
 
-    /// Moves jobs whose time has come, and returns the queues. This needs no record.
+    /// Updates the jobs that are due, and returns the affected queues. No record is required.
     fn check_due_jobs(&mut self) -> BTreeSet<TopicName> {
         let mut changed = BTreeSet::new();
         for _ in 0..JOBS_PER_TICK {
@@ -159,7 +159,7 @@ impl Jobs {
     }
 }
 
-/// Returns the queue of the job with this number and key. `None` if the queue was deleted, also if
+/// Returns the queue of the job with this number and key. `None` if the queue was deleted, even if
 /// there is a new one with the same name.
 fn queue_of<'a>(
     queues: &'a mut BTreeMap<TopicName, Queue>,

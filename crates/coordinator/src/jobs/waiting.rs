@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{JobLease, TakeJobs};
 use crate::Token;
 
-/// The requests of waiting workers. Later ones have higher tokens, and each has another lease.
+/// The requests of waiting workers. Later ones have higher tokens, and each has a different lease.
 #[derive(Debug, Default)]
 pub(super) struct WaitingWorkers {
     requests: BTreeMap<Token, TakeJobs>,

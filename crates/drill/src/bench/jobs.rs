@@ -1,5 +1,5 @@
 //! Benchmarks of job queues over REST, as producers and workers see them. Requests go to the broker
-//! with the queue.
+//! that owns the queue.
 
 mod delayed;
 
@@ -48,7 +48,7 @@ pub enum JobsPart {
     Batches,
     /// One client that enqueues, takes and acknowledges one job at a time
     Single,
-    /// Time between the time of a delayed job and its arrival at a worker
+    /// Delay between a job's due time and its arrival at a worker
     Delayed,
 }
 
@@ -61,7 +61,7 @@ pub struct JobsOptions {
     pub duration: Duration,
     /// Number of delayed jobs.
     pub delayed: u64,
-    /// Whether to kill the broker with the queue when half of the delayed jobs are due.
+    /// Whether to kill the broker that owns the queue when half of the delayed jobs are due.
     pub failover: bool,
 }
 
@@ -164,7 +164,7 @@ impl JobsBench {
     }
 }
 
-/// Returns the broker with a queue. Creates the queue if it does not exist.
+/// Returns the broker that owns a queue. Creates the queue if it does not exist.
 async fn find_owner(client: &MetadataClient, queue: &str) -> Result<Owner, DrillError> {
     let brokers = client.call(&api::brokers()).await?;
     let put = api::queues::put(queue, &PutQueueRequest::default());

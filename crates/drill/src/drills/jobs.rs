@@ -35,7 +35,7 @@ pub(crate) async fn work(run: &mut DrillRun<'_>, kills: usize) -> Result<(), Dri
     run.check_jobs(jobs).await
 }
 
-/// Chooses the broker with the queue in most cases, otherwise any broker.
+/// Usually chooses the broker that owns the queue, and otherwise any broker.
 async fn choose_victim(
     run: &DrillRun<'_>,
     jobs: &JobWorkload,

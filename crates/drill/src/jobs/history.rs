@@ -48,7 +48,7 @@ struct Success {
     ended: Instant,
 }
 
-/// A position in the history. All later requests are behind it.
+/// A position in the history. All later requests come after it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct JobMark {
     at: Instant,
@@ -188,7 +188,7 @@ fn find_repetition(events: &[JobEvent]) -> Option<String> {
         _ => None,
     })?;
     let again = events.iter().find(|event| match event.action {
-        // The request can have waited for jobs since before the acknowledgement.
+        // The request may have been waiting for jobs since before the acknowledgement.
         JobAction::Take { attempt, .. } => attempt > finished || event.begun > acknowledged_at,
         _ => false,
     })?;
@@ -209,7 +209,7 @@ fn find_early_start(events: &[JobEvent]) -> Option<String> {
     })
 }
 
-/// Describes the events of a job, one in each line.
+/// Describes the events of a job, one per line.
 fn describe(events: &[JobEvent]) -> String {
     let Some(start) = events.iter().map(|event| event.begun).min() else { return String::new() };
     let mut sorted: Vec<&JobEvent> = events.iter().collect();

@@ -29,7 +29,7 @@ const DELAY_MS_MAX: u64 = 1_500;
 /// The number of attempts of jobs that always fail.
 const FAILING_ATTEMPTS: u32 = 2;
 
-/// One of this number of jobs always fails.
+/// One in this many jobs always fails.
 const FAILING_RATE: u32 = 20;
 
 /// A new job, and the time before which it must not run, in ms since 1970.

@@ -58,7 +58,7 @@ impl Behavior {
     }
 }
 
-/// A worker. After a crash, the next one has another name.
+/// A worker. After a crash, the next one has a different name.
 pub(super) struct Worker {
     state: Arc<WorkloadState>,
     number: usize,
@@ -164,7 +164,7 @@ impl Worker {
         };
         let (begun, due_ms) = (Instant::now(), unix_ms() + retry_ms);
         match self.state.rest.call(api::queues::fail(&self.state.target, &request)).await {
-            // The response omits jobs that the worker does not have any more.
+            // The response omits jobs that the worker no longer holds.
             Ok(failed) => {
                 for job in lease.jobs.iter().filter(|job| failed.iter().any(|it| it.id == job.id)) {
                     self.add(&job.id, begun, JobAction::Fail { attempt: job.attempt, due_ms });

@@ -16,7 +16,7 @@ use crate::{
     rest_client::RestClient,
 };
 
-/// The maximum that a queue allows. Only jobs with a maximum of their own can be dead at the end.
+/// The maximum that a queue allows. Only jobs with their own attempt limit can be dead at the end.
 const ATTEMPTS_MAX: u32 = 1_000;
 
 /// Maximum number of violations in the report. Each one includes the history of a job.
@@ -48,8 +48,8 @@ impl DrillRun<'_> {
         Ok(jobs)
     }
 
-    /// Measures the time from `fault` until jobs are enqueued and acknowledged. Only requests count
-    /// that were sent after the mark.
+    /// Measures the time from `fault` until jobs are enqueued and acknowledged. Only requests that
+    /// were sent after the mark count.
     pub(crate) async fn measure_job_outage(
         &mut self,
         jobs: &JobWorkload,

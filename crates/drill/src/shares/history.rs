@@ -144,7 +144,7 @@ impl ShareHistory {
         found.collect()
     }
 
-    /// Describes a problem of a record and its history, one event in each line.
+    /// Describes a problem of a record and its history, one event per line.
     fn describe(&self, position: &Position, problem: &str) -> String {
         let mut text = format!("offset {} of partition {} {problem}", position.1, position.0);
         let mut events: Vec<&ShareEvent> = self.records.get(position).into_iter().flatten().collect();

@@ -64,7 +64,7 @@ impl Behavior {
     }
 }
 
-/// A worker. After a crash, the next one has another name.
+/// A worker. After a crash, the next one has a different name.
 pub(super) struct Worker {
     state: Arc<WorkloadState>,
     number: usize,

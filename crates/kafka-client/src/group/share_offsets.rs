@@ -1,4 +1,5 @@
-//! Reads and writes the start offsets of share groups from outside. Backups and mirrors use this.
+//! Reads and writes the start offsets of share groups without joining them. Backups and mirrors use
+//! this.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// The version of both requests for offsets. Later ones only add the lag.
+/// The version of both offset requests. Later versions only add the lag.
 const VERSION: i16 = 0;
 
 impl Cluster {
@@ -41,7 +42,8 @@ impl Cluster {
     }
 
     /// Returns the first offset that a share group has not finished, in each partition that it
-    /// reads. Later records can be finished. Returns none if the group does not exist.
+    /// reads. Later records may already be finished. The result is empty if the group does not
+    /// exist.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not respond or refuses.
@@ -93,7 +95,7 @@ impl Cluster {
     }
 }
 
-/// Returns the first error. A deleted group or topic is none: it has no offsets.
+/// Returns the first error. A deleted group or topic is not an error; it has no offsets.
 fn describe_code(response: &DescribeShareGroupOffsetsResponse) -> ErrorCode {
     let Some(group) = response.groups.first() else { return ErrorCode::UNKNOWN_SERVER_ERROR };
     let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
@@ -102,7 +104,7 @@ fn describe_code(response: &DescribeShareGroupOffsetsResponse) -> ErrorCode {
     codes.find(|code| !harmless.contains(code)).unwrap_or_default()
 }
 
-/// Returns the error. A deleted group is none: it has no members.
+/// Returns the error. A deleted group is not an error; it has no members.
 fn members_code(response: &ShareGroupDescribeResponse) -> ErrorCode {
     match response.groups.first().map(|group| group.error_code) {
         Some(ErrorCode::GROUP_ID_NOT_FOUND) => ErrorCode::NONE,

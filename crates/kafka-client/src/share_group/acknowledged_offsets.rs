@@ -1,4 +1,4 @@
-//! Acknowledgements of one partition that are not sent yet.
+//! Acknowledgements of one partition that have not been sent yet.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use common::Offset;
 /// The reply of a consumer for a record, with the numbers of Kafka's `AcknowledgeType`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledgement {
-    /// The record is processed.
+    /// The record was processed successfully.
     Accept = 1,
     /// The record can be delivered again.
     Release = 2,
     /// The record cannot be processed and is not delivered again.
     Reject = 3,
-    /// The consumer needs more time. The lock of the record starts again (KIP-1222).
+    /// The consumer needs more time. The record's acquisition lock is renewed (KIP-1222).
     Renew = 4,
 }
 
@@ -46,7 +46,7 @@ impl AcknowledgedOffsets {
         self.0.insert(first, (last, kind));
     }
 
-    /// Whether a record needs more time.
+    /// Whether any acknowledgement is a renewal.
     pub(super) fn has_renewals(&self) -> bool {
         self.0.values().any(|(_, kind)| *kind == RENEW)
     }

@@ -15,7 +15,7 @@ use crate::consumer::complete_batches;
 /// the number of acquired records to a few thousand.
 const RANGES_MAX: usize = 1 << 20;
 
-/// Records of one partition. Other consumers do not receive them until their locks end.
+/// Records of one partition. Other consumers do not receive them until their locks expire.
 #[derive(Debug, Clone)]
 pub struct AcquiredRecords {
     /// The topic.
@@ -34,14 +34,14 @@ pub struct AcquiredRecords {
     pub(super) record_bytes_max: usize,
 }
 
-/// Consecutive records with the same number of deliveries.
+/// Consecutive records with the same delivery count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AcquiredRange {
     /// The first offset.
     pub first: Offset,
     /// The last offset.
     pub last: Offset,
-    /// How often the records were delivered, including this time.
+    /// The number of times the records were delivered, including this delivery.
     pub delivery_count: i16,
 }
 
@@ -57,7 +57,7 @@ impl AcquiredRecords {
         &self.batches
     }
 
-    /// Calls `visit` with each acquired record and its number of deliveries. Decodes one record at
+    /// Calls `visit` with each acquired record and its delivery count. Decodes one record at
     /// a time to save memory.
     ///
     /// # Errors

@@ -35,11 +35,11 @@ use crate::{
 /// has stored them.
 pub type AcknowledgeResults = BTreeMap<TopicPartition, ErrorCode>;
 
-/// Reads records for a share group. Requests start only while one of its futures is awaited, and
-/// heartbeats do not need the caller.
+/// Reads records for a share group. Requests start only while one of its futures is awaited, but
+/// heartbeats are sent in the background.
 ///
 /// If the consumer is dropped without [`close`](Self::close), other consumers can get its records
-/// when the brokers notice the end of the connections.
+/// when the brokers notice that its connections have closed.
 pub struct ShareConsumer {
     pub(super) cluster: Cluster,
     pub(super) options: ShareConsumerOptions,
@@ -52,7 +52,7 @@ pub struct ShareConsumer {
     pub(super) topic_names: BTreeMap<Uuid, Arc<str>>,
     pub(super) assigned: AssignedPartitions,
     pub(super) leaders: BTreeMap<BrokerId, LeaderState>,
-    /// Records to return from [`next`](Self::next), at most one response of each broker.
+    /// Records to return from [`next`](Self::next), at most one response from each broker.
     pub(super) ready: VecDeque<(BrokerId, Vec<AcquiredRecords>)>,
     /// Errors to return from [`next`](Self::next).
     pub(super) errors: VecDeque<ShareError>,
@@ -131,8 +131,7 @@ impl ShareConsumer {
     /// with the fetches. Cancel safe.
     ///
     /// # Errors
-    /// Returns an error if a part of the consumer does not work, or if acknowledgements have
-    /// failed. The next call continues.
+    /// Returns an error if a request or an acknowledgement has failed. The consumer remains usable.
     pub async fn next(&mut self) -> Result<Vec<AcquiredRecords>, ShareError> {
         loop {
             let wake = self.start_requests();
@@ -158,7 +157,7 @@ impl ShareConsumer {
                     }
                 } => {
                     if let Err(error) = changed {
-                        // It would return an error at once in each further call.
+                        // Otherwise, every later call would immediately return an error.
                         self.member = None;
                         return Err(error.into());
                     }
@@ -192,7 +191,7 @@ impl ShareConsumer {
         self.add_acknowledgement(records.broker, records.source(), offsets, reply as i8);
     }
 
-    /// Sends all acknowledgements and waits for the results, also for those of earlier requests.
+    /// Sends all acknowledgements and waits for the results, including those of earlier requests.
     /// Cancel safe: [`next`](Self::next) then reports the failures.
     pub async fn commit(&mut self) -> AcknowledgeResults {
         loop {

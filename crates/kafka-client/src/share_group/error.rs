@@ -8,11 +8,10 @@ use record_batch::BatchError;
 
 use crate::{cluster::ClusterError, group::GroupError};
 
-/// A part of a share consumer does not work. It tries again when the caller asks for more records.
+/// A share consumer operation failed. The consumer retries when the caller asks for more records.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ShareError {
-    /// The consumer cannot be a member of its group. It continues without changes of its
-    /// assignment.
+    /// The consumer cannot be a member of its group. It continues with its current assignment.
     #[error(transparent)]
     Member(#[from] GroupError),
     /// A broker cannot be used.
@@ -47,10 +46,10 @@ pub enum ShareError {
         topic: String,
         /// The partition.
         partition: PartitionId,
-        /// The error code from the broker, or NETWORK_EXCEPTION without a response.
+        /// The error code from the broker, or NETWORK_EXCEPTION if there was no response.
         code: ErrorCode,
     },
-    /// The broker sent an invalid batch. Its records are delivered again when their locks end.
+    /// The broker sent an invalid batch. Its records are delivered again when their locks expire.
     #[error("{topic}-{partition} has an invalid batch: {source}")]
     InvalidBatch {
         /// The topic.

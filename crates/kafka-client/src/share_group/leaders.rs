@@ -44,7 +44,7 @@ pub(super) struct LeaderState {
     pub(super) failures: u32,
 }
 
-/// The request of a session that has no response yet.
+/// A session's in-flight request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InFlight {
     Nothing,
@@ -87,12 +87,12 @@ impl LeaderState {
 }
 
 impl ShareConsumer {
-    /// Starts requests to all idle leaders and refreshes metadata if necessary. Returns when to
-    /// call this again at the latest.
+    /// Starts requests to all idle leaders and refreshes metadata if necessary. Returns the
+    /// deadline for the next call.
     pub(super) fn start_requests(&mut self) -> Option<Instant> {
         let now = Instant::now();
         let (mut by_leader, lacks_leader) = self.partitions_by_leader();
-        // A former leader can have a session and acknowledgements to receive.
+        // A former leader may still have an open session and pending acknowledgements.
         for broker in self.leaders.keys() {
             by_leader.entry(*broker).or_default();
         }
@@ -142,7 +142,7 @@ impl ShareConsumer {
         partitions: BTreeSet<SharePartition>,
         now: Instant,
     ) -> Option<Instant> {
-        // The locks of its records have begun. Do not acquire more.
+        // The locks on its records are already running, so do not acquire more.
         let has_unread_records = self.ready.iter().any(|(from, _)| *from == broker);
         let leader = self.leaders.entry(broker).or_insert_with(|| LeaderState::new(now));
         if leader.in_flight != InFlight::Nothing {
@@ -215,8 +215,8 @@ impl ShareConsumer {
         self.events.push(acknowledging.boxed());
     }
 
-    /// Adds an acknowledgement to the next request. It fails if the session has ended in which the
-    /// records were delivered.
+    /// Adds an acknowledgement to the next request. It fails if the session in which the records
+    /// were delivered has ended.
     pub(super) fn add_acknowledgement(
         &mut self,
         broker: BrokerId,
@@ -232,7 +232,7 @@ impl ShareConsumer {
         }
     }
 
-    /// Adds the same result for several partitions. The first error of a partition counts.
+    /// Adds the same result for several partitions. The first error for each partition is kept.
     pub(super) fn add_results<'a>(
         &mut self,
         partitions: impl IntoIterator<Item = &'a SharePartition>,

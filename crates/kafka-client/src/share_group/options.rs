@@ -33,8 +33,8 @@ pub struct ShareConsumerOptions {
 /// How records are acknowledged: `share.acknowledgement.mode`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AcknowledgementMode {
-    /// The next call of the consumer accepts all records that the last one returned. The caller can
-    /// acknowledge them differently before.
+    /// The next call of the consumer accepts all records that the last one returned. Until then,
+    /// the caller can acknowledge them differently.
     #[default]
     Implicit,
     /// The caller acknowledges each record.
@@ -47,7 +47,7 @@ pub enum AcquireMode {
     /// The consumer acquires whole batches, possibly more records than the maximum.
     #[default]
     BatchOptimized,
-    /// The consumer never acquires more records. Brokers before Kafka 4.2 ignore this.
+    /// The consumer never acquires more than the maximum. Brokers before Kafka 4.2 ignore this.
     RecordLimit,
 }
 

@@ -30,7 +30,7 @@ impl ShareSession {
         self.epoch
     }
 
-    /// Whether the broker knows the session. Only then it accepts acknowledgements.
+    /// Whether the broker knows the session. Only then does it accept acknowledgements.
     pub(super) fn is_open(&self) -> bool {
         self.epoch > 0
     }

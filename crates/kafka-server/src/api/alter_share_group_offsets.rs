@@ -26,7 +26,7 @@ pub(super) async fn handle(
     let AlterShareGroupOffsetsRequest { group_id, topics } = request;
     let known: Vec<_> =
         topics.into_iter().map(|topic| (context.topic_named(&topic.topic_name), topic)).collect();
-    // The list comes first, so that an administrator can delete every state.
+    // Update the list first, so that an administrator can delete every state.
     let added = known.iter().filter_map(|(topic, request)| shared_topic(topic.as_deref()?, request));
     let added: Vec<SharedTopic> = added.collect();
     if let Err((error_code, error_message)) = context.change_share_states(&group_id, added, Vec::new()).await

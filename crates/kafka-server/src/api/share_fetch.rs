@@ -52,7 +52,7 @@ const CONCURRENT_LOADS: usize = 32;
 /// `ShareAcquireMode` that makes `MaxRecords` a strict limit.
 const RECORD_LIMIT: i8 = 1;
 
-/// No other broker is known to lead the partition. Clients would take 0 for a broker.
+/// No other broker is known to lead the partition. Clients would interpret 0 as a broker id.
 const NO_LEADER: LeaderIdAndEpoch = LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 };
 
 pub(super) fn start(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
@@ -152,8 +152,8 @@ pub(super) fn session_key(group_id: Option<&str>, member_id: Option<&str>) -> Re
     }
 }
 
-/// Returns an error for the whole request. Clients retry at once after a full session table, so
-/// this response is delayed.
+/// Returns an error for the whole request. Clients retry immediately when the session table is
+/// full, so this response is delayed.
 async fn reject(context: &RequestContext, error_code: ErrorCode, deadline: Instant) -> ShareFetchResponse {
     if error_code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
         let _ = context.client.stop.or(tokio::time::sleep_until(deadline)).await;
@@ -259,7 +259,7 @@ impl ShareFetch<'_> {
             if is_urgent || result.is_urgent || result.records > 0 || is_over {
                 return result;
             }
-            // Read again in any case: after news, a timeout or a shutdown.
+            // Read again in any case: after a notification, a timeout or a shutdown.
             must_release_memory = tokio::select! {
                 _ = timeout_at(self.deadline, stop.or(waiter.notified())) => false,
                 // The request itself uses memory while it waits.
@@ -269,7 +269,7 @@ impl ShareFetch<'_> {
     }
 
     /// Loads the states of new partitions at the same time. Otherwise, the last ones would delay
-    /// the records of the first ones, whose locks have already begun.
+    /// the records of the first ones, whose locks are already running.
     ///
     /// Waits for the owners of the states, because a new group only has its start offset after
     /// this. With `latest`, it would skip the records that are written until the client retries.
@@ -352,8 +352,8 @@ impl ShareFetch<'_> {
     }
 }
 
-/// Returns the code for a partition that cannot be read. `KafkaShareConsumer.poll` fails after a
-/// code that its class `ShareFetchCollector` does not know, such as that of a coordinator.
+/// Returns the code for a partition that cannot be read. `KafkaShareConsumer.poll` fails on any
+/// code that `ShareFetchCollector` does not know, such as a coordinator error.
 fn fetch_error(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

@@ -135,7 +135,7 @@ impl Guarded for DescribeShareGroupOffsetsRequest {
         Verdict::Allowed(
             self,
             Box::new(|response, guard| {
-                // The groups have the same order as in the request.
+                // The groups are in the same order as in the request.
                 for (group, topics) in response.groups.iter_mut().zip(refused_topics) {
                     group.topics.retain(|topic| guard.sees_topic(&topic.topic_name));
                     group.topics.extend(topics);

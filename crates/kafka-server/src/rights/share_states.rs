@@ -14,7 +14,7 @@ use kafka_wire::{
 
 use super::{Guard, Guarded, Verdict, allowed};
 
-/// Allows a request only to brokers. The responses have an error code for each partition.
+/// Allows a request only from brokers. The responses contain an error code for each partition.
 macro_rules! allow_brokers {
     ($request:ident, $response:ident, $module:ident, $topic:ident) => {
         impl Guarded for $request {

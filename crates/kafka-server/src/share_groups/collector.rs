@@ -17,12 +17,13 @@ pub(crate) struct ShareGroupCollector(pub(crate) Arc<ShareGroups>);
 impl Collector for ShareGroupCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let (in_progress, dead) = self.0.partitions.count_records();
-        let help = "Records of share groups whose dead letters are not written yet";
+        let help = "Share group records whose dead letters have not been written yet";
         let metric = encoder.encode_descriptor("dmq_dead_letters_waiting", help, None, MetricType::Gauge)?;
         ConstGauge::new(dead).encode(metric)?;
         let (name, help) = (
             "dmq_share_records_in_progress",
-            "Records that members of share groups hold, or whose dead letters are not written",
+            "Records that are held by share group members or are waiting for their dead letters \
+             to be written",
         );
         let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         ConstGauge::new(in_progress).encode(metric)

@@ -28,16 +28,16 @@ use tokio::{
 
 use super::{dead_letters::DeadLetterTopics, settings::ShareGroupSettings, waiting_fetches::WaitingFetches};
 
-/// The pauses after failed writes.
+/// The back-off after failed writes.
 pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(2));
 
 /// How long to repeat a request while another broker becomes the owner of the state.
 pub(crate) const OWNER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The state leaves memory after this time without a request. The next one loads it again.
+/// How long an idle state stays in memory. The next request loads it again.
 const IDLE_MS: i64 = 600_000;
 
-/// The reason for a rejection that does not contain one.
+/// The default reason for a rejection.
 pub(super) const REJECTED: &str = "rejected by a consumer";
 
 /// The result of a write.
@@ -82,7 +82,7 @@ pub(crate) struct ShareServices {
     pub(super) partitions: Partitions,
     pub(super) states: ShareStateClient,
     pub(super) dead_letter_topics: DeadLetterTopics,
-    /// Pauses of this broker do not count towards the timeouts of record locks.
+    /// Time during which this broker is paused does not count towards record lock timeouts.
     pub(super) clock: RunningClock,
 }
 
@@ -92,7 +92,7 @@ pub(super) struct State {
     pub(super) records: SharePartition,
     /// The requests that wait for a write.
     stores: BTreeMap<WriteId, Vec<oneshot::Sender<StoreResult>>>,
-    /// The reasons for rejected records whose dead letters are not written, by offset.
+    /// The reasons for rejected records whose dead letters have not been written yet, by offset.
     pub(super) reasons: BTreeMap<i64, Arc<str>>,
     pub(super) fetches: WaitingFetches,
     used_ms: i64,
@@ -100,7 +100,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Notes that the state is in use.
+    /// Marks the state as in use.
     pub(super) fn touch(&mut self, now_ms: i64) {
         self.used_ms = now_ms;
     }
@@ -123,8 +123,8 @@ impl State {
         }
     }
 
-    /// Returns the receiver for the result of a write. After the end, nothing stores a decision,
-    /// and the receiver gets an error.
+    /// Returns the receiver for the result of a write. Once the state has ended, decisions are not
+    /// stored, and the receiver gets an error.
     pub(super) fn wait_for(&mut self, write: WriteId) -> oneshot::Receiver<StoreResult> {
         let (sender, receiver) = oneshot::channel();
         if !self.has_ended {
@@ -258,7 +258,7 @@ impl GroupPartition {
         self.changed.notify_one();
     }
 
-    /// Lets the task store decisions.
+    /// Wakes the task to store pending decisions.
     pub(super) fn store_soon(&self) {
         self.changed.notify_one();
     }
@@ -298,7 +298,7 @@ impl GroupPartition {
         }
     }
 
-    /// Wakes fetches after new records. Does not end.
+    /// Wakes fetches when records are appended. Never returns.
     pub(super) async fn follow_log(&self) {
         let committed = Arc::new(Notify::new());
         let _watch = self.partition.watch(PartitionEvent::Committed, &committed);
@@ -330,7 +330,7 @@ impl GroupPartition {
                     state.has_ended = true;
                     break;
                 }
-                // While dead letters wait, the time without a request can be over.
+                // The idle timeout may already have expired while dead letters are pending.
                 (write, deadline_ms.unwrap_or_else(|| idle_ms.max(now_ms.saturating_add(1_000))))
             };
             let Some(write) = write else {
@@ -375,7 +375,10 @@ impl GroupPartition {
         };
         let result = self.write_until_owned(request).await;
         if let Err(code) = result {
-            tracing::debug!(event = "share.not_stored", key = %self.key, "cannot store a state: {code}");
+            tracing::debug!(
+                event = "share.not_stored", key = %self.key,
+                "cannot store the share partition state: {code}",
+            );
         }
         let (config, now_ms) = (self.settings().share, self.services.now_ms());
         let waiting = {
@@ -410,7 +413,8 @@ impl GroupPartition {
         }
     }
 
-    /// Lets waiting requests fail and waiting fetches look for the next state.
+    /// Fails the waiting requests, and wakes the waiting fetches so that they look up the next
+    /// state.
     fn finish(&self) {
         let stores = {
             let mut state = self.lock();

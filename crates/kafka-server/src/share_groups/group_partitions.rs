@@ -21,7 +21,7 @@ use super::{
 };
 use crate::errors;
 
-/// The minimum number of slots that are searched for ended ones.
+/// The minimum number of slots before ended slots are swept.
 const SWEEP_LEN_MIN: usize = 64;
 
 /// The share partitions of the partitions that this broker leads.
@@ -36,7 +36,7 @@ pub(crate) struct GroupPartitions {
 #[derive(Debug, Default)]
 struct Slots {
     by_key: BTreeMap<StateKey, Slot>,
-    /// The next state after this number of slots first removes those that have ended.
+    /// When there are this many slots, adding a state first removes the slots that have ended.
     sweep_len: usize,
 }
 
@@ -71,7 +71,7 @@ impl Slot {
     fn is_in_use(&self) -> bool {
         match self.loaded.get() {
             Some(loaded) => loaded.is_current(),
-            // Without a request that loads the state, the last attempt has failed.
+            // If no request is loading the state, the last attempt has failed.
             None => Arc::strong_count(&self.loaded) > 1,
         }
     }
@@ -118,7 +118,7 @@ impl GroupPartitions {
             if self.lock().by_key.get(&key).is_some_and(|known| Arc::ptr_eq(&known.loaded, &slot.loaded)) {
                 return Ok(loaded);
             }
-            // An administrator has changed the stored state while it was loaded.
+            // An administrator has changed the stored state while it was being loaded.
             loaded.stop();
         }
     }
@@ -176,7 +176,7 @@ impl GroupPartitions {
         }
     }
 
-    /// Returns the number of records that members hold or whose dead letters are not written, and
+    /// Returns the number of records that members hold or whose dead letters are pending, and
     /// the number of the latter.
     pub(crate) fn count_records(&self) -> (i64, i64) {
         let loaded: Vec<_> =
@@ -285,7 +285,7 @@ fn reset_after_loss(
     tracing::warn!(
         event = "share.records_lost",
         %key,
-        "the log ends at offset {end}, before records that the group has received"
+        "the log ends at offset {end}, but the group has already received later records"
     );
     let (state_epoch, start) = (stored.state_epoch.saturating_add(1), stored.start.min(Some(end)));
     Ok(Some(InitializeState { key: key.clone(), state_epoch, start }))

@@ -71,7 +71,7 @@ impl SharedPartition {
         &self.state.partition
     }
 
-    /// Returns the state epoch. It rises when the offsets are reset, which ends all leases.
+    /// Returns the state epoch. It increases when the offsets are reset, which ends all leases.
     pub fn state_epoch(&self) -> i32 {
         self.state.state_epoch
     }
@@ -126,8 +126,8 @@ impl SharedPartition {
     /// which also waits a short time for the dead letters.
     ///
     /// # Errors
-    /// Returns the reason why the reply is not stored. It can be repeated. OFFSET_NOT_AVAILABLE if
-    /// this leader does not know yet that the records are committed.
+    /// Returns the reason why the reply is not stored. The call can be retried.
+    /// OFFSET_NOT_AVAILABLE if this leader does not know yet that the records are committed.
     pub async fn acknowledge(
         &self,
         owner: &Owner,

@@ -19,7 +19,8 @@ use crate::limits::{MemoryBudget, MemoryPermit};
 /// see.
 const READS_MAX: usize = 8;
 
-/// After a read without visible records, the next one covers this many times more offsets.
+/// After a read without visible records, the next read covers a range that is larger by this
+/// factor.
 const READ_GROWTH: i64 = 16;
 
 /// The limits of a fetch, and settings that replace those of the group.
@@ -34,7 +35,7 @@ pub(crate) struct AcquireOptions {
     pub(crate) lock_duration_ms: Option<i64>,
     pub(crate) isolation: Option<Isolation>,
     /// Whether to wait for memory and for another fetch of the partition. A request that already
-    /// has records must not: they can use memory, and two such requests would wait for each other.
+    /// holds records must not wait: its records use memory, so two such requests could deadlock.
     pub(crate) may_wait: bool,
 }
 
@@ -71,7 +72,8 @@ impl GroupPartition {
             Err(_) if options.may_wait => self.reading.lock().await,
             Err(_) => return Ok(AcquiredRecords::default()),
         };
-        // Consumers allow 50 MiB by default, but their number of records usually needs much less.
+        // Consumers allow 50 MiB by default, but the requested number of records usually takes much
+        // less.
         let mut wanted = options.records_max.min(self.settings().share.record_locks_max);
         for _ in 0..READS_MAX {
             let settings = self.settings();

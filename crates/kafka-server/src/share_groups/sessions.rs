@@ -53,7 +53,7 @@ pub(crate) enum Reported {
 struct ShareSession {
     /// The epoch that the next request must have.
     epoch: i32,
-    /// The connection that opened the session. Only its end closes the session.
+    /// The connection that opened the session. Other connections closing do not affect the session.
     connection: u64,
     partitions: BTreeMap<PartitionKey, Reported>,
     /// The number of fetches. Partitions take turns at the start of a response.

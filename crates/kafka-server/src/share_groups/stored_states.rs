@@ -25,8 +25,8 @@ use crate::{Server, api::TopicRef};
 /// Number of states that are deleted at the same time.
 const CONCURRENT_DELETIONS: usize = 32;
 
-/// Repeats a request until the state has an owner. Java clients do not repeat a request because of
-/// the error of a partition.
+/// Retries a request until the state has an owner. Java clients do not retry after a
+/// partition-level error.
 pub(crate) async fn retry_until_owned<T, F>(
     deadline: Instant,
     request: impl Fn() -> F,
@@ -93,7 +93,7 @@ impl Server {
     }
 
     /// Lets a share group start at an offset, unless it has already started in the partition. Of
-    /// requests at the same time, only the first one has an effect.
+    /// several concurrent requests, only the first takes effect.
     ///
     /// # Errors
     /// Returns the same errors as [`share_progress`](Self::share_progress).
@@ -117,8 +117,8 @@ impl Server {
         }
     }
 
-    /// Replaces the state of a share group in a partition by one with a higher epoch, which fences
-    /// its former users. Until `deadline`, waits for an owner of the state.
+    /// Replaces the state of a share group in a partition with one with a higher epoch, which
+    /// fences its former users. Until `deadline`, waits for an owner of the state.
     ///
     /// # Errors
     /// Returns the same errors as [`share_progress`](Self::share_progress).

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use super::GroupPartition;
 
-/// The fetches that wait for records of one partition, the longest waiting one first.
+/// The fetches that are waiting for records from one partition, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct WaitingFetches {
     fetches: VecDeque<WaitingFetch>,
@@ -29,7 +29,7 @@ impl WaitingFetches {
         self.fetches.is_empty()
     }
 
-    /// Adds a fetch to the end, unless it already waits.
+    /// Appends a fetch, unless it is already waiting.
     fn add(&mut self, news: &Arc<Notify>, isolation: Isolation) {
         self.fetches.retain(|known| known.news.strong_count() > 0);
         if !self.fetches.iter().any(|known| known.is(news)) {
@@ -67,8 +67,8 @@ impl WaitingFetch {
     }
 }
 
-/// A fetch that waits for records of several partitions. When it ends, also because its client
-/// disconnects, the next fetch of each partition can continue.
+/// A fetch that waits for records of several partitions. When it ends, for example because its
+/// client disconnects, the next fetch of each partition can continue.
 #[derive(Debug, Default)]
 pub struct RecordWaiter {
     news: Arc<Notify>,

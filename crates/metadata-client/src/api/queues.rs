@@ -1,4 +1,4 @@
-//! The calls of job queues. All brokers handle them. Each can be repeated without a second effect.
+//! Job queue calls. Any broker can handle them, and each is idempotent.
 
 use bytes::Bytes;
 use http::Method;
@@ -55,7 +55,7 @@ pub fn job(queue: &str, id: &str) -> Call<JobInfo> {
     Call::read(paths::job(queue, id))
 }
 
-/// Changes a job that waits for its time or for a worker.
+/// Changes a ready or scheduled job.
 pub fn change_job(queue: &str, id: &str, request: &PatchJobRequest) -> Call<JobStatus> {
     Call::write(Method::PATCH, paths::job(queue, id)).json(request)
 }
@@ -80,7 +80,7 @@ pub fn fail(queue: &str, request: &FailJobsRequest) -> Call<Vec<JobStatus>> {
     Call::write(Method::POST, paths::fail_jobs(queue)).json(request)
 }
 
-/// Sends dead jobs back.
+/// Redrives dead jobs.
 pub fn redrive(queue: &str, request: &RedriveRequest) -> Call<RedriveResponse> {
     Call::write(Method::POST, paths::redrive_jobs(queue)).json(request)
 }

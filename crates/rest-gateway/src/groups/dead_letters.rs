@@ -1,7 +1,7 @@
 //! `GET /api/v1/groups/{group}/dead`: lists the dead letters of a share group.
 //!
 //! Dead letters are records of a topic. The state of the group in this topic shows which of them
-//! were sent back. Several groups can use the same topic.
+//! have been redriven. Several groups can use the same topic.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -35,7 +35,7 @@ use crate::{
     records::{LargeRecord, RecordPart},
 };
 
-/// Number of reads for one request. The next request continues.
+/// Maximum number of reads per request. The next request continues from there.
 const READS_MAX: usize = 50;
 
 /// List dead letters
@@ -107,8 +107,8 @@ impl FromStr for LetterPosition {
 
 /// Where a request continues.
 ///
-/// It contains the ends of the partitions at the first request. So a series of requests ends, even
-/// if the records that it sends back become dead letters again.
+/// It contains the partitions' end offsets at the time of the first request. A series of requests
+/// therefore terminates, even if redriven records become dead letters again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cursor {
     after: LetterPosition,
@@ -132,7 +132,7 @@ impl FromStr for Cursor {
         let ends: Result<Vec<i64>, _> =
             ends.into_iter().flat_map(|it| it.split(',')).map(str::parse).collect();
         let invalid = |_| {
-            let detail = "`after` is not valid; use the value of `next` from a response";
+            let detail = "`after` is not valid; use the `next` value from a response";
             Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", "after")
         };
         Ok(Self { after: after.parse()?, ends: ends.map_err(invalid)? })
@@ -146,7 +146,7 @@ pub(super) struct Letter {
     pub(super) origin: DeadLetterOrigin,
     /// The record without the headers of the dead letter.
     pub(super) record: ReadRecord,
-    /// The size of the record if it is too large for a page. Key and value are then missing.
+    /// The size of the record if it is too large for a page. The key and value are then omitted.
     pub(super) large_bytes: Option<u64>,
 }
 
@@ -224,7 +224,7 @@ pub(super) struct DeadLetterQueue<'a> {
     pub(super) topic: Arc<Topic>,
     context: &'a Context,
     group_id: &'a str,
-    /// Until then, the request waits for the owners of the group's states.
+    /// The deadline for responses from the owners of the group's states.
     deadline: Instant,
 }
 
@@ -243,8 +243,8 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(topic.map(|topic| Self { topic, context, group_id, deadline }))
     }
 
-    /// Reads dead letters that were not sent back, in the order of their positions. `format` is the
-    /// encoding of keys and values.
+    /// Reads dead letters that have not been redriven, in the order of their positions. `format` is
+    /// the encoding of keys and values.
     pub(super) async fn read(
         &self,
         cursor: Option<&Cursor>,
@@ -346,7 +346,8 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(parts)
     }
 
-    /// Reads the dead letters at these positions. Omits those that do not exist or were sent back.
+    /// Reads the dead letters at these positions. Omits those that do not exist or have been
+    /// redriven.
     pub(super) async fn read_each(
         &self,
         positions: &[LetterPosition],
@@ -379,7 +380,7 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(page)
     }
 
-    /// Returns the state that shows which dead letters were sent back.
+    /// Returns the state that shows which dead letters have been redriven.
     async fn state(&self, partition: PartitionId) -> Result<ShareState, Problem> {
         let kafka = &self.context.kafka;
         let state = kafka.share_state(self.group_id, self.topic.topic_id, partition, self.deadline).await;
@@ -392,7 +393,7 @@ impl<'a> DeadLetterQueue<'a> {
     }
 }
 
-/// Whether a dead letter was sent back.
+/// Whether a dead letter has been redriven.
 fn is_finished(state: &ShareState, offset: Offset) -> bool {
     let index = state.batches.partition_point(|batch| batch.last < offset);
     let batch = state.batches.get(index).filter(|batch| batch.first <= offset);

@@ -25,7 +25,7 @@ use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Change a job
 ///
-/// The job must wait for its time or for a worker.
+/// The job must be ready or scheduled.
 #[utoipa::path(
     patch,
     path = paths::JOB,
@@ -38,7 +38,7 @@ use crate::{context::Context, forward::CoordinatorRequest};
     request_body = PatchJobRequest,
     responses(
         (status = 200, body = JobStatus),
-        (status = 400, description = "The job does not wait", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The job is neither ready nor scheduled", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The job does not exist", body = Problem, content_type = "application/problem+json"),
     ),
 )]

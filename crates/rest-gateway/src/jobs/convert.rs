@@ -18,11 +18,11 @@ use super::problems::{check_range, invalid};
 /// The maximum number of attempts that a job can have.
 pub(super) const ATTEMPTS_MAX: u32 = 1_000;
 
-/// The times that a job can have, in ms since 1970: from 1973 to 2286. Times in seconds or
-/// microseconds are outside.
+/// The valid range of job times, in ms since 1970: from 1973 to 2286. It excludes timestamps in
+/// seconds or microseconds.
 const TIMES_MS: RangeInclusive<i64> = 100_000_000_000..=10_000_000_000_000;
 
-/// Checks the unit of a time. With a wrong one, a job would run or expire immediately, or never.
+/// Checks the unit of a time. With the wrong unit, a job would run or expire immediately, or never.
 fn check_time(field: &str, time: Option<i64>) -> Result<(), Problem> {
     match time {
         Some(ms) if !TIMES_MS.contains(&ms) => {
@@ -38,7 +38,7 @@ pub(super) fn check_id(field: &str, id: &str) -> Result<(), Problem> {
     if (1..=JOB_ID_BYTES_MAX).contains(&id.len()) && !matches!(id, "." | "..") {
         return Ok(());
     }
-    let detail = format!("`{field}` must have 1 to {JOB_ID_BYTES_MAX} bytes, and must not be `.` or `..`");
+    let detail = format!("`{field}` must be 1 to {JOB_ID_BYTES_MAX} bytes long, and must not be `.` or `..`");
     Err(invalid(field, detail))
 }
 
@@ -100,7 +100,7 @@ pub(super) fn listed_state(job_state: JobState) -> Result<state::JobState, Probl
     }
 }
 
-/// Encodes a small body. Large ones have their own request.
+/// Encodes a small body. Large bodies are fetched with a separate request.
 pub(super) fn json_body(body: &JobBody) -> Option<JsonBytes> {
     match body {
         JobBody::Inline(bytes) => JsonBytes::encode(Some(bytes), RequestedFormat::Auto).map(|(json, _)| json),
@@ -169,7 +169,7 @@ pub(super) fn queue_info(queue: state::QueueDescription, broker_id: BrokerId) ->
     }
 }
 
-/// Returns the text for a place in the list of jobs, which clients send back.
+/// Encodes a position in the list of jobs as a cursor for clients.
 pub(super) fn place_text(place: JobPlace) -> String {
     let state = match place.state {
         state::JobState::Ready => "ready",
@@ -182,8 +182,9 @@ pub(super) fn place_text(place: JobPlace) -> String {
 
 /// Parses the result of [`place_text`].
 pub(super) fn parse_place(text: &str) -> Result<JobPlace, Problem> {
-    read_place(text)
-        .ok_or_else(|| invalid("after", format!("`after` is `{text}`; use `next` of the previous page")))
+    read_place(text).ok_or_else(|| {
+        invalid("after", format!("`after` is `{text}`; use the `next` value from the previous page"))
+    })
 }
 
 fn read_place(text: &str) -> Option<JobPlace> {

@@ -53,11 +53,11 @@ const DELIVER_AT: &str = "dmq-deliver-at";
 /// The header with the delay, in ms after the timestamp of the record.
 const DELAY_MS: &str = "dmq-delay-ms";
 
-/// The header with the id of the job, with which clients find or delete it.
+/// The header with the job id, which clients use to find or delete the job.
 const ID: &str = "dmq-id";
 
-/// The maximum length of a chosen id in bytes. The queue adds a number to an id that another record
-/// has.
+/// The maximum length of a chosen id in bytes. The queue adds a number to an id that is already in
+/// use.
 const ID_BYTES_MAX: usize = JOB_ID_BYTES_MAX - 21;
 
 /// Time between two checks for new and deleted delay topics.
@@ -69,7 +69,7 @@ const RETRY_MS: i64 = 5_000;
 /// Pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Pause while the memory for jobs is full.
+/// How long to wait before retrying when the memory limit for jobs is reached.
 const MEMORY_PAUSE: Duration = Duration::from_secs(5);
 
 /// How long a read waits for new records, in ms.
@@ -88,11 +88,11 @@ const LEASE_MS: i64 = 60_000;
 /// The lease of all deliveries of a queue.
 const LEASE: JobLease = JobLease(Uuid::from_u128(1));
 
-/// Refuses the lease of deliveries in a request. With it, a client that may only read the delay
-/// topic could end jobs whose records are not written yet.
+/// Rejects a request that uses the lease id reserved for deliveries. Otherwise, a client with only
+/// read access could finish jobs whose records have not been written yet.
 pub(super) fn check_lease(lease: Uuid) -> Result<(), Problem> {
     if JobLease(lease) == LEASE {
-        return Err(problems::invalid("lease", format!("`lease` is {lease}, which only brokers use")));
+        return Err(problems::invalid("lease", format!("`lease` is {lease}, which is reserved for brokers")));
     }
     Ok(())
 }
@@ -194,7 +194,8 @@ impl Delivery {
             let Err(problem) = self.read_records(partition).await else { continue };
             let topic = &self.topic.name;
             tracing::warn!(event = "jobs.delay_topic", %topic, partition, "cannot read a delay topic: {problem}");
-            // Each attempt without memory writes the large records of a page to the log.
+            // Each attempt that fails for lack of memory still writes the page's large records to
+            // the log.
             let is_full = problem.code == ErrorCode::Overloaded;
             sleep(if is_full { MEMORY_PAUSE } else { RETRY_PAUSE }).await;
         }
@@ -311,8 +312,9 @@ impl Delivery {
         for (job, result) in jobs.iter().zip(results) {
             match result {
                 Ok(()) => written.push(job.id.clone()),
-                // The target may have the record. Its job keeps the lease and is the next one to be
-                // written, because the partition leader remembers only the latest keys.
+                // The target may already contain the record. Its job keeps the lease and is the
+                // next one to be written, because the partition leader remembers only the latest
+                // keys.
                 Err(problem) if problem.code == ErrorCode::CommitUnknown => in_doubt = Some(problem),
                 Err(problem) => {
                     let key = (is_refused(problem.code), problem.to_string());
@@ -358,7 +360,7 @@ impl Delivery {
             let part = self.context.jobs.queues.read_body(queue, stored, index).await;
             let part = part.map_err(|error| problems::unavailable(queue, error))?;
             let part =
-                part.ok_or_else(|| Problem::new(ErrorCode::UnknownJob, format!("job `{id}` is over")))?;
+                part.ok_or_else(|| Problem::new(ErrorCode::UnknownJob, format!("job `{id}` has ended")))?;
             bytes.extend_from_slice(&part);
         }
         Ok(bytes.into())
@@ -378,7 +380,7 @@ fn is_refused(code: ErrorCode) -> bool {
 }
 
 /// Returns the id for the job of a record: its header, or its position. The queue changes an id
-/// that another record has.
+/// that is already in use.
 fn job_id(record: &ReadRecord) -> String {
     let is_valid = |id: &String| id.len() <= ID_BYTES_MAX && check_id(ID, id).is_ok();
     let own = header_text(record, ID).filter(is_valid);

@@ -69,7 +69,7 @@ pub(crate) async fn post(
     let mut jobs = parse(&parts.headers, &bytes)?;
     drop(bytes);
     for job in &mut jobs {
-        // All attempts of this request must have the same ids, or it could enqueue a job twice.
+        // All attempts of this request must use the same ids, or a job could be enqueued twice.
         let id = job.id.get_or_insert_with(|| Uuid::new_v4().to_string());
         check_id("id", id)?;
     }
@@ -94,7 +94,9 @@ fn parse(headers: &HeaderMap, bytes: &[u8]) -> Result<Vec<NewJob>, Problem> {
         };
         let jobs: Vec<NewJob> = lines.take(NEW_JOBS_MAX + 1).map(parse).collect::<Result<_, _>>()?;
         if jobs.len() > NEW_JOBS_MAX {
-            return Err(malformed(format!("the body has more than {NEW_JOBS_MAX} jobs; divide it")));
+            return Err(malformed(format!(
+                "the body has more than {NEW_JOBS_MAX} jobs; split it into several requests"
+            )));
         }
         return Ok(jobs);
     }
@@ -180,7 +182,7 @@ async fn store(
 
 /// Enqueue a job with any body
 ///
-/// The body can be a file of any type with up to 64 MiB. If the job exists with the same body, the
+/// The body can be a file of any type, up to 64 MiB. If the job exists with the same body, the
 /// request has no effect.
 #[utoipa::path(
     put,
@@ -194,10 +196,10 @@ async fn store(
     ),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses(
-        (status = 200, body = JobStatus, description = "The job exists, or is over"),
+        (status = 200, body = JobStatus, description = "The job already exists or has ended"),
         (status = 201, body = JobStatus, description = "The job was enqueued"),
         (status = 404, description = "The queue does not exist", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "A job with another body has this id", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "A job with this id but a different body already exists", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "The body is too large", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The owner of the queue is not available", body = Problem, content_type = "application/problem+json"),
     ),

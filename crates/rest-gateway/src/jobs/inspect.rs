@@ -30,7 +30,7 @@ const PAGE_JOBS: usize = 100;
 
 /// List jobs
 ///
-/// In the order in which workers take them. Jobs that are over are not listed.
+/// Jobs are listed in the order in which workers take them. Jobs that have ended are omitted.
 #[utoipa::path(
     get,
     path = paths::JOBS,
@@ -74,7 +74,7 @@ pub(crate) async fn list(
     ),
     responses(
         (status = 200, body = JobInfo),
-        (status = 404, description = "The job does not exist, or was forgotten after its end", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The job does not exist, or it ended and is no longer remembered", body = Problem, content_type = "application/problem+json"),
     ),
 )]
 pub(crate) async fn describe(
@@ -96,7 +96,7 @@ pub(crate) async fn describe(
 
 /// Delete a job
 ///
-/// If a worker has the job, the response to its next acknowledgement contains the job in
+/// If a worker holds the job, the response to its next acknowledgement contains the job in
 /// `cancelled`.
 #[utoipa::path(
     delete,
@@ -108,7 +108,7 @@ pub(crate) async fn describe(
         ("id" = String, Path, description = "The id of the job"),
     ),
     responses(
-        (status = 204, description = "The job will not run any more"),
+        (status = 204, description = "The job will not run again"),
         (status = 404, description = "The job does not exist", body = Problem, content_type = "application/problem+json"),
     ),
 )]
@@ -141,7 +141,7 @@ pub(crate) async fn delete(
     ),
     responses(
         (status = 200, body = Vec<u8>, content_type = "application/octet-stream"),
-        (status = 404, description = "The job does not exist, or is over", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The job does not exist or has ended", body = Problem, content_type = "application/problem+json"),
     ),
 )]
 pub(crate) async fn body(
@@ -180,7 +180,7 @@ fn stream_body(context: Arc<Context>, queue: TopicName, stored: StoredBody) -> B
                 return Ok::<_, BoxError>(None);
             }
             let part = context.jobs.queues.read_body(queue.as_str(), &stored, index).await?;
-            let part = part.ok_or("the job is over")?;
+            let part = part.ok_or("the job has ended")?;
             Ok(Some((part, (context, queue, stored, index + 1))))
         },
     ))

@@ -62,14 +62,14 @@ impl Collector for JobMetrics {
                 ([("queue", queue.name.to_string()), ("state", state.to_owned())], count as u64)
             })
         });
-        let help = "Jobs of a queue, by state; reported by the broker with the queue";
+        let help = "Jobs in a queue, by state; reported by the broker that owns the queue";
         encode_family(&mut encoder, "dmq_jobs", help, counts)?;
         let ages = snapshot.queues.iter().map(|queue| {
             let age_ms =
                 queue.ready_since_ms.map_or(0, |since_ms| snapshot.taken_ms.saturating_sub(since_ms)).max(0);
             ([("queue", queue.name.to_string())], age_ms as f64 / 1_000.0)
         });
-        let help = "Time for which the oldest ready job of a queue has waited, or 0";
+        let help = "How long the oldest ready job in a queue has been waiting, or 0";
         encode_family(&mut encoder, "dmq_job_wait_seconds", help, ages)
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn from_jobs_error(queue: &str, error: &JobsError) -> Problem {
     Problem::new(code, format!("queue `{queue}`: {error}")).with("queue", queue)
 }
 
-/// Adds the name of a job or schedule to the problem that it does not exist. Returns other problems
+/// Adds the name of a job or schedule to a not-found problem. Returns other problems
 /// unchanged.
 pub(super) fn with_name(mut problem: Problem, queue: &str, name: &str) -> Problem {
     let kind = match problem.code {

@@ -33,7 +33,7 @@ use crate::{
 
 /// List job queues
 ///
-/// Sorted by name, without queues that the user may not see.
+/// Queues are sorted by name. Those that the user may not see are omitted.
 #[utoipa::path(
     get,
     path = paths::QUEUES,
@@ -41,7 +41,7 @@ use crate::{
     operation_id = "listQueues",
     responses(
         (status = 200, body = Vec<QueueInfo>),
-        (status = 503, description = "A broker with queues does not respond", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "A broker that owns queues does not respond", body = Problem, content_type = "application/problem+json"),
     ),
 )]
 pub(crate) async fn list(
@@ -59,7 +59,7 @@ pub(crate) async fn list(
 
 /// Returns the queues of this broker, or of all brokers.
 async fn find_queues(context: &Context, of_all_brokers: bool) -> Result<Vec<QueueInfo>, Problem> {
-    // The broker that has forwarded a request repeats it.
+    // The broker that forwarded the request retries it.
     let retry_time = if of_all_brokers { COORDINATOR_TIMEOUT } else { Duration::ZERO };
     retry_until(Instant::now() + retry_time, || request_queues(context, of_all_brokers)).await
 }
@@ -183,14 +183,15 @@ async fn check_delivery(
     let queues = find_queues(context, true).await?;
     let targets = queues.iter().filter_map(|queue| Some((queue.name.as_str(), queue.deliver_to.as_ref()?)));
     if comes_back(source, target, &targets.collect()) {
-        let detail = format!("the records of `{target}` would come back to `{source}` and never arrive");
+        let detail =
+            format!("records written to `{target}` would loop back to `{source}` and never be delivered");
         return Err(invalid("deliverTo", detail));
     }
     Ok(())
 }
 
-/// Whether delay topics would write the records of `source` to it again. `targets` has the targets
-/// of all delay topics.
+/// Whether records written to `source` would loop back to it. `targets` contains the targets of all
+/// delay topics.
 fn comes_back(source: &TopicName, target: &TopicName, targets: &BTreeMap<&str, &TopicName>) -> bool {
     let mut topic = target;
     for _ in 0..=targets.len() {

@@ -24,7 +24,7 @@ const RATE_MAX: u32 = 100_000;
 
 /// Send dead jobs back
 ///
-/// The jobs have all of their attempts again. Without `perSecond`, they are ready immediately.
+/// The jobs' attempt counts are reset. Without `perSecond`, they are ready immediately.
 #[utoipa::path(
     post,
     path = paths::REDRIVE_JOBS,

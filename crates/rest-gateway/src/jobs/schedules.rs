@@ -63,7 +63,7 @@ pub(crate) async fn list(
 
 /// Create or replace a schedule
 ///
-/// At each time, a job with the id `name@time` is enqueued.
+/// Each occurrence enqueues a job with the id `name@time`.
 #[utoipa::path(
     put,
     path = paths::SCHEDULE,
@@ -76,7 +76,7 @@ pub(crate) async fn list(
     request_body = PutScheduleRequest,
     responses(
         (status = 200, body = ScheduleInfo),
-        (status = 400, description = "The times are invalid", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The interval or cron expression is invalid", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The queue does not exist", body = Problem, content_type = "application/problem+json"),
     ),
 )]
@@ -113,7 +113,7 @@ pub(crate) async fn put(
 
 /// Delete a schedule
 ///
-/// Jobs that it has already enqueued stay.
+/// Jobs that it has already enqueued are kept.
 #[utoipa::path(
     delete,
     path = paths::SCHEDULE,

@@ -43,7 +43,7 @@ use crate::{context::Context, forward::CoordinatorRequest};
     request_body = AckJobsRequest,
     responses(
         (status = 200, body = AckJobsResponse),
-        (status = 409, description = "The lease has expired, and other workers can have the jobs", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The lease has expired, and other workers may have taken the jobs", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The owner of the queue is not available", body = Problem, content_type = "application/problem+json"),
     ),
 )]
@@ -97,7 +97,7 @@ pub(crate) async fn ack(
     params(("queue" = String, Path, description = "The queue")),
     request_body = FailJobsRequest,
     responses(
-        (status = 200, body = Vec<JobStatus>, description = "The new states of the jobs that the worker still had"),
+        (status = 200, body = Vec<JobStatus>, description = "The new states of the jobs that the worker still held"),
         (status = 503, description = "The owner of the queue is not available", body = Problem, content_type = "application/problem+json"),
     ),
 )]

@@ -30,8 +30,8 @@ use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Take jobs
 ///
-/// The jobs are leased for `leaseMs`. Acknowledge them in this time, or other workers can take
-/// them.
+/// The jobs are leased for `leaseMs`. Acknowledge them before the lease expires; otherwise, other
+/// workers can take them.
 #[utoipa::path(
     post,
     path = paths::TAKE_JOBS,
@@ -59,7 +59,7 @@ pub(crate) async fn take(
     check_range("leaseMs", request.lease_ms, LEASE_MS)?;
     request.lease.map_or(Ok(()), check_lease)?;
     let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms);
-    // All attempts have the same lease. If a response is lost, the next one has the same jobs.
+    // All attempts use the same lease. If a response is lost, the retry returns the same jobs.
     let lease = JobLease(request.lease.unwrap_or_else(Uuid::new_v4));
     let forwarded = move || {
         let max_wait_ms = clock::as_ms(deadline.saturating_duration_since(Instant::now()));
@@ -113,14 +113,15 @@ pub(super) async fn wait_for_jobs(
             () = context.records.stopping() => {}
         }
         // The reply then arrives immediately, possibly with jobs. Both requests may still wait for
-        // the owner, which must receive the first one first.
+        // the owner, which must receive them in order.
         let stop = context.jobs.queues.call(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
         return future::join(reply, stop).await.0;
     }
     reply.await
 }
 
-/// Returns jobs if the worker disconnects before the response exists. Their attempts do not count.
+/// Releases the jobs if the worker disconnects before the response is built. The attempts are not
+/// counted.
 struct ReturnGuard<'a> {
     context: &'a Context,
     queue: &'a TopicName,
@@ -128,7 +129,7 @@ struct ReturnGuard<'a> {
 }
 
 impl ReturnGuard<'_> {
-    /// Ends the guard, because the worker can get the jobs.
+    /// Disarms the guard, because the jobs can now reach the worker.
     fn disarm(mut self) {
         self.lease = None;
     }

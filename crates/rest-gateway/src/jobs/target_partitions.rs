@@ -1,5 +1,5 @@
-//! The partitions of the target of a delay topic. One that is not available must not delay the
-//! records of the others.
+//! The partitions of a delay topic's target. An unavailable partition must not delay records for
+//! the others.
 
 use std::{collections::BTreeSet, sync::Mutex, time::Duration};
 
@@ -10,7 +10,7 @@ use runtime::lock::abort_if_poisoned;
 /// How long to try to write to a partition.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 
-/// The same, after the last attempt has failed.
+/// The time limit if the previous attempt failed.
 const SHORT_TIME_LIMIT: Duration = Duration::from_millis(200);
 
 /// Remembers the partitions whose last write has failed.
@@ -33,7 +33,8 @@ impl TargetPartitions {
             Ok(partition) => {
                 failed.remove(partition);
             }
-            // The leader may have the record, and recognizes it only for a limited time.
+            // The leader may already have the record, and detects duplicates only for a limited
+            // time.
             Err(problem) if problem.code == ErrorCode::CommitUnknown => {}
             Err(problem) => failed.extend(partition_of(problem)),
         }

@@ -15,7 +15,7 @@ use crate::DeliveryState;
 pub enum AcknowledgeKind {
     /// The log has no record at this offset.
     Gap,
-    /// The record is processed.
+    /// The record was processed successfully.
     Accept,
     /// The record can be delivered again.
     Release,
@@ -57,21 +57,21 @@ pub enum AcknowledgeError {
     #[error("the acknowledged ranges are not in ascending order")]
     Order,
     /// INVALID_REQUEST (42): the record was never delivered.
-    #[error("offset {offset} was not delivered yet; the next one is {end}")]
+    #[error("offset {offset} has not been delivered yet; the next one is {end}")]
     BeyondWindow {
         /// The offset in the request.
         offset: Offset,
         /// The end of the window.
         end: Offset,
     },
-    /// INVALID_RECORD_STATE (121): another consumer may have the record.
+    /// INVALID_RECORD_STATE (121): another consumer may hold the record.
     #[error("the consumer does not hold the record at offset {0}")]
     NotHeld(Offset),
 }
 
 impl SharePartition {
     /// Applies acknowledgements, either all or none. Returns the write that stores them, or `None`
-    /// if nothing has to be stored. Answer the consumer after that write.
+    /// if nothing has to be stored. Respond to the consumer after that write.
     ///
     /// # Errors
     /// Returns [`AcknowledgeError`].

@@ -36,7 +36,7 @@ pub struct Acquisition<'a> {
     /// Whether to stop in the middle of a batch. Otherwise, a batch is acquired as a whole, unless
     /// the stored state could become too large.
     pub is_strict: bool,
-    /// The time that the consumer has to acknowledge the records.
+    /// How long the consumer has to acknowledge the records.
     pub lock_duration_ms: i64,
 }
 
@@ -47,7 +47,7 @@ pub struct AcquiredRange {
     pub first: Offset,
     /// The last offset.
     pub last: Offset,
-    /// How often the records were delivered, including this delivery.
+    /// The number of times the records were delivered, including this delivery.
     pub delivery_count: i16,
 }
 
@@ -177,7 +177,7 @@ impl SharePartition {
     }
 
     /// Adds the available records of a batch to a delivery. Returns whether the delivery is
-    /// complete, because records with another number of failed deliveries follow.
+    /// complete, because records with a different number of failed deliveries follow.
     fn select(
         &self,
         batch: &ReadBatch,
@@ -225,8 +225,8 @@ impl SharePartition {
 }
 
 /// Limits a delivery of records whose earlier deliveries have failed, so that one bad record does
-/// not archive its neighbors. From half of the delivery limit on, the delivery contains half of the
-/// records. The last one contains a single record.
+/// not archive its neighbors. Once half of the delivery limit is reached, the delivery contains
+/// half of the records. The last one contains a single record.
 ///
 /// `ranges` can belong to many batches. A limit for each batch would deliver small batches one by
 /// one, and the group could fall behind the producers.

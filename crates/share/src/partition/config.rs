@@ -27,7 +27,7 @@ impl Default for ShareConfig {
             record_lock_duration_ms: 30_000,
             record_locks_max: 2_000,
             runs_max: 4_000,
-            // A write whose result is unknown can have stored as many other ranges.
+            // A write whose result is unknown may have stored as many other ranges.
             stored_ranges_max: STATE_BATCHES_MAX / 2,
             has_dead_letters: false,
         }

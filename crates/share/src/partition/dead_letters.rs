@@ -9,17 +9,17 @@ use super::{
 };
 use crate::DeliveryState;
 
-/// A record whose dead letter is not written.
+/// A record whose dead letter has not been written yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeadRecord {
     /// Its offset.
     pub offset: Offset,
-    /// How often it was delivered.
+    /// The number of times it was delivered.
     pub delivery_count: i16,
 }
 
 impl SharePartition {
-    /// Returns the first records whose dead letters are not written, at most `max`.
+    /// Returns the first records whose dead letters are pending, at most `max`.
     pub fn dead_records(&self, max: usize) -> Vec<DeadRecord> {
         let records = self.runs.archiving().flat_map(|(first, run)| {
             let delivery_count = run.deliveries;
@@ -28,22 +28,22 @@ impl SharePartition {
         records.take(max).collect()
     }
 
-    /// Returns the number of records whose dead letters are not written.
+    /// Returns the number of records whose dead letters are pending.
     pub fn count_dead(&self) -> i64 {
         self.runs.archiving().map(|(first, run)| length(first, run.last)).sum()
     }
 
-    /// Returns the number of records that consumers hold, or whose dead letters are not written.
+    /// Returns the number of records that consumers hold, or whose dead letters are pending.
     pub fn count_in_progress(&self) -> i64 {
         self.runs.held()
     }
 
-    /// Whether a record needs a dead letter that is not written.
+    /// Whether a record's dead letter is pending.
     pub fn is_archiving(&self, offset: Offset) -> bool {
         self.archiving_offsets(OffsetRange { first: offset, last: offset }).next().is_some()
     }
 
-    /// Returns the records in a range that need a dead letter that is not written.
+    /// Returns the records in a range whose dead letters are pending.
     pub fn archiving_offsets(&self, range: OffsetRange) -> impl Iterator<Item = Offset> {
         let (first, last) = (range.first.0, range.last.0);
         let archiving = self.runs.overlapping(first, last).filter(|(_, run)| match &run.status {
@@ -54,7 +54,7 @@ impl SharePartition {
         archiving.flat_map(move |(start, run)| (start.max(first)..=run.last.min(last)).map(Offset))
     }
 
-    /// Archives a record whose dead letter is written.
+    /// Archives a record whose dead letter has been written.
     pub fn archive(&mut self, offset: Offset) {
         if offset.0 < self.start || offset.0 >= self.end {
             return;

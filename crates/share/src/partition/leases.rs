@@ -1,8 +1,8 @@
 //! Leases: readers without a session acknowledge the records of one response.
 //!
-//! The request contains the positions of the records. An acknowledgement therefore also counts
-//! after the lock has expired, and at the next leader of the partition, unless another consumer has
-//! received the record. A repeated request has no effect.
+//! The request contains the positions of the records. An acknowledgement therefore remains valid
+//! after the lock has expired or the leader has changed, unless another consumer has received the
+//! record. A repeated request has no effect.
 
 use common::Offset;
 
@@ -24,7 +24,7 @@ pub struct OffsetRange {
 /// The reply of a reader for records of its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaseReply {
-    /// The records are processed.
+    /// The records were processed successfully.
     Accept,
     /// The records cannot be processed and are not delivered again.
     Reject,
@@ -59,9 +59,9 @@ pub struct LeaseAcknowledgement {
 enum ReplyEffect {
     /// The reply decides the next state.
     Decides,
-    /// An earlier reply was the same, and is not stored yet.
+    /// An identical earlier reply has not been stored yet.
     IsDecided { is_in_flight: bool },
-    /// An earlier reply was the same, and is stored.
+    /// An identical earlier reply has been stored.
     IsStored,
     /// The reply is too late, or the partition has no room for it.
     Refused(ReplyRefusal),
@@ -118,7 +118,8 @@ impl LeaseAcknowledgement {
 }
 
 impl SharePartition {
-    /// Applies the reply of a reader to records of its lease. Answer the reader after the write.
+    /// Applies the reply of a reader to records of its lease. Respond to the reader after the
+    /// write.
     ///
     /// All records must be committed, because the window is extended to the last one: the previous
     /// leader has not stored its deliveries.

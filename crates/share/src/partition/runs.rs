@@ -25,7 +25,7 @@ impl From<&str> for Owner {
 pub(super) struct Run {
     /// The last offset, inclusive.
     pub(super) last: i64,
-    /// How often the records were delivered, including the current delivery.
+    /// The number of times the records were delivered, including the current delivery.
     pub(super) deliveries: i16,
     pub(super) status: Status,
 }
@@ -69,7 +69,7 @@ pub(super) struct Runs {
     deadlines: BTreeSet<(i64, i64)>,
     /// The first offsets of runs with a decision that is not stored.
     deciding: BTreeSet<i64>,
-    /// The first offsets of runs whose dead letters are not written.
+    /// The first offsets of runs whose dead letters are pending.
     archiving: BTreeSet<i64>,
     /// The number of records that are neither available nor finished.
     held: i64,
@@ -121,7 +121,7 @@ impl Runs {
     }
 
     /// The number of records that consumers hold, whose next state is not stored, or whose dead
-    /// letters are not written.
+    /// letters are pending.
     pub(super) fn held(&self) -> i64 {
         self.held
     }
@@ -160,7 +160,7 @@ impl Runs {
         self.deciding.iter().copied().collect()
     }
 
-    /// Returns the runs whose dead letters are not written.
+    /// Returns the runs whose dead letters are pending.
     pub(super) fn archiving(&self) -> impl Iterator<Item = (i64, &Run)> {
         self.archiving.iter().filter_map(|first| Some((*first, self.by_first.get(first)?)))
     }

@@ -10,8 +10,8 @@ use crate::{DeliveryState, StateBatch};
 
 /// The state of a partition for one share group, at the leader of the partition.
 ///
-/// All records before the start offset are finished. No record from the end offset on was delivered
-/// yet. Between them, each record is available, held by one consumer, or finished.
+/// All records before the start offset are finished. No record at or after the end offset has been
+/// delivered yet. Between them, each record is available, held by one consumer, or finished.
 #[derive(Debug)]
 pub struct SharePartition {
     pub(super) start: i64,
@@ -81,7 +81,7 @@ impl SharePartition {
     }
 
     /// Releases all records that a consumer holds, because its session has ended. The deliveries
-    /// count. Its acknowledgements that are not stored yet remain valid.
+    /// still count towards the limit. Its acknowledgements that are not stored yet remain valid.
     pub fn release_owner(&mut self, owner: &Owner, config: &ShareConfig) {
         let held = self.runs.iter().filter(|(_, run)| run.owner() == Some(owner));
         let held: Vec<(i64, i64)> = held.map(|(first, run)| (first, run.last)).collect();

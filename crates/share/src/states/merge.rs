@@ -4,7 +4,7 @@ use common::Offset;
 
 use crate::StateBatch;
 
-/// Whether batches are not empty, disjoint and in ascending order.
+/// Whether the batches are non-empty, disjoint and in ascending order.
 pub(super) fn are_ascending(batches: &[StateBatch]) -> bool {
     let mut next = Offset(0);
     batches.iter().all(|batch| {

@@ -3,8 +3,8 @@
 //! - [`store`]: the states of one partition of `__share_group_state`, and the requests to them.
 //! - [`merge`]: combines a stored state with an update.
 //!
-//! Two epochs reject outdated requests. The state epoch rises when an administrator resets the
-//! offsets. The leader epoch rises with each leader of the user's partition.
+//! Two epochs reject outdated requests. The state epoch increases when an administrator resets the
+//! offsets. The leader epoch increases with each new leader of the user's partition.
 
 mod merge;
 mod store;

@@ -30,7 +30,7 @@ impl StateKey {
     }
 }
 
-/// The partition of `__share_group_state` follows from this text.
+/// This string determines the partition of `__share_group_state`.
 impl fmt::Display for StateKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}:{}", self.group_id, self.topic_id, self.partition)
@@ -40,7 +40,7 @@ impl fmt::Display for StateKey {
 /// The stored state of a share partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareState {
-    /// Rises with each reset of the offsets.
+    /// Increases each time the offsets are reset.
     pub state_epoch: i32,
     /// The highest leader epoch that has used the state. `None`: no leader has.
     pub leader_epoch: Option<LeaderEpoch>,
@@ -127,7 +127,7 @@ pub enum StateError {
 
 /// The states of all share partitions in one partition of `__share_group_state`.
 ///
-/// Each change returns a record. The caller appends it, and answers when it is committed.
+/// Each change returns a record. The caller appends it, and responds when it is committed.
 #[derive(Debug, Default)]
 pub struct ShareStates {
     states: BTreeMap<StateKey, ShareState>,
@@ -172,7 +172,7 @@ impl ShareStates {
             }
         }
         if !self.states.contains_key(&key) && self.states.len() >= STATES_MAX {
-            return Err(StateError::Invalid("there are too many states of share groups"));
+            return Err(StateError::Invalid("there are too many share partition states"));
         }
         let state = ShareState { state_epoch: requested, leader_epoch: None, start, batches: Vec::new() };
         Ok(Some(self.store(key, state)))
@@ -235,14 +235,14 @@ impl ShareStates {
         Some(StateSummary { state_epoch, leader_epoch, start, finished: count_finished(batches) })
     }
 
-    /// Returns the states with records whose dead letters are not written.
+    /// Returns the states with records whose dead letters are pending.
     pub fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
         let is_archiving = |batch: &StateBatch| batch.state == DeliveryState::Archiving;
         let found = self.states.iter().filter(|(_, state)| state.batches.iter().any(is_archiving));
         found.filter_map(|(key, _)| Some((key.clone(), self.summary(key)?))).collect()
     }
 
-    /// Returns the topics that have states. They can be repeated.
+    /// Returns the topics that have states. The result can contain duplicates.
     pub fn topics(&self) -> impl Iterator<Item = TopicId> {
         self.states.keys().map(|key| key.topic_id)
     }
@@ -260,7 +260,7 @@ impl ShareStates {
     }
 }
 
-/// Rejects leaders that another one has replaced.
+/// Rejects a leader that has been superseded.
 fn check_leader(state: &ShareState, requested: Option<LeaderEpoch>) -> Result<(), StateError> {
     match (requested, state.leader_epoch) {
         (Some(requested), Some(current)) if requested < current => {

@@ -19,10 +19,10 @@ pub(crate) struct JobsBench {
     /// Duration of each part, in seconds
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
-    /// Number of delayed jobs that are due during this time
+    /// Number of delayed jobs that become due during the measurement
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     delayed: u64,
-    /// Kill the broker with the queue when half of the delayed jobs are due, and restart it
+    /// Kill the broker that owns the queue when half of the delayed jobs are due, and restart it
     #[arg(long, requires = "ephemeral")]
     failover: bool,
 }

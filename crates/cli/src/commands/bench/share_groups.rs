@@ -35,7 +35,7 @@ pub(crate) struct ShareGroupsBench {
     /// Records per second while the latency is measured
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
-    /// Duration of this measurement, in seconds
+    /// Duration of the latency measurement, in seconds
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
 }

@@ -34,7 +34,7 @@ pub(crate) enum DeadCommand {
         #[arg(long, default_value_t = 100)]
         limit: usize,
     },
-    /// Show a dead letter with the key, the headers and the value of its record
+    /// Show a dead letter with its record's key, headers and value
     Show {
         /// Id of the group
         group: String,
@@ -52,7 +52,7 @@ pub(crate) enum DeadCommand {
 pub(crate) struct RedriveArgs {
     /// Id of the group
     group: String,
-    /// Ids of the dead letters [default: all of the group]
+    /// Ids of the dead letters [default: all]
     #[arg(value_name = "ID")]
     ids: Vec<String>,
     /// Redrive only dead letters whose error contains this text
@@ -88,12 +88,13 @@ impl DeadCommand {
     }
 }
 
-/// Returns the position before a dead letter, at which a list that begins with it continues.
+/// Returns the cursor at which a listing starts with this dead letter.
 fn before(id: &str) -> Result<String, Failure> {
     let position = id.split_once(':').and_then(|(partition, offset)| {
         Some(format!("{partition}:{}", offset.parse::<i64>().ok()?.checked_sub(1)?))
     });
-    position.ok_or_else(|| Failure::usage(format!("`{id}` is not the id of a dead letter, such as `0:17`")))
+    position
+        .ok_or_else(|| Failure::usage(format!("`{id}` is not a valid dead letter id; an example is `0:17`")))
 }
 
 impl RedriveArgs {

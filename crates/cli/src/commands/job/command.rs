@@ -70,9 +70,9 @@ pub(crate) enum JobCommand {
         /// Id of the job
         id: String,
     },
-    /// Change the priority or the time of a job that no worker has
+    /// Change the priority or due time of a ready or scheduled job
     Change(ChangeArgs),
-    /// Delete jobs, even while workers process them
+    /// Delete jobs, including jobs that workers are processing
     #[command(visible_alias = "rm", alias = "delete")]
     Cancel {
         /// Name of the queue
@@ -83,21 +83,22 @@ pub(crate) enum JobCommand {
     },
     /// Run a command for each job: `dmq job work mail -- ./send-mail`
     ///
-    /// The body is the input of the command. The job is finished if the exit code is 0. Otherwise,
-    /// it runs again later, and its error is the last line of standard error.
+    /// The command receives the job body on standard input. If it exits with 0, the job is
+    /// finished. Otherwise, the job is retried later, and the last line of standard error is
+    /// recorded as its error.
     Work(WorkArgs),
-    /// Take jobs, to finish them with `dmq job ack` or `dmq job fail`
+    /// Lease jobs; report the result with `dmq job ack` or `dmq job fail`
     Take(TakeArgs),
-    /// Finish jobs
+    /// Acknowledge finished jobs
     Ack(AckArgs),
-    /// Report a failed attempt; the jobs run again later
+    /// Report a failed attempt; the jobs are retried later
     Fail(FailArgs),
-    /// Send dead jobs back to the workers; shows the plan unless `--execute` is given
+    /// Run dead jobs again; shows only the plan unless `--execute` is given
     #[command(visible_alias = "retry")]
     Redrive(RedriveArgs),
     /// Show a queue, change its settings, or create it with `--create`
     Queue(QueueArgs),
-    /// Delete a queue with its jobs
+    /// Delete a queue and its jobs
     DeleteQueue {
         /// Name of the queue
         queue: String,
@@ -123,19 +124,19 @@ pub(crate) enum JobCommand {
 pub(crate) struct AddArgs {
     /// Name of the queue
     queue: String,
-    /// Body; `-` means standard input
+    /// Job body; `-` reads it from standard input
     #[arg(required_unless_present = "file")]
     body: Option<String>,
-    /// Use a file of any type as the body
+    /// Read the body from this file, which can be binary
     #[arg(long, conflicts_with = "body")]
     file: Option<String>,
-    /// Id; a job with the same id is not enqueued again [default: a UUID]
+    /// Job id; a job with the same id is not enqueued twice [default: a UUID]
     #[arg(long)]
     id: Option<String>,
-    /// Priority from 0 to 9; higher ones come first
+    /// Priority from 0 to 9; higher priorities run first
     #[arg(long)]
     priority: Option<u8>,
-    /// Run the job after this time, such as 15m
+    /// Run the job after this delay, such as 15m
     #[arg(long, value_name = "TIME", value_parser = parse_age)]
     delay: Option<Duration>,
     /// Run the job at this time, such as 2026-12-01T10:00
@@ -146,17 +147,17 @@ pub(crate) struct AddArgs {
     create: bool,
 }
 
-/// Changes of a job.
+/// Changes to a job.
 #[derive(Debug, Args)]
 pub(crate) struct ChangeArgs {
     /// Name of the queue
     queue: String,
     /// Id of the job
     id: String,
-    /// Priority from 0 to 9; higher ones come first
+    /// Priority from 0 to 9; higher priorities run first
     #[arg(long, required_unless_present_any = ["delay", "at"])]
     priority: Option<u8>,
-    /// Run the job after this time, such as 15m
+    /// Run the job after this delay, such as 15m
     #[arg(long, value_name = "TIME", value_parser = parse_age)]
     delay: Option<Duration>,
     /// Run the job at this time, such as 2026-12-01T10:00
@@ -175,10 +176,10 @@ pub(crate) struct QueueArgs {
     /// Whether jobs with a higher priority always come first
     #[arg(long, value_name = "BOOL")]
     strict: Option<bool>,
-    /// Whether the queue is paused, so that workers get no jobs
+    /// Whether the queue is paused; workers receive no jobs from a paused queue
     #[arg(long, value_name = "BOOL")]
     paused: Option<bool>,
-    /// Make the topic with this name a delay topic for another topic
+    /// Make the topic with the queue's name a delay topic that delivers to this topic
     #[arg(long, value_name = "TOPIC", value_parser = parse_topic)]
     deliver_to: Option<TopicName>,
     /// Create the queue if it does not exist
@@ -199,7 +200,7 @@ pub(crate) struct ScheduleArgs {
     /// Interval, such as 15m
     #[arg(long, value_name = "TIME", value_parser = parse_age, required_unless_present = "cron")]
     every: Option<Duration>,
-    /// Times in UTC: minute, hour, day, month and weekday, such as '0 9 * * 1-5'
+    /// Cron expression in UTC (minute, hour, day, month, weekday), such as '0 9 * * 1-5'
     #[arg(long, value_name = "EXPRESSION", conflicts_with = "every")]
     cron: Option<String>,
 }
@@ -329,7 +330,7 @@ impl QueueArgs {
             deliver_to: self.deliver_to,
             ..PutQueueRequest::default()
         };
-        // A misspelled name must not create a queue. A delay topic has to exist already.
+        // A misspelled name must not create a queue. A delay topic must already exist.
         let known = if self.create || request.deliver_to.is_some() {
             None
         } else {

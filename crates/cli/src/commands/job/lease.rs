@@ -30,7 +30,7 @@ pub(crate) struct TakeArgs {
     /// Maximum time to wait for a job, up to 1m [default: do not wait]
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     wait: Option<Duration>,
-    /// Time after which other workers can take the jobs
+    /// Lease duration; other workers can take the jobs when the lease expires
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = parse_age)]
     lease: Duration,
 }
@@ -40,11 +40,11 @@ pub(crate) struct TakeArgs {
 pub(crate) struct AckArgs {
     /// Name of the queue
     queue: String,
-    /// Lease from `dmq job take`
+    /// Lease id returned by `dmq job take`
     lease: Uuid,
     /// Ids of the finished jobs [default: all jobs of the lease]
     ids: Vec<String>,
-    /// Let other workers take the other jobs of the lease now
+    /// Release the lease's remaining jobs, so that other workers can take them immediately
     #[arg(long)]
     release: bool,
 }
@@ -54,17 +54,17 @@ pub(crate) struct AckArgs {
 pub(crate) struct FailArgs {
     /// Name of the queue
     queue: String,
-    /// Lease from `dmq job take`
+    /// Lease id returned by `dmq job take`
     lease: Uuid,
     /// Ids of the failed jobs [default: all jobs of the lease]
     ids: Vec<String>,
-    /// Description of the error
+    /// Error message
     #[arg(long, value_name = "TEXT", default_value = "")]
     error: String,
-    /// Time until the next attempt [default: the back-off of the queue]
+    /// Delay before the next attempt [default: the queue's back-off]
     #[arg(long, value_name = "TIME", value_parser = parse_age, conflicts_with = "dead")]
     retry_in: Option<Duration>,
-    /// Do not run the jobs again
+    /// Mark the jobs as dead instead of retrying them
     #[arg(long)]
     dead: bool,
 }
@@ -98,7 +98,9 @@ impl AckArgs {
         if lost.is_empty() {
             return Ok(());
         }
-        Err(Failure::failed(format!("the lease had expired, and other workers can have these jobs: {lost}")))
+        Err(Failure::failed(format!(
+            "the lease had expired, so other workers may have taken these jobs: {lost}"
+        )))
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct RedriveArgs {
     /// Redrive only jobs whose last error contains this text
     #[arg(long, value_name = "TEXT")]
     error: Option<String>,
-    /// Maximum number of jobs that become ready in each second [default: all at once]
+    /// Maximum number of jobs that become ready per second [default: all at once]
     #[arg(long, value_name = "NUMBER")]
     rate: Option<u32>,
     #[command(flatten)]
@@ -34,7 +34,7 @@ pub(crate) struct RedriveArgs {
 }
 
 impl RedriveArgs {
-    /// Sends the jobs back in several requests. The rate applies to all of them together.
+    /// Redrives the jobs in several requests. The rate limit applies across all requests.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let Self { queue, ids, error, rate, execution } = self;
         let is_dry_run = execution.is_dry_run();
@@ -51,7 +51,7 @@ impl RedriveArgs {
         while !is_dry_run && redriven.more {
             request.delay_ms = rate.map(|rate| next_delay_ms(redriven.jobs.len(), rate, started.elapsed()));
             let next = call(connection, queues::redrive(&queue, &request)).await?;
-            // Workers can fail jobs again in the meantime, and this must end.
+            // Redriven jobs can fail again in the meantime, so the loop needs a bound.
             let is_repeated = next.jobs.iter().any(|id| !known.insert(id.clone()));
             redriven.jobs.extend(next.jobs);
             redriven.more = next.more;
@@ -73,7 +73,7 @@ impl RedriveArgs {
     }
 }
 
-/// Returns the delay of the next job if `sent` jobs were sent back since the start.
+/// Returns the delay of the next job, given that `sent` jobs have been redriven so far.
 fn next_delay_ms(sent: usize, rate: u32, elapsed: Duration) -> i64 {
     let due = Duration::from_secs(u64::try_from(sent).unwrap_or(u64::MAX)) / rate.max(1);
     clock::as_signed_ms(due.saturating_sub(elapsed))

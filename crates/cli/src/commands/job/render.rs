@@ -124,7 +124,7 @@ pub(super) struct AckedJobs(pub(super) AckJobsResponse);
 impl Render for AckedJobs {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "finished {}", count(self.0.acknowledged, "job"))?;
-        self.0.cancelled.iter().try_for_each(|id| writeln!(out, "{id} was deleted before"))
+        self.0.cancelled.iter().try_for_each(|id| writeln!(out, "{id} was already deleted"))
     }
 }
 
@@ -143,7 +143,7 @@ impl Render for FailedJobs {
     }
 }
 
-/// Dead jobs that were sent back, or would be.
+/// Dead jobs that were redriven, or would be in a dry run.
 #[derive(Serialize)]
 pub(super) struct RedrivenJobs(pub(super) RedriveResponse);
 

@@ -34,21 +34,21 @@ use crate::{
     output::say,
 };
 
-/// The environment variables with the id of the job and the number of the attempt.
+/// The environment variables that contain the job id and the attempt number.
 const JOB_ID: &str = "DMQ_JOB_ID";
 const JOB_ATTEMPT: &str = "DMQ_JOB_ATTEMPT";
 
 /// How long a request waits for a job.
 const TAKE_WAIT: Duration = Duration::from_secs(20);
 
-/// Pause before another attempt while no broker responds.
+/// Delay between retries while no broker responds.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// How long to read the errors of a command that has ended. Its own child processes can still use
-/// standard error.
+/// How long to keep reading standard error after the command exits. Its child processes can keep
+/// the pipe open.
 const ERRORS_WAIT: Duration = Duration::from_secs(1);
 
-/// The time between the end of a command by Ctrl-C and the signal for this process.
+/// How long to wait for this process to receive Ctrl-C after the signal has ended the command.
 const SIGNAL_WAIT: Duration = Duration::from_millis(100);
 
 /// The arguments of `dmq job work`.
@@ -56,32 +56,33 @@ const SIGNAL_WAIT: Duration = Duration::from_millis(100);
 pub(crate) struct WorkArgs {
     /// Name of the queue
     queue: String,
-    /// Time after which other workers can take a job if this process or its network fails
+    /// Lease duration; if this process or its network fails, other workers can take the job when
+    /// the lease expires
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_timeout)]
     lease: Duration,
     /// Stop when no job is ready
     #[arg(long)]
     drain: bool,
-    /// Command to run for each job, with the body as its input
+    /// Command to run for each job; it receives the body on standard input
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
 
-/// Takes one job after the other.
+/// Processes jobs one at a time.
 struct Worker<'a> {
     args: WorkArgs,
     connection: &'a ConnectionArgs,
     tasks: Tasks,
 }
 
-/// The end of a command.
+/// How a command ended.
 enum CommandEnd {
     Succeeded,
     /// The last line of standard error, or another description of the error.
     Failed(String),
     /// The user has stopped this process.
     Stopped,
-    /// The job was deleted, or another worker can have it.
+    /// The job was deleted, or its lease has expired.
     LeaseLost,
 }
 
@@ -153,7 +154,7 @@ impl Worker<'_> {
                 self.call(ack(Some(Vec::new()), true), Duration::ZERO, deadline).await.map(drop)
             }
             CommandEnd::LeaseLost => {
-                say!("job `{id}` was deleted, or another worker can have it; the command was stopped");
+                say!("job `{id}` was deleted or its lease expired; the command was stopped");
                 Ok(())
             }
         };
@@ -230,7 +231,7 @@ impl Worker<'_> {
         brokers.get_bytes(&paths::job_body(&self.args.queue, &job.id), self.args.lease).await
     }
 
-    /// Extends a lease. Ends when the worker no longer has the job.
+    /// Keeps extending a lease. Returns when the worker no longer holds the job.
     async fn keep_lease(&self, lease: Uuid, mut extensions: LeaseExtensions) {
         let request = AckJobsRequest {
             lease,
@@ -285,12 +286,12 @@ impl Worker<'_> {
     }
 }
 
-/// Whether a call can be repeated. All calls of a worker have the same result if they are.
+/// Whether a call can be retried. All calls that a worker makes are idempotent.
 fn is_temporary(failure: &Failure) -> bool {
     matches!(failure.exit, Exit::Unavailable | Exit::Unknown)
 }
 
-/// Writes the input of a command, and closes it.
+/// Writes the body to the command's standard input, and closes the pipe.
 async fn write_body(input: Option<ChildStdin>, body: &[u8]) {
     if let Some(mut input) = input {
         // A command does not have to read its input.
@@ -298,7 +299,7 @@ async fn write_body(input: Option<ChildStdin>, body: &[u8]) {
     }
 }
 
-/// Copies the errors of a command to standard error.
+/// Forwards the command's standard error to that of this process.
 async fn copy(errors: Option<ChildStderr>, last_line: &Mutex<LastLine>) {
     let Some(mut errors) = errors else { return };
     let mut buffer = vec![0; 8 << 10];
@@ -309,19 +310,19 @@ async fn copy(errors: Option<ChildStderr>, last_line: &Mutex<LastLine>) {
     }
 }
 
-/// The times of the requests that extend a lease.
+/// The schedule for extending a lease.
 #[derive(Debug, Clone, Copy)]
 struct LeaseExtensions {
     lease: Duration,
-    /// Other workers can take the job from then on.
+    /// When the lease expires.
     valid_until: Instant,
-    /// The start of the next request.
+    /// When to send the next request.
     next: Instant,
 }
 
 impl LeaseExtensions {
     /// The lease began between the request and its response. If the request was repeated, most of
-    /// the lease can be over, so the first extension counts from the request.
+    /// the lease may have elapsed, so the first extension is timed from the request.
     fn new(lease: Duration, requested_at: Instant, received_at: Instant) -> Self {
         Self { lease, valid_until: received_at + lease, next: requested_at + lease / 3 }
     }
@@ -331,8 +332,7 @@ impl LeaseExtensions {
         self.lease / 3
     }
 
-    /// Returns the time at which a request must end. The command must not run longer than the
-    /// lease.
+    /// Returns the deadline for a request. The command must not outlive the lease.
     fn attempt_end(&self, started: Instant) -> Instant {
         self.valid_until.min(started + self.interval())
     }
@@ -346,7 +346,7 @@ impl LeaseExtensions {
     }
 }
 
-/// The last line of a text that is not empty.
+/// The last non-empty line of a text.
 #[derive(Debug, Default)]
 struct LastLine {
     complete: Vec<u8>,

@@ -87,7 +87,7 @@ async fn complete_state(watch: &mut ClusterWatch) -> Result<CompleteView, Failur
     Ok(CompleteView(state))
 }
 
-/// The terminal sends each key at once and does not show it, until this value is dropped.
+/// Keeps the terminal unbuffered and without echo until this value is dropped.
 struct SingleKeys(Option<Termios>);
 
 impl SingleKeys {

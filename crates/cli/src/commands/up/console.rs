@@ -73,7 +73,7 @@ impl LocalConsole {
         Endpoint::new(HOST, self.port).url()
     }
 
-    /// Accepts browsers.
+    /// Starts accepting connections.
     pub(super) fn serve(self, tasks: &Tasks) {
         console::start(self.options, tasks);
     }

@@ -73,7 +73,7 @@ fn encode_states(group_id: String, topics: Option<Vec<SharedTopic>>) -> Result<E
     Ok((wire::ShareGroupStatePartitionMetadataKey { group_id }.to_bytes()?, value.transpose()?))
 }
 
-/// Decodes a record of this type, which must be one of share groups.
+/// Decodes a record of this type, which must be a share group record type.
 pub(super) fn decode(kind: i16, key: &Bytes, value: Option<&Bytes>) -> Result<ShareRecord, RecordError> {
     let (group_id, change) = match kind {
         wire::ShareGroupMemberMetadataKey::TYPE => {

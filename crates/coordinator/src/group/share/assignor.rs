@@ -77,10 +77,10 @@ fn keep(
     assigned
 }
 
-/// Divides a number of items as equally as possible. Some parts get one item more than others.
+/// Divides a number of items as evenly as possible. Some parts get one more item than others.
 struct Quota {
     each: usize,
-    /// The number of parts that may have one item more.
+    /// The number of parts that may have one extra item.
     larger: usize,
 }
 

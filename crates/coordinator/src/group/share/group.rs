@@ -14,7 +14,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct ShareGroup {
     pub(super) id: GroupId,
-    /// 0: no member has joined yet.
+    /// 0 if no member has joined yet.
     pub(super) epoch: i32,
     pub(super) assignment_epoch: i32,
     pub(crate) members: BTreeMap<MemberId, ShareMember>,
@@ -121,7 +121,7 @@ impl ShareGroup {
         }
     }
 
-    /// The description in the terms of classic groups, without members.
+    /// The description in the format of classic groups, without members.
     pub(crate) fn describe(&self, now: Now) -> GroupDescription {
         GroupDescription {
             group_type: GroupType::Share,

@@ -45,12 +45,12 @@ pub(crate) fn check(request: &ShareGroupHeartbeat, config: &CoordinatorConfig) -
         return reject("the rack id is empty");
     }
     if request.member_epoch == 0 && request.subscribed_topic_names.as_ref().is_none_or(Vec::is_empty) {
-        return reject("a member that joins must send the names of topics");
+        return reject("a joining member must send its subscribed topic names");
     }
     config.check_record(sizes::of_share_member(request))
 }
 
-/// The memory of a new member that sends this heartbeat.
+/// The memory that a new member sending this heartbeat would use.
 pub(crate) fn memory_of(request: &ShareGroupHeartbeat) -> usize {
     of_share_member(&describe(ShareMemberMetadata::default(), request))
 }
@@ -187,7 +187,7 @@ impl ShareGroup {
         if has_changed { BUSY_INTERVAL_MS.min(interval_ms) } else { interval_ms }
     }
 
-    /// Computes the assignments again if topics of the group have changed.
+    /// Recomputes the assignments if the group's topics have changed.
     pub(crate) fn topics_changed(&mut self, ctx: &mut Context<'_>) {
         let is_outdated = self
             .members
@@ -211,7 +211,7 @@ impl ShareGroup {
         assign(&specs.collect::<Vec<_>>())
     }
 
-    /// Raises the epoch and computes the assignments of all members.
+    /// Increments the epoch and computes the assignments of all members.
     fn reassign(&mut self, ctx: &mut Context<'_>) {
         let epoch = self.epoch.saturating_add(1);
         self.write_epoch(ctx, epoch);

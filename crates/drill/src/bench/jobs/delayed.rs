@@ -1,5 +1,5 @@
-//! Delayed jobs: how late they arrive, and whether each one arrives once. The broker with the queue
-//! can be killed in the meantime.
+//! Delayed jobs: how late they arrive, and whether each one arrives once. The broker that owns the
+//! queue can be killed in the meantime.
 
 use std::{
     net::SocketAddr,
@@ -35,7 +35,7 @@ use crate::{
     run::DEADLINE,
 };
 
-/// Number of jobs that a client can enqueue in a second, at least.
+/// A lower bound on the number of jobs that a client can enqueue per second.
 const ENQUEUED_PER_SECOND: u64 = 5_000;
 
 /// Number of new jobs in a request.
@@ -119,8 +119,8 @@ impl Arrivals {
 }
 
 impl JobsBench {
-    /// Enqueues jobs, and then takes them. With a `cluster`, kills the broker with the queue in the
-    /// middle. The clocks of the brokers must agree with that of this machine.
+    /// Enqueues jobs, and then takes them. With a `cluster`, kills the queue's owner halfway
+    /// through. The brokers' clocks must agree with this machine's.
     pub(super) async fn measure_delayed(
         &self,
         client: &MetadataClient,
@@ -172,7 +172,7 @@ impl JobsBench {
         )))
     }
 
-    /// Returns the addresses of all brokers, that of the broker with the queue first.
+    /// Returns the addresses of all brokers, starting with the queue's owner.
     async fn addresses(&self, client: &MetadataClient) -> Result<Vec<SocketAddr>, DrillError> {
         let mut addresses = vec![self.owner.address];
         for broker in client.call(&api::brokers()).await? {
@@ -183,7 +183,7 @@ impl JobsBench {
         Ok(addresses)
     }
 
-    /// Kills the broker with the queue at this time, and restarts it.
+    /// Kills the broker that owns the queue at this time, and restarts it.
     async fn fail_over(
         &self,
         client: &MetadataClient,
@@ -241,7 +241,7 @@ impl DelayedWorker {
         Ok((latenesses_us, early))
     }
 
-    /// Sends a request to one broker after the other until it succeeds. Returns `None` if the lease
+    /// Sends a request to each broker in turn until it succeeds. Returns `None` if the lease
     /// has expired.
     async fn post<T: DeserializeOwned>(&mut self, path: &str, body: &str) -> Result<Option<T>, DrillError> {
         let end = Instant::now() + DEADLINE;

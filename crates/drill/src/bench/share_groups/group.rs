@@ -30,7 +30,7 @@ pub(super) async fn start_at_earliest(client: &Cluster, group_id: &str) -> Resul
         Some(result) if result.error_code.is_none() => Ok(()),
         result => {
             let code = result.map_or_else(String::new, |result| result.error_code.to_string());
-            Err(DrillError::failed(format!("the cluster has no share groups: {code}")))
+            Err(DrillError::failed(format!("the cluster does not support share groups: {code}")))
         }
     }
 }
@@ -40,7 +40,8 @@ pub(super) async fn join(client: &Cluster, group_id: &str, topic: &str) -> Resul
     let mut member = ShareMember::join(client.clone(), group_id, [topic.to_owned()]);
     while !member.has_partitions() {
         let changed = timeout(DEADLINE, member.changed()).await;
-        let changed = changed.map_err(|_| DrillError::failed("the share group has no partitions in time"))?;
+        let changed =
+            changed.map_err(|_| DrillError::failed("the share group was not assigned partitions in time"))?;
         changed.map_err(DrillError::failed)?;
     }
     Ok(member)

@@ -35,7 +35,7 @@ use crate::{
 /// Maximum time without an acknowledged record.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A consumer without records checks in this interval whether the measurement has ended.
+/// The interval at which an idle consumer checks whether the measurement has ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Options of the benchmark.
@@ -192,8 +192,8 @@ impl<'a> ShareGroupBench<'a> {
         Ok(all)
     }
 
-    /// Creates all consumers. One that reads from several leaders is divided, so that the leaders
-    /// do not wait for each other.
+    /// Creates all consumers. A consumer that reads from several leaders is split, so that the
+    /// leaders do not wait for each other.
     async fn consumers(&self) -> Result<Vec<ShareConsumer>, DrillError> {
         let mut consumers = Vec::new();
         for consumer in 0..self.options.consumers {

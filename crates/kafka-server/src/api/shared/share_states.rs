@@ -7,10 +7,10 @@ use share::StateError;
 
 use crate::errors;
 
-/// Means that an epoch or a count is unknown.
+/// The sentinel for an unknown epoch or count.
 pub(crate) const UNKNOWN: i32 = -1;
 
-/// Means that an offset or a lag is unknown.
+/// The sentinel for an unknown offset or lag.
 pub(crate) const UNKNOWN_OFFSET: i64 = -1;
 
 /// Encodes an optional epoch.

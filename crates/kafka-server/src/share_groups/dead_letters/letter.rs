@@ -26,11 +26,11 @@ pub(super) const RECORD_BYTES: usize = 16 << 20;
 pub(super) enum BuiltLetter {
     /// The batch to write.
     Batch(Vec<u8>),
-    /// The record is larger than the reserved memory, and has this number of bytes.
+    /// The record is larger than the reserved memory. The value is its size in bytes.
     NeedsMemory(usize),
 }
 
-/// The origin of a dead letter. Its headers contain it.
+/// The origin of a dead letter, as stored in its headers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadLetterOrigin {
     /// The topic of the record.
@@ -41,7 +41,7 @@ pub struct DeadLetterOrigin {
     pub offset: Offset,
     /// The share group.
     pub group_id: String,
-    /// How often the record was delivered.
+    /// The number of times the record was delivered.
     pub delivery_count: i16,
     /// The reason.
     pub message: String,
@@ -54,7 +54,7 @@ impl DeadLetterOrigin {
     }
 
     /// Reads the headers of a dead letter. Returns `None` for other records. If a name is repeated,
-    /// the last header counts: a record can become a dead letter again.
+    /// the last header is used, because a record can become a dead letter again.
     pub fn from_headers(headers: &[(&str, &str)]) -> Option<Self> {
         let value = |name: &str| {
             let found = headers.iter().rev().find(|(known, _)| *known == name);
@@ -82,7 +82,7 @@ impl DeadLetterOrigin {
     }
 
     /// Returns the producer of the dead letter. Each producer writes only one batch, so the leader
-    /// recognizes a repeated one. After a reset, which raises the state epoch, a record can get
+    /// recognizes a duplicate. After a reset, which raises the state epoch, a record can get
     /// another dead letter.
     pub(super) fn producer(&self, topic_id: TopicId, state_epoch: i32) -> ProducerStamp {
         let hash = Fnv1a::default()

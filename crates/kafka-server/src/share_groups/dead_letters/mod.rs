@@ -4,7 +4,7 @@
 //! - [`topics`]: the topic of a group, which the broker can create.
 //! - [`letter`]: the content of a dead letter.
 //! - [`writer`]: writes the dead letters of a partition until all of them are committed.
-//! - [`recovery`]: lets the next leader continue, also if no consumer fetches.
+//! - [`recovery`]: lets the next leader continue, even if no consumer fetches.
 
 mod letter;
 mod recovery;

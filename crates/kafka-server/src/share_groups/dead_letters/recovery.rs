@@ -1,7 +1,7 @@
-//! Continues with dead letters after a failover (KAFKA-20672).
+//! Resumes writing dead letters after a failover (KAFKA-20672).
 //!
 //! The leader of a partition loads the state of a group when a consumer fetches. Without consumers,
-//! dead letters would wait. The owners of the states therefore search for them.
+//! dead letters would stay pending. The owners of the states therefore search for them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::Server;
 /// The time between two searches.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Starts to search for dead letters that wait in the states on this broker.
+/// Starts searching for pending dead letters in the states on this broker.
 pub fn start_dead_letter_recovery(tasks: &Tasks, server: &Arc<Server>) {
     let server = Arc::clone(server);
     tasks.spawn(TaskKind::Background, "share.dead_letters", move |stop| async move {
@@ -27,7 +27,7 @@ pub fn start_dead_letter_recovery(tasks: &Tasks, server: &Arc<Server>) {
 }
 
 impl Server {
-    /// Does not end.
+    /// Never returns.
     async fn recover_dead_letters(&self) {
         loop {
             sleep(SEARCH_INTERVAL).await;
@@ -37,7 +37,7 @@ impl Server {
         }
     }
 
-    /// Lets the leader of a partition load a state. Has no effect if it has the state already.
+    /// Makes the partition leader load a state. Has no effect if the state is already loaded.
     async fn resume_dead_letters(&self, key: StateKey, state: StateSummary) {
         let (Some(leader), Some(start)) = (self.leader_of_state(&key), state.start) else { return };
         if leader == self.settings.broker_id {

@@ -14,7 +14,7 @@ use tokio::{sync::Mutex, time::timeout};
 const CREATE_WAIT: Duration = Duration::from_secs(5);
 
 /// Precedes the hash in the name of a topic. Ids that contain it get a hash, too, so that no group
-/// can choose an id that has the topic of another one.
+/// can choose an id that maps to another group's topic.
 const HASH_SEPARATOR: &str = "--";
 
 /// The settings of topics that brokers create. Dead letters stay until an administrator deletes
@@ -111,7 +111,9 @@ impl DeadLetterTopics {
         let prefix = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
         let may_create = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
         if !may_create || !name.starts_with(&prefix) {
-            return Err(format!("topic `{name}` does not exist; create it, or use a name with `{prefix}`"));
+            return Err(format!(
+                "topic `{name}` does not exist; create it, or use a name that starts with `{prefix}`"
+            ));
         }
         let _creating = self.creating.lock().await;
         if let Some(topic) = self.find(name) {

@@ -1,5 +1,5 @@
 //! Writes the dead letters of a partition. A record is archived only after its dead letter is
-//! committed. The writer retries without a limit, also at the next leader.
+//! committed. The writer retries indefinitely, and the next leader continues after a failover.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -28,7 +28,7 @@ use crate::share_groups::{GroupPartition, group_partition::REJECTED};
 /// The number of dead letters that are written at the same time.
 const CONCURRENT_LETTERS: usize = 16;
 
-/// The pauses after failed writes.
+/// The back-off after failed writes.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::from_secs(10));
 
 /// How long a rejection waits for its dead letter.
@@ -72,7 +72,10 @@ impl GroupPartition {
                     let (key, pause) = (&self.key, BACK_OFF.pause(failures));
                     // The metric shows that the problem continues.
                     if failures == 1 {
-                        tracing::warn!(event = "share.dead_letters", %key, "dead letters wait: {reason}");
+                        tracing::warn!(
+                            event = "share.dead_letters", %key,
+                            "cannot write dead letters yet: {reason}",
+                        );
                     }
                     tokio::time::sleep(pause).await;
                 }
@@ -100,9 +103,9 @@ impl GroupPartition {
         results.into_iter().collect()
     }
 
-    /// Waits until the dead letters of these records are written, or until the time is over. Only
-    /// this leader knows the reasons. If it fails while a reader waits, the reader's broker repeats
-    /// the request at the next leader.
+    /// Waits until the dead letters of these records are written, or until the timeout expires.
+    /// Only this leader knows the reasons. If it fails while a reader waits, the reader's broker
+    /// repeats the request at the next leader.
     ///
     /// # Errors
     /// Returns NOT_LEADER_OR_FOLLOWER if the state ends first.
@@ -113,7 +116,7 @@ impl GroupPartition {
         let written = async {
             loop {
                 let mut written = pin!(self.letters_written.notified());
-                // No change is missed from here on.
+                // From this point on, no change can be missed.
                 written.as_mut().enable();
                 let (is_waiting, has_ended) = {
                     let state = self.lock();
@@ -209,7 +212,8 @@ impl GroupPartition {
             let (built, mut memory) = built.map_err(|busy| busy.to_string())?;
             match built.map_err(|error| format!("cannot build a dead letter: {error}"))? {
                 BuiltLetter::Batch(batch) => {
-                    // The leader can take long. Other reads need the memory for the decompression.
+                    // The leader can be slow to respond, and other reads need the memory for
+                    // decompression.
                     memory.shrink_to(batch.len());
                     break (batch, memory);
                 }
@@ -244,5 +248,5 @@ impl GroupPartition {
 }
 
 fn refused(topic: &Topic, code: ErrorCode) -> String {
-    format!("topic `{}` refuses a dead letter: {code}", topic.topic_name)
+    format!("topic `{}` refused a dead letter: {code}", topic.topic_name)
 }

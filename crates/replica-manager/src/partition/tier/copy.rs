@@ -25,7 +25,7 @@ const ROUNDS_MAX: usize = 16;
 /// The back-off after a request to the controllers gets no response.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::from_secs(5));
 
-/// How long to wait until this broker has received a published pointer, and the time between two
+/// How long to wait until this broker has received a published pointer, and the interval between
 /// checks.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(2);
 const RECEIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -55,7 +55,7 @@ pub(in crate::partition) struct TierProgress {
     /// The metadata image may be older than this pointer. No other broker can publish one in the
     /// same leader epoch.
     pointer: Option<TierPointer>,
-    /// Whether the unpublished objects of former leaders are deleted.
+    /// Whether the unpublished objects of former leaders have been deleted.
     is_clean: bool,
 }
 
@@ -175,8 +175,8 @@ impl TieredStorage {
             tracing::error!(
                 event = "tier.suspended", partition = %partition.name(), log_start = %plan.log.start,
                 log_end = %plan.log.end,
-                "the local log does not continue the records in object storage; nothing is copied or \
-                 deleted, see docs/tiered-storage.md",
+                "the local log is not contiguous with the records in object storage; nothing is \
+                 copied or deleted (see docs/tiered-storage.md)",
             );
             partition.set_copied_bytes(writer.copied_bytes().await?);
             return Ok(false);

@@ -20,8 +20,8 @@ impl Partition {
         if pointer.has_objects() && self.services.tier_reader().is_none() {
             tracing::error!(
                 event = "tier.no_storage", partition = %self.name(),
-                "this broker has no `remote.storage.url`: clients cannot read all records, and the others \
-                 stay on its disk",
+                "this broker has no `remote.storage.url`: clients cannot read records in object \
+                 storage, and records that are not yet copied stay on the local disk",
             );
         }
         if log.fence().is_some() || log.log_end() >= pointer.end && !is_replaced(log, &pointer) {
@@ -36,7 +36,8 @@ impl Partition {
         tracing::warn!(
             event = "tier.log_replaced", partition = %self.name(), log_end = %log.log_end(),
             copied_end = %pointer.end,
-            "the log of the new leader lacks copied records: it continues after them",
+            "the new leader's log is missing records that are in object storage; the log now \
+             starts after them",
         );
         if let Err(error) = log.reset(pointer.end) {
             // The log is fenced now. It is opened again later.

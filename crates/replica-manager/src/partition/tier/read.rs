@@ -77,7 +77,7 @@ impl Partition {
     /// storage. A read without records then means that there are none.
     ///
     /// # Errors
-    /// Returns [`PartitionError`], also if the object store does not respond in time.
+    /// Returns [`PartitionError`], including when the object store does not respond in time.
     pub async fn plan_loaded_read(
         self: &Arc<Self>,
         reader: Reader,
