@@ -368,18 +368,19 @@ impl ConsensusInner {
     }
 
     /// Waits until this node has caught up with everything that it may have served before its
-    /// restart. This is the case once the cluster has committed the log found at startup, and this
-    /// node has applied it.
+    /// restart. This is the case once the cluster has committed or replaced the log found at
+    /// startup, and this node has applied the committed part.
     pub(super) async fn wait_for_recovery(&self) {
         let mut metrics = self.raft.metrics();
-        let last_found = self.last_index_at_start;
         let target = loop {
+            let Some(last) = self.last_log_at_start else { break 0 };
+            let committed = metrics.borrow_and_update().cluster_committed;
+            // After an entry of a later term, no entry of the old log can be committed. The log of
+            // an idle cluster may never reach the old length again.
+            if let Some(committed) = committed
+                && (committed.index >= last.index || committed.committed_leader_id().term > last.term)
             {
-                let now = metrics.borrow_and_update();
-                let committed = now.cluster_committed.map(|id| id.index);
-                if last_found.is_none() || committed >= last_found {
-                    break last_found.unwrap_or(0);
-                }
+                break committed.index.min(last.index);
             }
             if metrics.changed().await.is_err() {
                 return;

@@ -36,7 +36,7 @@ use super::{
     senders::Senders,
     types::TypeConfig,
 };
-use crate::store::{Backend, HistoryEntry, HistoryQuery, Store};
+use crate::store::{Backend, HistoryEntry, HistoryQuery, LogPosition, Store};
 
 /// This node's membership in the quorum. Cheap to clone; all clones share one state.
 #[derive(Clone)]
@@ -71,8 +71,8 @@ pub(super) struct ConsensusInner {
     pub(super) admitted: watch::Sender<bool>,
     /// Whether this node has reapplied everything that it may have served before its restart.
     pub(super) recovered: watch::Sender<bool>,
-    /// The last index of the log at startup. openraft's metrics report an empty log at first.
-    pub(super) last_index_at_start: Option<u64>,
+    /// The last entry of the log at startup.
+    pub(super) last_log_at_start: Option<LogPosition>,
     /// The number of proposals that wait for their outcome.
     pub(super) waiting_proposals: AtomicUsize,
     /// On a follower: the time of the last message from the leader.

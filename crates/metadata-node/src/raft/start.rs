@@ -149,7 +149,7 @@ impl Consensus {
                 hint,
                 admitted: watch::Sender::new(false),
                 recovered: watch::Sender::new(false),
-                last_index_at_start: opened.last_log.or(opened.purged).map(|last| last.index),
+                last_log_at_start: opened.last_log.or(opened.purged),
                 waiting_proposals: AtomicUsize::new(0),
                 last_leader_contact: watch::Sender::new(None),
                 raft_metrics,
