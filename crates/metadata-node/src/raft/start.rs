@@ -85,6 +85,9 @@ async fn start_core(
     let started = openraft::Raft::new(id, config, peers, log, machine).await;
     let raft = started.map_err(|error| ConsensusError::Raft(error.to_string()))?;
     raft.runtime_config().elect(false);
+    // The metrics describe an empty node until the core has started, and other nodes must not take
+    // this one for new. The core publishes its metrics before it processes its first request.
+    raft.with_raft_state(|_| ()).await.map_err(|error| ConsensusError::Raft(error.to_string()))?;
     Ok(raft)
 }
 

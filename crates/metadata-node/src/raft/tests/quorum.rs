@@ -1,10 +1,11 @@
 //! Elections, writes, reads and failover.
 
+use common::{ClusterId, NodeId};
 use testkit::{Fault, FaultProxy};
 use uuid::Uuid;
 
 use super::harness::{Quorum, proposal, within};
-use crate::raft::{ProposeError, ReadError, config::Timings};
+use crate::raft::{ProposeError, ReadError, config::Timings, identity::NodeIdentity};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quorums_of_1_3_5_and_7_elect_one_leader_and_agree() {
@@ -118,6 +119,20 @@ async fn restarted_quorum_serves_reads_only_after_recovery() {
         assert_eq!(quorum.node(id).read(metadata_core::State::broker_count), 100);
         assert!(quorum.node(id).status().last_applied >= before);
     }
+}
+
+/// The test has one thread, so the Raft core runs only if the start of the node waits for it.
+#[tokio::test]
+async fn restarted_node_never_reports_an_empty_log() {
+    let mut quorum = Quorum::started(1).await;
+    quorum.write_many(5).await;
+    quorum.stop(1).await;
+    quorum.start(1).await;
+    let header = NodeIdentity::new(ClusterId("test".into()), NodeId(2), Uuid::nil()).header_to(NodeId(1));
+    let hello = quorum.node(1).hello(&header).unwrap();
+    assert!(hello.initialized && !hello.forming, "another node could form a new cluster");
+    let status = quorum.node(1).status();
+    assert!(status.last_log_index >= 5 && status.members.len() == 1, "{status:?}");
 }
 
 /// A leader whose port refuses connections is replaced long before its lease ends.
