@@ -40,8 +40,10 @@ impl Consensus {
                     return Ok(());
                 }
             }
-            // Another attempt only makes sense after the leader has changed.
-            if !matches!(timeout_at(deadline, hints.changed()).await, Ok(Ok(()))) {
+            // The leader may remain the same, for example if only one request has failed.
+            let retry_at = deadline.min(Instant::now() + inner.timings.heartbeat);
+            let is_stopped = matches!(timeout_at(retry_at, hints.changed()).await, Ok(Err(_)));
+            if is_stopped || Instant::now() >= deadline {
                 let waited_ms = clock::as_ms(started.elapsed());
                 return Err(ReadError::NotCurrent { hint: self.leader(), waited_ms });
             }

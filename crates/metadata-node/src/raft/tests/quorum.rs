@@ -1,7 +1,10 @@
 //! Elections, writes, reads and failover.
 
+use std::time::Duration;
+
 use common::{ClusterId, NodeId};
 use testkit::{Fault, FaultProxy};
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::harness::{Quorum, proposal, within};
@@ -173,11 +176,8 @@ async fn node_ends_when_its_raft_core_stops() {
     );
 }
 
-/// A broken connection proves nothing: the leader still responds, so it is not replaced.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn broken_watch_does_not_cause_an_election() {
-    let mut quorum = Quorum::new(3).await;
-    quorum.timings = Timings::new(500, (3000, 4000));
+/// Starts all founders. Returns the proxy in front of each one, in the order of their ids.
+async fn start_behind_proxies(quorum: &mut Quorum) -> Vec<FaultProxy> {
     let direct_urls: Vec<String> = quorum.founders.values().cloned().collect();
     let mut proxies = Vec::new();
     for (url, front) in direct_urls.iter().zip(quorum.founders.values_mut()) {
@@ -189,6 +189,30 @@ async fn broken_watch_does_not_cause_an_election() {
     for (id, url) in (1..).zip(&direct_urls) {
         quorum.start_at(id, url).await;
     }
+    proxies
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn linearizable_read_survives_a_failed_request_to_the_leader() {
+    let mut quorum = Quorum::new(3).await;
+    quorum.timings = Timings::new(500, (3000, 4000));
+    let proxies = start_behind_proxies(&mut quorum).await;
+    let leader = quorum.leader().await;
+    let follower = leader % 3 + 1;
+    let proxy = &proxies[usize::try_from(leader).unwrap() - 1];
+    proxy.set(NodeId(follower), Fault::Reset);
+    let mut read = Box::pin(quorum.node(follower).linearizable());
+    assert!(timeout(Duration::from_millis(200), &mut read).await.is_err(), "the leader is unreachable");
+    proxy.set(NodeId(follower), Fault::None);
+    within("the read", read).await.unwrap();
+}
+
+/// A broken connection proves nothing: the leader still responds, so it is not replaced.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn broken_watch_does_not_cause_an_election() {
+    let mut quorum = Quorum::new(3).await;
+    quorum.timings = Timings::new(500, (3000, 4000));
+    let proxies = start_behind_proxies(&mut quorum).await;
     let leader = quorum.leader().await;
     quorum.converged().await;
     let term = quorum.node(leader).leader().term;
