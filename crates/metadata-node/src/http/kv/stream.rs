@@ -26,7 +26,7 @@ use http_api::{
 use metadata_core::kv::KeyValueStore;
 use tokio::{
     sync::{OwnedSemaphorePermit, watch},
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep, timeout_at},
 };
 
 use super::{
@@ -132,6 +132,8 @@ impl KeyEvents {
 
     /// Returns the next bytes to send, and the rest of the stream unless it ends.
     async fn next(mut self) -> (Bytes, Option<Self>) {
+        // Changes of other keys must not postpone this: they make the client's position outdated.
+        let keep_alive_at = Instant::now() + KEEP_ALIVE;
         loop {
             if !self.client.permissions().are_current() {
                 let problem = Problem::new(ErrorCode::NotAuthenticated, "the password or token was deleted");
@@ -154,11 +156,11 @@ impl KeyEvents {
             let client = &self.client;
             let changed = async {
                 sleep(QUIET_PAUSE).await;
-                timeout(KEEP_ALIVE, self.revisions.changed()).await
+                timeout_at(keep_alive_at, self.revisions.changed()).await
             };
             let is_quiet = tokio::select! {
                 () = client.kv().shutdown() => return ("event: leaving\ndata: {}\n\n".into(), None),
-                changed = changed => changed.is_err(),
+                _ = changed => Instant::now() >= keep_alive_at,
                 () = client.permissions().login_end() => continue,
             };
             if let Some(position) = self.position.filter(|_| is_quiet) {

@@ -228,6 +228,24 @@ async fn a_stream_continues_without_gaps_or_sends_everything() {
 }
 
 #[tokio::test]
+async fn a_stream_sends_its_position_while_only_other_keys_change() {
+    let node = TestNode::leading().await;
+    let written = put(&node, "b", json!({"value": 1})).await.expect_status(200);
+    let since = written["revision"].as_u64().unwrap();
+    let query = format!("prefix=a/&since={since}");
+    tokio::time::pause();
+    let mut stream = Box::pin(stream_until(&node, &query, "\n\n"));
+    let text = loop {
+        if let Ok(text) = timeout(Duration::from_secs(1), &mut stream).await {
+            break text;
+        }
+        put(&node, "b", json!({"value": 1})).await.expect_status(200);
+    };
+    let position: u64 = text.strip_prefix("id: ").unwrap().trim_end().parse().unwrap();
+    assert!(position > since, "{text}");
+}
+
+#[tokio::test]
 async fn without_a_majority_plain_reads_report_their_age() {
     let mut nodes = quorum().await;
     let written = put(&nodes[0], "a", json!({"value": 1})).await.expect_status(200);
