@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use axum::Json;
+use common::Revision;
 use http_api::{
     kv::{ChangeList, ChangesQuery, KeyChangeInfo, PAGE_MAX, WAIT_MS_MAX},
     paths,
 };
-use metadata_core::kv::KeyChange;
+use metadata_core::kv::{KeyChange, RecentChanges};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::client::KvClient;
@@ -19,6 +20,10 @@ use crate::{
 /// The pause after a change that is irrelevant to a client. Thousands of clients can wait while the
 /// store changes thousands of times in a second.
 pub(super) const QUIET_PAUSE: Duration = Duration::from_millis(10);
+
+/// A page of keys or changes ends once its values reach this size, in bytes. Each client has its
+/// own copy, and the threads that serialize it also run Raft.
+pub(super) const PAGE_BYTES: usize = 1024 * 1024;
 
 /// Get recent changes
 ///
@@ -41,7 +46,7 @@ pub(crate) async fn changes(
     let catch_up = Instant::now() + client.kv().consensus().wait_max();
     match client.kv().wait_for_revision(since, catch_up).await {
         Err(StateError::UnknownRevision { newest, .. }) => {
-            let revision = common::Revision(newest);
+            let revision = Revision(newest);
             return Ok(Json(ChangeList { reset: true, changes: Vec::new(), revision }));
         }
         result => result?,
@@ -49,8 +54,7 @@ pub(crate) async fn changes(
     let mut revisions = client.kv().watch_revision();
     loop {
         let newest = *revisions.borrow_and_update();
-        let recent = client.kv().read(|kv, history| history.since(since, kv.revision(), &prefix, PAGE_MAX)).0;
-        let Some(recent) = recent else {
+        let Some(recent) = next_page(&client, since, &prefix) else {
             return Ok(Json(ChangeList { reset: true, changes: Vec::new(), revision: newest }));
         };
         let changes = visible_changes(&client, &recent.changes);
@@ -64,6 +68,21 @@ pub(crate) async fn changes(
             let _ = timeout_at(deadline, revisions.changed()).await;
         }
     }
+}
+
+/// Returns the first changes after `since`, without splitting a revision. `None`: some are missing.
+pub(super) fn next_page(client: &KvClient, since: Revision, prefix: &str) -> Option<RecentChanges> {
+    let mut page = client.kv().read(|kv, history| history.since(since, kv.revision(), prefix, PAGE_MAX)).0?;
+    let mut bytes = 0;
+    let last = page.changes.iter().find(|change| {
+        bytes += change.entry.as_ref().map_or(0, |entry| entry.value.get().len());
+        bytes >= PAGE_BYTES
+    });
+    if let Some(revision) = last.map(|change| change.revision) {
+        page.changes.retain(|change| change.revision <= revision);
+        page.revision = revision;
+    }
+    Some(page)
 }
 
 /// Describes the changes that the user may see.

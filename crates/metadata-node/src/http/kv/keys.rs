@@ -21,7 +21,7 @@ use runtime::http::JsonBody;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
-    changes::QUIET_PAUSE,
+    changes::{PAGE_BYTES, QUIET_PAUSE},
     client::{KvClient, unexpected_outcome},
 };
 use crate::{
@@ -271,9 +271,15 @@ pub(crate) async fn list(
     client.wait_for_state(required).await?;
     let (store, stale_ms) = client.kv().read(|kv, _| kv.clone());
     let page = visible_keys(&client, &store, query, limit).await;
-    let has_more = page.len() > limit;
-    let next = page.get(limit - 1).filter(|_| has_more).map(|(key, _)| key.as_str().to_owned());
-    let keys = page.iter().take(limit).map(|(key, entry)| KeyInfo::new(key, entry)).collect();
+    let (mut keys, mut bytes) = (Vec::new(), 0);
+    for (key, entry) in page.iter().take(limit) {
+        keys.push(KeyInfo::new(key, entry));
+        bytes += entry.value.get().len();
+        if bytes >= PAGE_BYTES {
+            break;
+        }
+    }
+    let next = keys.last().filter(|_| page.len() > keys.len()).map(|last| last.key.clone());
     Ok(Json(KeyList { keys, next, revision: store.revision(), stale_ms }))
 }
 

@@ -30,7 +30,7 @@ use tokio::{
 };
 
 use super::{
-    changes::{QUIET_PAUSE, visible_changes},
+    changes::{QUIET_PAUSE, next_page, visible_changes},
     client::KvClient,
 };
 use crate::{
@@ -213,11 +213,7 @@ impl KeyEvents {
 
     /// Returns the changes after `position`. If some are missing, all keys must be sent again.
     fn send_changes(&mut self, position: Revision) -> String {
-        let read = self
-            .client
-            .kv()
-            .read(|kv, history| history.since(position, kv.revision(), &self.prefix, PAGE_MAX));
-        let Some(recent) = read.0 else {
+        let Some(recent) = next_page(&self.client, position, &self.prefix) else {
             self.position = None;
             return String::new();
         };

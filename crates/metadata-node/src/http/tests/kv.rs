@@ -176,6 +176,30 @@ async fn sessions_do_not_end_while_the_controller_is_paused() {
 }
 
 #[tokio::test]
+async fn pages_with_large_values_end_early_and_omit_nothing() {
+    let node = TestNode::leading().await;
+    let value = "x".repeat(60_000);
+    for batch in 0..5 {
+        let operation = |n: u32| json!({"put": {"key": format!("{batch}/{n}"), "value": value}});
+        let operations: Vec<Value> = (0..4).map(operation).collect();
+        node.post("/api/v1/kv/batch", &json!({"do": operations})).await.expect_status(200);
+    }
+    put(&node, "last", json!({"value": 1})).await.expect_status(200);
+    let count = |items: &Value| items.as_array().unwrap().len();
+
+    let first = node.get(KEYS).await.expect_status(200);
+    assert_eq!((count(&first["keys"]), &first["next"]), (18, &json!("4/1")));
+    let second = node.get(&format!("{KEYS}?after=4/1")).await.expect_status(200);
+    assert_eq!((count(&second["keys"]), second.get("next")), (3, None));
+
+    let first = node.get("/api/v1/kv/changes?since=0").await.expect_status(200);
+    assert_eq!(count(&first["changes"]), 20, "a batch is never split");
+    let rest = format!("/api/v1/kv/changes?since={}", first["revision"]);
+    let second = node.get(&rest).await.expect_status(200);
+    assert_eq!((count(&second["changes"]), &second["changes"][0]["key"]), (1, &json!("last")));
+}
+
+#[tokio::test]
 async fn requests_wait_for_changes() {
     let node = TestNode::leading().await;
     let written = put(&node, "a", json!({"value": 1})).await.expect_status(200);
