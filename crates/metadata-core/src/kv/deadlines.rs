@@ -27,8 +27,7 @@ enum Subject {
     Key(Key),
 }
 
-/// The deadlines of all sessions and keys with a limited lifetime. Deleted ones remain until their
-/// deadline.
+/// The deadlines of all sessions and keys with a limited lifetime.
 #[derive(Debug, Default)]
 pub struct Deadlines {
     /// The deadline of each subject. Keys also have the revision that expires.
@@ -73,8 +72,18 @@ impl Deadlines {
         }
     }
 
-    /// Adds the sessions that are not tracked yet.
+    /// Adds the sessions that are not tracked yet, and removes those that have ended.
     pub fn add_sessions(&mut self, now: Duration, store: &KeyValueStore) {
+        // Sessions are sorted before keys.
+        let tracked = self.by_subject.keys().map_while(|subject| match subject {
+            Subject::Session(id) => Some(*id),
+            Subject::Key(_) => None,
+        });
+        let ended: Vec<SessionId> = tracked.filter(|id| store.session(*id).is_none()).collect();
+        for id in ended {
+            self.remove(&Subject::Session(id));
+            self.ending.remove(&id);
+        }
         for (id, session) in store.sessions() {
             if !self.by_subject.contains_key(&Subject::Session(id)) {
                 self.set_session(now, id, session.ttl_ms);
@@ -82,9 +91,17 @@ impl Deadlines {
         }
     }
 
-    /// Adds all written keys that are not tracked yet. Use this if the individual changes are not
-    /// known.
+    /// Adds all written keys that are not tracked yet, and removes deleted ones. Use this if the
+    /// individual changes are not known.
     pub fn add_keys(&mut self, now: Duration, store: &KeyValueStore) {
+        let is_deleted = |subject: &&Subject| match subject {
+            Subject::Session(_) => false,
+            Subject::Key(key) => store.get(key.as_str()).is_none(),
+        };
+        let deleted: Vec<Subject> = self.by_subject.keys().filter(is_deleted).cloned().collect();
+        for subject in &deleted {
+            self.remove(subject);
+        }
         for (key, entry) in store.with_prefix("").filter(|(_, entry)| entry.ttl_ms.is_some()) {
             let known = self.by_subject.get(&Subject::Key(key.clone()));
             if known.is_none_or(|(_, revision)| *revision != entry.revision) {

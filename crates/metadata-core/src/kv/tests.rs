@@ -248,6 +248,26 @@ fn sessions_and_keys_expire_after_their_full_time() {
 }
 
 #[test]
+fn ended_sessions_and_deleted_keys_keep_no_deadline() {
+    let mut kv = Applier::default();
+    let (now, ms) = (Duration::ZERO, Duration::from_millis);
+    for (id, ttl_ms) in [(1, 5_000), (2, 9_000)] {
+        kv.apply(KvCommand::StartSession { session: session(id), ttl_ms }).unwrap();
+    }
+    let value = JsonText::integer(1);
+    let with_ttl = KvOperation::Put { key: key("t"), value, session: None, ttl_ms: Some(7_000) };
+    kv.apply(batch(vec![], vec![with_ttl])).unwrap();
+    let mut deadlines = Deadlines::of_keys(now, &kv.store);
+    deadlines.add_sessions(now, &kv.store);
+    kv.apply(KvCommand::EndSession { session: session(1) }).unwrap();
+    deadlines.add_sessions(ms(1), &kv.store);
+    assert_eq!(deadlines.next(), Some(ms(7_000)));
+    kv.apply(batch(vec![], vec![KvOperation::Delete { key: key("t") }])).unwrap();
+    deadlines.add_keys(ms(2), &kv.store);
+    assert_eq!(deadlines.next(), Some(ms(9_000)));
+}
+
+#[test]
 fn pages_contain_all_keys_of_a_prefix_once() {
     let mut kv = Applier::default();
     let names = ["a", "a/1", "a/2", "a/2/x", "a0", "b"];
