@@ -52,13 +52,25 @@ impl Decision {
     fn has_effect(&self) -> bool {
         !self.keys.is_empty() || self.started.is_some() || !self.ended.is_empty() || self.skipped > 0
     }
+
+    /// Whether the request must be remembered. A deletion of a missing key has no effect, but a
+    /// delayed copy of it would delete a value that was written after the response.
+    fn must_be_remembered(&self) -> bool {
+        match &self.outcome {
+            _ if self.has_effect() => true,
+            KvOutcome::Done { results } | KvOutcome::Otherwise { results, .. } => {
+                results.contains(&OperationResult::Deleted(false))
+            }
+            KvOutcome::SessionStarted { .. } | KvOutcome::Ended => false,
+        }
+    }
 }
 
 impl KeyValueStore {
     /// Applies the command at Raft index `index`.
     ///
-    /// A repeated request id of the same user changes nothing if the first request had an effect.
-    /// The caller gets the stored result if the command is the same, and
+    /// A repeated request id of the same user changes nothing if the first request had an effect
+    /// or deleted a missing key. The caller gets the stored result if the command is the same, and
     /// [`KvRejection::IdempotencyKeyReused`] otherwise.
     pub fn apply(&mut self, index: Revision, proposal: &KvProposal) -> AppliedKvCommand {
         let index = self.revision_at(index.0);
@@ -83,9 +95,9 @@ impl KeyValueStore {
             }
         };
         let outcome = decision.outcome.clone();
-        let has_effect = decision.has_effect();
+        let is_remembered = decision.must_be_remembered();
         let changes = self.perform(index, decision);
-        if let Some((request_id, fingerprint)) = request.filter(|_| has_effect) {
+        if let Some((request_id, fingerprint)) = request.filter(|_| is_remembered) {
             self.requests.remember(RememberedRequest {
                 request_id,
                 principal: proposal.principal.clone(),

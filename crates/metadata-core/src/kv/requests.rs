@@ -1,8 +1,8 @@
 //! The results of applied requests, by idempotency key. See [`crate::request_table`].
 //!
-//! Only requests that changed the store are recorded. Repeating any other request does no harm. The
-//! store has its own table, because it receives more requests in a second than the metadata in an
-//! hour.
+//! Only requests that changed the store or deleted a missing key are recorded. All others are
+//! decided again: a request that waits for a lock uses the same id for each attempt. The store has
+//! its own table, because it receives more requests in a second than the metadata in an hour.
 
 use common::{PrincipalName, Revision};
 

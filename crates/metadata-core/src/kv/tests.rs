@@ -143,6 +143,18 @@ fn a_request_is_applied_once_for_each_user() {
 }
 
 #[test]
+fn a_delayed_deletion_does_not_delete_a_later_value() {
+    let mut kv = Applier::default();
+    let delete = || batch(vec![], vec![KvOperation::Delete { key: key("a") }]);
+    let first = kv.apply_as("alice", Some(1), delete()).result;
+    assert_eq!(first.result, done([OperationResult::Deleted(false)]));
+    kv.store = KeyValueStore::from_records(kv.store.records().map(Ok::<_, Infallible>)).unwrap();
+    kv.apply(batch(vec![], vec![put("a", "1")])).unwrap();
+    assert_eq!(kv.apply_as("alice", Some(1), delete()).result, first);
+    assert_eq!(kv.value("a"), Some("1"));
+}
+
+#[test]
 fn keys_end_with_their_session() {
     let mut kv = Applier::default();
     let [id, other] = [1, 2].map(session);
