@@ -5,7 +5,7 @@ use std::time::Duration;
 use common::SessionId;
 use http_api::ErrorCode;
 use runtime::clock::as_ms;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::{CallError, MetadataClient, api};
 
@@ -42,8 +42,8 @@ impl<'a> KeptSession<'a> {
     pub async fn keep(&mut self) -> Instant {
         loop {
             let deadline = self.valid_until - self.ttl / 4;
-            let remaining = deadline.saturating_duration_since(Instant::now());
-            sleep(remaining.min(self.ttl / 3)).await;
+            // The time counts from the last renewal, which can be long before this call.
+            sleep_until(self.valid_until - self.ttl * 2 / 3).await;
             let sent = Instant::now();
             let renewal = api::kv::renew_session(self.id);
             match timeout_at(deadline, self.client.call(&renewal)).await {
@@ -52,7 +52,9 @@ impl<'a> KeptSession<'a> {
                 Ok(Err(CallError::Problem(problem))) if problem.code == ErrorCode::UnknownSession => {
                     return sent;
                 }
-                Ok(Err(_)) if Instant::now() < deadline => {}
+                Ok(Err(_)) if Instant::now() < deadline => {
+                    sleep_until(deadline.min(Instant::now() + self.ttl / 10)).await;
+                }
                 Ok(Err(_)) | Err(_) => return self.valid_until,
             }
         }

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use common::ClusterId;
 use http_api::{CreateTopicRequest, ErrorCode, members::TransferLeaderRequest};
-use metadata_client::{CallError, HttpClient, HttpOptions, MetadataClient, MetadataClientOptions, api};
+use metadata_client::{
+    CallError, HttpClient, HttpOptions, KeptSession, MetadataClient, MetadataClientOptions, api,
+};
 
 use crate::support::{MockResponse, Node, closed_port, listen};
 
@@ -205,4 +207,24 @@ async fn responses_of_other_servers_are_invalid() {
     node.will_respond([MockResponse::Json("hello".into())]);
     let error = api::topic("orders").send(&HttpClient::default(), &node.url).await.unwrap_err();
     assert!(matches!(error, CallError::InvalidResponse { status: 200, .. }), "{error:?}");
+}
+
+#[tokio::test]
+async fn an_overdue_session_is_renewed_at_once() {
+    let node = Node::start().await;
+    node.set_controller(&node.url, 1, 1);
+    let ttl = Duration::from_secs(3_600);
+    let started = serde_json::json!({"session": "6f9619ff-8b86-d011-b42d-00c04fc964ff", "ttlMs": 3_600_000});
+    node.will_respond([MockResponse::Json(started)]);
+    let client = client(&[&node]);
+    let mut session = KeptSession::start(&client, ttl).await.unwrap();
+    node.wait_for_request().await;
+    tokio::time::pause();
+    tokio::time::advance(ttl / 2).await;
+    tokio::time::resume();
+    let is_renewed = tokio::select! {
+        _ = session.keep() => false,
+        () = node.wait_for_request() => true,
+    };
+    assert!(is_renewed, "the session was given up without a renewal");
 }
