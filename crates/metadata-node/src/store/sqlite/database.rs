@@ -8,6 +8,7 @@ use sqlx::{Connection as _, SqliteConnection};
 use super::{
     bulk::{self, Bulk},
     classify, sql,
+    wal_space::WalSpace,
 };
 use crate::store::{
     Backend, LogRow,
@@ -35,6 +36,7 @@ pub(in crate::store) struct SqliteDatabase {
     pub(super) owner_epoch: i64,
     /// The estimated size of the WAL after the last checkpoint.
     pub(super) wal_bytes: usize,
+    pub(super) wal_space: WalSpace,
     pub(super) schedule: CheckpointSchedule,
     /// The path of a file that is written to check for space.
     pub(super) probe: PathBuf,
@@ -181,6 +183,7 @@ impl Database for SqliteDatabase {
 
     async fn maintain(&mut self, idle: bool) -> Result<(), DatabaseError> {
         if !self.schedule.is_due(self.wal_bytes, idle) {
+            self.wal_space.reserve(self.wal_bytes).await;
             return Ok(());
         }
         self.wal_bytes = 0;

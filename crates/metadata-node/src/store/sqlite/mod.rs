@@ -4,10 +4,12 @@
 //! - `open`: checks of the file, and the lock against other processes.
 //! - `database`: the writing connection.
 //! - `bulk`: many rows per statement.
+//! - `wal_space`: extends the WAL in advance, so that commits are faster.
 
 mod bulk;
 mod database;
 mod open;
+mod wal_space;
 
 use super::database::DatabaseError;
 

@@ -17,6 +17,7 @@ use super::{
     classify,
     database::{CheckpointSchedule, SqliteDatabase},
     sql,
+    wal_space::WalSpace,
 };
 use crate::store::{
     OpenError, StoreConfig,
@@ -97,6 +98,7 @@ pub(in crate::store) async fn open(
             bulk: Bulk::default(),
             owner_epoch: node.owner_epoch,
             wal_bytes: 0,
+            wal_space: WalSpace::of(&path),
             schedule: CheckpointSchedule::new(config.node_id),
             probe: path.with_added_extension("space"),
             _lock: lock,

@@ -8,6 +8,7 @@ mod projected;
 mod reconnect;
 mod refusals;
 mod timing;
+mod wal;
 
 use std::{collections::BTreeMap, sync::Arc};
 
