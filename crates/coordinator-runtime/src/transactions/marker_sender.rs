@@ -203,33 +203,12 @@ impl MarkerSender {
     fn handle(&mut self, sent: SentMarkers) {
         let SentMarkers { broker, markers, response } = sent;
         self.queue.finish(broker);
-        let (now, mut written) = (Instant::now(), Vec::new());
         let mut codes = BTreeMap::new();
         if let Some((connection, response)) = response {
             self.connections.put_back(broker, connection);
             codes = error_codes(&response);
         }
-        for pending in markers {
-            let partition = &pending.marker.partition;
-            let key = (pending.marker.producer.id.0, partition.topic.to_string(), partition.partition);
-            match codes.get(&key).copied() {
-                Some(ErrorCode::NONE) => written.push(pending),
-                // Another broker is the coordinator.
-                Some(ErrorCode::TRANSACTION_COORDINATOR_FENCED) => self.queue.remove(&pending.marker),
-                code => {
-                    if code == Some(ErrorCode::INVALID_PRODUCER_EPOCH) {
-                        tracing::error!(
-                            event = "coordinator.marker_refused",
-                            transactional_id = %pending.marker.transactional_id,
-                            topic = %partition.topic, partition = partition.partition,
-                            "a partition refuses the marker of a transaction, which stays open there; \
-                             the marker is sent again",
-                        );
-                    }
-                    self.queue.retry(pending, now);
-                }
-            }
-        }
+        let written = retry_unwritten(&mut self.queue, markers, &codes, Instant::now());
         self.complete(written);
     }
 
@@ -268,6 +247,45 @@ impl MarkerSender {
         };
         self.events.push(allocating.boxed());
     }
+}
+
+/// Returns the markers that are written, and queues the others for a retry.
+fn retry_unwritten(
+    queue: &mut MarkerQueue,
+    markers: Vec<PendingMarker>,
+    codes: &BTreeMap<(i64, String, i32), ErrorCode>,
+    now: Instant,
+) -> Vec<PendingMarker> {
+    let mut written = Vec::new();
+    for pending in markers {
+        let partition = &pending.marker.partition;
+        let key = (pending.marker.producer.id.0, partition.topic.to_string(), partition.partition);
+        match codes.get(&key).copied() {
+            Some(ErrorCode::NONE) => {
+                written.push(pending);
+                continue;
+            }
+            // This does not prove that another broker sends the marker. If one does, the marker is
+            // dropped before a retry, as soon as this broker has the new metadata.
+            Some(ErrorCode::TRANSACTION_COORDINATOR_FENCED) => tracing::warn!(
+                event = "coordinator.marker_fenced",
+                transactional_id = %pending.marker.transactional_id,
+                topic = %partition.topic, partition = partition.partition,
+                "a partition has a marker with a higher coordinator epoch; \
+                 the marker is sent again while this broker is the coordinator",
+            ),
+            Some(ErrorCode::INVALID_PRODUCER_EPOCH) => tracing::error!(
+                event = "coordinator.marker_refused",
+                transactional_id = %pending.marker.transactional_id,
+                topic = %partition.topic, partition = partition.partition,
+                "a partition refuses the marker of a transaction, which stays open there; \
+                 the marker is sent again",
+            ),
+            _ => {}
+        }
+        queue.retry(pending, now);
+    }
+    written
 }
 
 /// Reports a result to a coordinator. Retries while the coordinator is suspended or reloading,
@@ -341,10 +359,34 @@ fn error_codes(response: &WriteTxnMarkersResponse) -> BTreeMap<(i64, String, i32
 
 #[cfg(test)]
 mod tests {
-    use common::{ClusterId, MetadataVersion, Partition, Topic, TopicName};
+    use common::{ClusterId, LeaderEpoch, MetadataVersion, Partition, Topic, TopicName};
+    use coordinator::transactions::ProducerIdentity;
     use metadata_core::Event;
 
     use super::*;
+
+    #[test]
+    fn a_marker_stays_in_the_queue_after_any_error() {
+        let marker = Marker {
+            transactional_id: "id".into(),
+            producer: ProducerIdentity { id: ProducerId(7), epoch: 1 },
+            verdict: Verdict::Commit,
+            partition: TransactionPartition { topic: TopicName::new("orders").unwrap(), partition: 0 },
+            coordinator_epoch: LeaderEpoch(3),
+            transaction_version: 2,
+            decided_timestamp_ms: 5,
+        };
+        for code in ErrorCode::all() {
+            let (mut queue, now) = (MarkerQueue::default(), Instant::now());
+            queue.add(marker.clone(), PartitionId(0));
+            queue.assign(now, |_| MarkerTarget::Leader(BrokerId(101)));
+            let (_, markers) = queue.take_request().unwrap();
+            let codes = BTreeMap::from([((7, "orders".to_owned(), 0), code)]);
+            let written = retry_unwritten(&mut queue, markers, &codes, now);
+            assert_eq!(written.len(), usize::from(code.is_none()), "{code}");
+            assert_eq!((queue.len(), queue.next_retry().is_none()), (1, code.is_none()), "{code}");
+        }
+    }
 
     /// Without a marker, a transaction in the new topic would stay open.
     #[test]

@@ -21,8 +21,8 @@
 //!
 //! Rules for markers:
 //!
-//! - Retry each marker until it is written. Only TRANSACTION_COORDINATOR_FENCED ends the retries,
-//!   because another broker is the coordinator.
+//! - Retry each marker until it is written. This includes TRANSACTION_COORDINATOR_FENCED: only
+//!   the metadata shows whether another broker is the coordinator.
 //! - Before a retry, drop the marker if [`Transactions::is_coordinator`] is false.
 //! - After a failure, the coordinator returns unfinished markers again. Ignore a marker that is
 //!   already in progress. With transaction version 0, never have two copies of a marker in flight:

@@ -67,8 +67,7 @@ impl Partition {
     /// is returned, it is already committed. This also applies to a marker that was written before.
     ///
     /// # Errors
-    /// Returns [`PartitionError`]. Send the marker again, except after
-    /// [`ProducerError::CoordinatorFenced`].
+    /// Returns [`PartitionError`]. The coordinator sends the marker again.
     pub fn write_marker(
         self: &Arc<Self>,
         marker: &TransactionMarker,
