@@ -97,8 +97,8 @@ impl Log {
     }
 
     /// Appends a marker, which ends the transaction of its producer, if one is open, and fences
-    /// earlier epochs. Returns `None` if the log already contains the marker. It may not be
-    /// replicated yet.
+    /// earlier epochs. Returns `None` if the log already contains the marker, or has a higher
+    /// epoch and no open transaction. That part of the log may not be replicated yet.
     ///
     /// # Errors
     /// Returns the same errors as [`Log::append`].
@@ -114,6 +114,11 @@ impl Log {
         // A response from the coordinator that is still in flight may be older than this marker.
         self.guards.end_transaction(marker.producer);
         match self.derived.producers.check_marker(stamp, control, marker.version) {
+            // There is nothing to end or to fence. Any client can raise the epoch with a
+            // non-transactional batch, so an error would let it block the coordinator.
+            Err(ProducerError::Fenced { .. }) if !self.is_in_transaction(marker.producer) => {
+                return Ok(Ok(None));
+            }
             Err(error) => return Ok(Err(error.into())),
             Ok(MarkerAdmission::Duplicate) => return Ok(Ok(None)),
             Ok(MarkerAdmission::Append) => {}

@@ -191,6 +191,24 @@ fn repeated_and_late_markers_do_not_end_the_next_transaction() {
     assert_eq!(log.aborted_transactions(&(Offset(0)..log.log_end())).len(), 1);
 }
 
+/// The partition belongs to a transaction, but has none of its records yet.
+#[test]
+fn a_batch_with_a_forged_epoch_does_not_block_the_marker() {
+    for version in [V1, V2] {
+        let mut log = new_log();
+        let mut builder = BatchBuilder::new(Compression::None).producer(stamp(1, 9, 0));
+        let forged: Bytes = builder.record(1_000, Some(b"key"), None).build(Offset(0)).unwrap().into();
+        assert!(log.append(&[forged], EPOCH, Origin::Client, 1_000).unwrap()[0].is_ok());
+        let commit = marker(1, 1, TransactionResult::Commit, version);
+        assert_eq!(end(&mut log, &commit), Ok(None));
+        assert_eq!(log.producers()[0].epoch, 9, "the epoch never decreases");
+        // The marker must not end a transaction of a later epoch.
+        begin(&mut log, stamp(1, 10, 0), version);
+        let fenced = ProducerError::Fenced { id: ProducerId(1), epoch: 1, current: 10 };
+        assert_eq!(end(&mut log, &commit), Err(fenced));
+    }
+}
+
 /// The leader can forget a producer earlier than its followers (KAFKA-9144).
 #[test]
 fn followers_accept_a_marker_with_a_lower_coordinator_epoch() {
