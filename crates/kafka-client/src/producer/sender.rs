@@ -74,6 +74,8 @@ struct SendPlan {
     identify: bool,
     /// Partitions to add to the transaction before their batches are sent.
     add_partitions: BTreeSet<TopicPartition>,
+    /// The number of the transaction that needs these partitions.
+    transaction_number: u64,
     refresh: bool,
     wake: Option<Instant>,
 }
@@ -137,6 +139,7 @@ impl Sender {
         // would get the old epoch, and a broker could acknowledge them as duplicates.
         if let Some(transaction) = &state.transaction {
             self.identity = Some(transaction.producer());
+            plan.transaction_number = transaction.number();
         }
         for (queue_id, leader, queue) in accumulator.queues() {
             fail_expired(&state, queue, now);
@@ -237,9 +240,10 @@ impl Sender {
             && let Some(transaction) = self.state.transaction.clone()
         {
             self.is_adding_partitions = true;
-            let partitions = plan.add_partitions.clone();
-            let adding =
-                async move { SenderEvent::AddedPartitions(transaction.add_partitions(partitions).await) };
+            let (number, partitions) = (plan.transaction_number, plan.add_partitions.clone());
+            let adding = async move {
+                SenderEvent::AddedPartitions(transaction.add_partitions(number, partitions).await)
+            };
             self.events.push(adding.boxed());
         }
         if plan.refresh {

@@ -115,11 +115,16 @@ impl TransactionCoordinator {
     }
 
     /// Adds partitions to the transaction. Required before the first record in each of them.
+    ///
+    /// `start` is called when no other request can overtake this one. If it returns `None`, nothing
+    /// is sent. Returns whether the partitions were added.
     pub(super) async fn add_partitions(
         &self,
-        producer: ProducerIdentity,
         partitions: &BTreeSet<TopicPartition>,
-    ) -> Result<(), ClusterError> {
+        start: impl FnOnce() -> Option<ProducerIdentity>,
+    ) -> Result<bool, ClusterError> {
+        let _turn = self.turn.lock().await;
+        let Some(producer) = start() else { return Ok(false) };
         let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
         for TopicPartition { topic, partition } in partitions {
             topics.entry(topic).or_default().push(partition.0);
@@ -134,7 +139,10 @@ impl TransactionCoordinator {
             v3_and_below_topics: topics.collect(),
             ..AddPartitionsToTxnRequest::default()
         };
-        self.call("AddPartitionsToTxn", &request, ADD_PARTITIONS_VERSION_MAX, added_code).await.map(drop)
+        self.link
+            .call_with_retries("AddPartitionsToTxn", &request, ADD_PARTITIONS_VERSION_MAX, added_code)
+            .await?;
+        Ok(true)
     }
 
     /// Adds the offsets of a group to the transaction.

@@ -60,6 +60,11 @@ impl CurrentTransaction {
         self.lock().producer
     }
 
+    /// The number of transactions before this one.
+    pub(in crate::producer) fn number(&self) -> u64 {
+        self.lock().number
+    }
+
     pub(super) fn protocol(&self) -> TransactionProtocol {
         self.lock().protocol
     }
@@ -84,20 +89,23 @@ impl CurrentTransaction {
         accepts
     }
 
-    /// Adds partitions to the transaction.
+    /// Adds partitions to the transaction with this [`number`](Self::number), unless it is being
+    /// aborted or has ended. The request would then open a transaction that only a timeout ends.
     pub(in crate::producer) async fn add_partitions(
         &self,
+        number: u64,
         partitions: BTreeSet<TopicPartition>,
     ) -> Result<(), ClusterError> {
-        let (number, producer) = {
+        let start = || {
             let mut state = self.lock();
-            state.is_started = true;
-            (state.number, state.producer)
+            let is_open = state.number == number && !state.is_aborting;
+            state.is_started |= is_open;
+            is_open.then_some(state.producer)
         };
-        self.coordinator.add_partitions(producer, &partitions).await?;
+        let is_added = self.coordinator.add_partitions(&partitions, start).await?;
         let mut state = self.lock();
         // The handle may have ended the transaction since the response arrived.
-        if state.number == number {
+        if is_added && state.number == number {
             state.partitions.extend(partitions);
         }
         Ok(())

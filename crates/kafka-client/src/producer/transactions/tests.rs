@@ -491,6 +491,27 @@ async fn batches_never_get_the_epoch_of_the_previous_transaction() {
     }
 }
 
+/// The sender plans the request before the abort, and starts it during or after the abort.
+#[tokio::test]
+async fn partitions_are_not_added_after_an_abort() {
+    let cluster = TestCluster::start(1, Vec::new()).await;
+    let mut producer = cluster.producer().await;
+    let transaction = Arc::clone(&producer.transaction);
+    let partitions = || BTreeSet::from([TopicPartition::new(TOPIC, PartitionId(0))]);
+    let is_open = || cluster.state.lock().unwrap().is_open;
+    producer.begin().await.unwrap();
+    let aborted = transaction.number();
+    transaction.set_aborting();
+    transaction.add_partitions(aborted, partitions()).await.unwrap();
+    assert!(!is_open(), "during the abort");
+    producer.abort().await.unwrap();
+    transaction.add_partitions(aborted, partitions()).await.unwrap();
+    assert!(!is_open(), "after the abort");
+    producer.begin().await.unwrap();
+    transaction.add_partitions(transaction.number(), partitions()).await.unwrap();
+    assert!(is_open());
+}
+
 /// The next transaction uses the new protocol as soon as a new connection reports it.
 #[tokio::test]
 async fn a_producer_follows_an_upgrade_of_the_cluster() {
