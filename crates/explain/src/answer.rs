@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::{
     ClusterObservation, Problem, ProblemKind, Severity, StopCheck,
+    observation::is_complete,
     text::{NAMES_MAX, count, names},
 };
 
@@ -46,11 +47,13 @@ pub fn answer(cluster: &ClusterObservation<'_>, problems: &[Problem], stops: &[S
             detail: "Clients can neither read nor write.".to_owned(),
         };
     }
-    Answer {
-        severity,
-        text: headline(problems),
-        detail: format!("{} {}", replicas(cluster.image), tolerance(stops)),
-    }
+    let detail = if is_complete(cluster.image) {
+        format!("{} {}", replicas(cluster.image), tolerance(stops))
+    } else {
+        "This covers only the topics that you may see, so it is unknown which brokers can be stopped."
+            .to_owned()
+    };
+    Answer { severity, text: headline(problems), detail }
 }
 
 fn headline(problems: &[Problem]) -> String {

@@ -6,7 +6,9 @@ use common::{BrokerId, Partition};
 use http_api::{BrokerInfo, ClusterImage, Readiness, TopicInfo};
 use serde::Serialize;
 
-use crate::{Answer, Problem, Severity, StopCheck, brokers, partitions, text::count};
+use crate::{
+    Answer, Problem, Severity, StopCheck, brokers, observation::is_complete, partitions, text::count,
+};
 
 /// The state of a resource. The first three fields are those of the explanation of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -62,8 +64,7 @@ impl Explanation {
         problems.extend(partitions::under_replicated(image, &image.topics, is_missing));
         let name = format!("broker {id}");
         let text = format!("{name} is ONLINE and leads {}", count(broker.leader_partitions, "partition"));
-        // A check of only some topics could allow a stop that interrupts the others.
-        let stop = stops.iter().find(|check| check.process == name).filter(|_| is_complete(image)).cloned();
+        let stop = stops.iter().find(|check| check.process == name).cloned();
         Self { stop, ..Self::new(problems, text) }
     }
 
@@ -77,9 +78,4 @@ impl Explanation {
         let healthy = problems.iter().all(|problem| problem.severity != Severity::Error);
         Self { healthy, text, next, problems, stop: None }
     }
-}
-
-/// Whether the image has all topics and settings. Users with few permissions see only a part.
-fn is_complete(image: &ClusterImage) -> bool {
-    !image.cluster_id.0.is_empty()
 }

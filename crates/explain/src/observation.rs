@@ -28,6 +28,11 @@ impl ClusterObservation<'_> {
     }
 }
 
+/// Whether the image has all topics and settings. Users with few permissions see only a part.
+pub(crate) fn is_complete(image: &ClusterImage) -> bool {
+    !image.cluster_id.0.is_empty()
+}
+
 /// A metadata node and its response.
 #[derive(Debug, Clone, Copy)]
 pub struct ObservedNode<'a> {

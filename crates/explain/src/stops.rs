@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::{
     ClusterObservation, ObservedNode,
+    observation::is_complete,
     partitions::{min_insync_of, missing_replicas},
     quorum::{controller, responds_to},
     text::{NAMES_MAX, are, count, names},
@@ -67,12 +68,13 @@ impl Examples {
     }
 }
 
-/// Checks all metadata nodes and all brokers.
+/// Checks all metadata nodes and all brokers. Brokers are omitted if the user sees only a part of
+/// the metadata, because a hidden topic may need them.
 pub fn stop_checks(cluster: &ClusterObservation<'_>) -> Vec<StopCheck> {
     let controller = controller(cluster.nodes);
     let needed = needed_brokers(cluster.image);
     let nodes = cluster.nodes.iter().filter_map(|node| check_node(cluster.nodes, controller, node));
-    let brokers = cluster.image.brokers.iter();
+    let brokers = cluster.image.brokers.iter().filter(|_| is_complete(cluster.image));
     let brokers =
         brokers.map(|broker| check_broker(broker, controller.is_some(), needed.get(&broker.broker_id)));
     nodes.chain(brokers).collect()

@@ -548,6 +548,17 @@ fn the_consequence_of_a_stop_depends_on_the_remaining_replicas() {
 }
 
 #[test]
+fn brokers_have_no_stop_check_if_topics_may_be_hidden() {
+    let cluster = TestCluster { cluster_id: "", ..TestCluster::healthy() };
+    let stops = cluster.observe(stop_checks);
+    let processes: Vec<&str> = stops.iter().map(|check| check.process.as_str()).collect();
+    assert_eq!(processes, ["metadata node 1", "metadata node 2", "metadata node 3"]);
+    assert_eq!(cluster.observe(|it| brokers_summary(it.image, &stops)).detail, "");
+    let detail = cluster.answer().detail;
+    assert!(detail.ends_with("it is unknown which brokers can be stopped."), "{detail}");
+}
+
+#[test]
 fn nothing_is_claimed_about_a_cluster_that_does_not_respond() {
     let mut cluster = TestCluster::healthy();
     cluster.cluster_id = "";
