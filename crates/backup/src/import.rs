@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common::{BackOff, LeaderEpoch, Offset, PartitionId};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::{
     ErrorCode,
     backups::{ImportQuery, ImportResponse},
@@ -12,7 +13,7 @@ use metadata_client::{CallError, api};
 use record_batch::Batch;
 use tokio::time::{Instant, sleep};
 
-use crate::cut::Controllers;
+use crate::{BackupError, copy::name_of, cut::Controllers};
 
 /// The size at which a request is sent. A single batch can be larger.
 const REQUEST_BYTES: usize = 8 << 20;
@@ -25,6 +26,9 @@ const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from
 
 /// The timeout of a request. The broker can wait 20 s for followers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The number of partitions whose leaders are polled at the same time.
+const CONCURRENT_POLLS: usize = 16;
 
 /// Consecutive batches for one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,6 +112,27 @@ impl ImportTarget {
         }
     }
 
+    /// Polls the leader until it refuses imports. It accepts produced records from then on.
+    async fn wait_until_writable(mut self) -> Result<(), BackupError> {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        let mut attempts = 0;
+        loop {
+            let reason = match self.send_once(&ImportQuery::default(), &Bytes::new()).await {
+                Ok(_) => "its leader has not received the change".to_owned(),
+                Err(CallError::Problem(problem)) if problem.code == ErrorCode::ReadOnlyTopic => return Ok(()),
+                Err(error) if is_temporary(&error) => error.to_string(),
+                Err(error) => return Err(error.into()),
+            };
+            if Instant::now() >= deadline {
+                let name = name_of(&self.topic, self.partition);
+                return Err(BackupError::Request(format!("{name} is not writable yet: {reason}")));
+            }
+            self.leader = None;
+            attempts += 1;
+            sleep(BACK_OFF.pause(attempts)).await;
+        }
+    }
+
     async fn send_once(&mut self, query: &ImportQuery, records: &Bytes) -> Result<ImportResponse, CallError> {
         let Controllers { metadata, http } = &self.controllers;
         let url = match &self.leader {
@@ -119,6 +144,22 @@ impl ImportTarget {
         self.leader = Some(url);
         Ok(response)
     }
+}
+
+/// Waits until the leaders of all partitions know that a topic is no longer read-only. Producers do
+/// not retry a write that a read-only partition has refused.
+///
+/// # Errors
+/// Returns an error if a leader does not confirm this in time.
+pub async fn wait_until_writable(
+    controllers: &Controllers,
+    topic: &str,
+    partitions: usize,
+) -> Result<(), BackupError> {
+    let targets = (0..).take(partitions).map(|id| ImportTarget::new(controllers, topic, PartitionId(id)));
+    let polls = stream::iter(targets).map(ImportTarget::wait_until_writable);
+    polls.buffer_unordered(CONCURRENT_POLLS).try_collect::<Vec<()>>().await?;
+    Ok(())
 }
 
 /// Whether the same request may succeed later. Repeated records are skipped.

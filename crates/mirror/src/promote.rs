@@ -5,7 +5,7 @@
 //! 3. Copy the committed offsets of the groups once more, and those of share groups.
 //! 4. Store the end of each partition, for a return to the source.
 //! 5. End the import: abort open transactions and forget the producers of the source.
-//! 6. Make the topics writable.
+//! 6. Make the topics writable, and wait until their leaders know this.
 //!
 //! Each step can be repeated, so an interrupted promotion continues with the same command. Before
 //! step 4, a topic can be copied again instead. Later, the next offsets belong to this cluster.
@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use backup::import::ImportTarget;
+use backup::import::{ImportTarget, wait_until_writable};
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use explain::text::count;
@@ -451,6 +451,7 @@ impl<'a> Promotion<'a> {
             let change = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
             metadata.call(&api::alter_topic(name, &change)).await?;
         }
+        wait_until_writable(controllers, name, here.partitions.len()).await?;
         store.update_topic(mirror, topic, |state| state.phase = Phase::Promoted).await?;
         Ok(())
     }

@@ -16,10 +16,14 @@ mod topic;
 
 use std::collections::BTreeMap;
 
+use common::topic_name::JOBS_TOPIC;
 use object_storage::ObjectStorage;
+use settings::topic_config::is_read_only;
 
 use self::plan::RestorePlan;
-use crate::{BackupError, BackupTask, MetadataKey, cut::Source, keys, manifest::Manifest};
+use crate::{
+    BackupError, BackupTask, MetadataKey, cut::Source, import::wait_until_writable, keys, manifest::Manifest,
+};
 
 /// Options of a restoration.
 #[derive(Debug, Default)]
@@ -97,6 +101,12 @@ pub fn restore<'a>(
             // missing records or committed offsets.
             for topic in &plan.topics {
                 topic::make_writable(controllers, topic).await?;
+            }
+            for topic in &plan.topics {
+                // Producers do not write to the topic of the job queues.
+                if !is_read_only(&topic.configs) && topic.name != JOBS_TOPIC {
+                    wait_until_writable(controllers, &topic.name, topic.partitions.len()).await?;
+                }
             }
         }
         Ok(restored)

@@ -6,6 +6,7 @@ use std::{path::Path, pin::pin, process::Stdio, time::Duration};
 use backup::{
     create::{CreateOptions, create},
     cut::{Controllers, Source},
+    import::wait_until_writable,
     manifest::{self, Manifest},
     restore::{RestoreOptions, plan::RestorePlan, restore},
     verify::verify,
@@ -21,7 +22,7 @@ use serde_json::{Value, json};
 use testkit::{Cluster, DEADLINE, Storage, cluster::node_name, eventually, wait_until};
 use tokio::{
     process::{Child, Command},
-    time::sleep,
+    time::{sleep, timeout},
 };
 
 use crate::{
@@ -267,6 +268,26 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
         let offsets = kafka(&cluster).committed_offsets(GROUP).await.unwrap();
         assert!(position(&name, 1).iter().all(|(partition, it)| offsets.get(partition) == Some(it)));
     }
+    Box::pin(check_wait_for_leaders(&source, &shell, &storage, &manifest)).await;
+}
+
+/// Checks that the last step of restorations and promotions ends only when producers can write.
+async fn check_wait_for_leaders(
+    source: &Source,
+    shell: &Shell,
+    storage: &ObjectStorage,
+    manifest: &Manifest,
+) {
+    let (topics, new_name) = (vec!["orders".to_owned()], Some("frozen".to_owned()));
+    let options = RestoreOptions { topics, new_name, read_only: true, ..RestoreOptions::default() };
+    let plan = RestorePlan::new(source, manifest, &options).await.unwrap();
+    restore(source, storage, manifest, &plan, &options, &|_| {}).await.unwrap();
+    let mut waiting = Box::pin(wait_until_writable(source.controllers.as_ref().unwrap(), "frozen", 2));
+    let early = timeout(Duration::from_millis(200), &mut waiting).await;
+    assert!(early.is_err(), "the topic is read-only: {early:?}");
+    run(shell, &["topic", "config", "frozen", "-c", "read.only=false"]).await;
+    waiting.await.unwrap();
+    produce(shell, "frozen", "new\n").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -265,12 +265,9 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
     })
     .await;
     assert!(promoted.contains("only at the source: alice"), "{promoted}");
+    // The topic accepts records as soon as the command has ended.
+    produce(&new_shell, "orders", "b\n").await;
     produce(&old_shell, "orders", "forgotten\n").await;
-    eventually("the topic accepts records", DEADLINE, async || {
-        let output = new_shell.run_with_input(&["produce", "orders"], "b\n").await;
-        if output.exit == 0 { Ok(()) } else { Err(output.stderr) }
-    })
-    .await;
     // A definition that this version cannot read does not affect other mirrors.
     run(&new_shell, &["kv", "put", "_mirrors/definitions/newer", "{}"]).await;
     for _ in 0..2 {
