@@ -74,6 +74,8 @@ pub struct PromotedTopics {
     pub unconfirmed_ends: BTreeMap<TopicPartition, Offset>,
     /// The groups that use this cluster, or have used it, and therefore keep their offsets.
     pub skipped_groups: BTreeSet<String>,
+    /// The reason why a forced promotion could not copy the committed offsets once more.
+    pub groups_error: Option<String>,
 }
 
 /// A promotion that has not begun.
@@ -309,13 +311,14 @@ impl<'a> Promotion<'a> {
         if known.is_some() {
             match self.copy_groups(&offsets).await {
                 Ok(skipped) => promoted.skipped_groups = skipped,
-                Err(_) if force => {}
+                Err(error) if force => promoted.groups_error = Some(error.to_string()),
                 Err(error) => {
                     self.cancel().await?;
                     return Err(error);
                 }
             }
         } else {
+            promoted.groups_error = Some("the source does not respond".to_owned());
             let ends = offsets.target_ends.iter();
             promoted.unconfirmed_ends =
                 ends.map(|(partition, end)| (partition.clone(), end.unwrap_or_default())).collect();

@@ -237,12 +237,16 @@ impl PromoteArgs {
             return Ok(());
         }
         let promoted = promotion.run(self.force).await.map_err(failure)?;
-        let PromotedTopics { topics, unconfirmed_ends, skipped_groups } = promoted;
+        let PromotedTopics { topics, unconfirmed_ends, skipped_groups, groups_error } = promoted;
         for (partition, end) in unconfirmed_ends {
             say!("{}-{} continues after offset {end}", partition.topic, partition.partition);
         }
         for group in skipped_groups {
             say!("group `{group}` has already used this cluster and keeps its offsets");
+        }
+        if let Some(error) = groups_error {
+            say!("warning: the last copy of the committed offsets failed: {error}");
+            say!("groups can have older offsets or none; check them before you start the consumers");
         }
         say!("promoted {}; point the clients at this cluster and start them", topics.join(", "));
         say!("to switch back, run `dmq mirror back {}`, which writes new records to the source", self.name);

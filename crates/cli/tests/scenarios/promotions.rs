@@ -201,4 +201,10 @@ async fn promotions_can_stop_after_any_step() {
         assert!(refused.exit == 1 && output.contains("FAIL  lag") && output.contains(advice), "{output}");
         assert_eq!(state(&mirror, name).await.phase, phase, "{name}");
     }
+
+    // The stored offsets of a group cannot be read, so the last copy of the groups fails.
+    run(&new_shell, &["kv", "put", "_mirrors/groups/old/target/damaged", "1"]).await;
+    let force = ["mirror", "promote", MIRROR, "--topic", "late", "--quiet", "1s", "--force"];
+    let forced = run(&new_shell, &force).await.stderr;
+    assert!(forced.contains("committed offsets failed") && forced.contains("target/damaged"), "{forced}");
 }
