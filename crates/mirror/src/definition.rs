@@ -4,11 +4,16 @@ use std::collections::BTreeMap;
 
 use backup::cut::is_internal_topic;
 use common::{Offset, PartitionId};
+use kafka_client::cluster::Metadata;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// The maximum number of missing ranges that are kept for each topic.
 const MISSING_MAX: usize = 100;
+
+/// The reason why a topic is neither copied nor promoted after its id has changed at the source.
+pub(crate) const REPLACED_TOPIC: &str =
+    "the topic was deleted and created again at the source; delete the topic here to copy the new one";
 
 /// A mirror: which topics of another cluster are copied, and where from.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +129,11 @@ pub enum Report {
 }
 
 impl MirroredTopic {
+    /// Whether the source has deleted this topic and created another one with its name.
+    pub(crate) fn is_replaced(&self, topic: &str, known: &Metadata) -> bool {
+        known.topics.get(topic).is_some_and(|found| found.id != self.source_id)
+    }
+
     /// Adds a report to the state. Returns whether the state has changed.
     pub fn apply(&mut self, report: &Report) -> bool {
         match report {

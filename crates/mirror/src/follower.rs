@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     Mirror, MirrorError,
-    definition::{MirroredTopic, PartitionFailure, Phase, Report},
+    definition::{MirroredTopic, PartitionFailure, Phase, REPLACED_TOPIC, Report},
     groups::{GroupCopier, LogEnds, positions},
     offsets::MirrorOffsets,
     partition_copy::{PartitionPlan, raise_epochs},
@@ -294,6 +294,10 @@ impl<'a> Follower<'a> {
         let name = &state.name;
         let mut leader_epoch = LeaderEpoch(0);
         if let Some(existing) = existing {
+            // The settings and the groups of the new topic must not be applied to the old records.
+            if found.id != state.source_id {
+                return Err(REPLACED_TOPIC.to_owned());
+            }
             check_topic(state, desired, existing)?;
             if let Some(change) = desired.change(existing) {
                 let changed = metadata.call(&api::alter_topic(name, &change)).await;

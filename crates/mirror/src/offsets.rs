@@ -95,6 +95,16 @@ impl MirrorOffsets {
         lags.try_fold(0_i64, |sum, lag| Some(sum.saturating_add(lag?)))
     }
 
+    /// Returns a partition of the source that ends before its copy. `names` maps source topic names
+    /// to local names.
+    pub(crate) fn shorter_source(&self, names: &BTreeMap<String, String>) -> Option<&TopicPartition> {
+        self.source_ends.iter().find_map(|(partition, end)| {
+            let here = TopicPartition::new(names.get(&partition.topic)?.clone(), partition.partition);
+            let copied = self.target_ends.get(&here).copied().flatten()?;
+            ((*end)? < copied).then_some(partition)
+        })
+    }
+
     /// Whether all partitions of a topic have the records below `source_ends`, which may be from an
     /// earlier read.
     pub(crate) fn has_records(&self, topic: &str, name: &str, source_ends: &LogEnds) -> bool {
@@ -145,6 +155,20 @@ mod tests {
         assert!(offsets.has_records("a", "b", &earlier));
         assert!(!offsets.has_records("a", "b", &offsets.source_ends));
         assert!(!offsets.has_records("a", "b", &LogEnds::new()), "the leaders did not respond");
+    }
+
+    #[test]
+    fn a_source_that_ends_before_its_copy_is_found() {
+        let partition = |topic: &str| TopicPartition::new(topic, PartitionId(0));
+        let names = [("a".to_owned(), "b".to_owned())].into();
+        for (end, is_shorter) in [(Some(6), true), (Some(7), false), (Some(8), false), (None, false)] {
+            let offsets = MirrorOffsets {
+                source_ends: [(partition("a"), end.map(Offset))].into(),
+                target_ends: [(partition("b"), Some(Offset(7)))].into(),
+                ..MirrorOffsets::default()
+            };
+            assert_eq!(offsets.shorter_source(&names).is_some(), is_shorter, "{end:?}");
+        }
     }
 
     #[test]

@@ -88,10 +88,7 @@ pub(crate) async fn locate(
     let log = target.log_end().await?;
     let end = log.log_end;
     if source.look_up(&partition.topic).await?.id != plan.source_id {
-        let advice = "delete the topic here to copy the new one";
-        return Err(CopyError::Permanent(format!(
-            "the topic was deleted and created again at the source; {advice}"
-        )));
+        return Err(CopyError::Permanent(crate::definition::REPLACED_TOPIC.to_owned()));
     }
     let start = offset(source, &partition, OffsetSpec::Earliest).await?;
     if end > Offset(0) {

@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Mirror, MirrorError,
-    definition::{MirroredTopic, Phase, matches_pattern},
+    definition::{MirroredTopic, Phase, REPLACED_TOPIC, matches_pattern},
     groups::{GroupCopier, positions},
     offsets::{MirrorOffsets, read},
     partition_copy::raise_epochs,
@@ -122,6 +122,12 @@ impl<'a> Promotion<'a> {
                 return checks;
             }
         };
+        for (topic, state) in &self.topics {
+            let is_reported = state.failures.iter().any(|failure| failure.reason == REPLACED_TOPIC);
+            if state.is_replaced(topic, &known) && !is_reported {
+                checks.push(Check::new(&format!("topic {topic}"), false, REPLACED_TOPIC.to_owned()));
+            }
+        }
         let before = self.offsets(&known).await;
         let ((), permissions) = tokio::join!(sleep(quiet), self.check_permissions());
         let (offsets, groups) = tokio::join!(self.offsets(&known), self.active_groups());
@@ -219,6 +225,13 @@ impl<'a> Promotion<'a> {
     }
 
     fn check_lag(&self, offsets: &MirrorOffsets) -> Check {
+        // Not all sources report topic ids, and an unclean election does not change the id.
+        if let Some(TopicPartition { topic, partition }) = offsets.shorter_source(&self.names) {
+            let advice = "add --force to keep the copy, or delete the topic here to copy it again";
+            let detail =
+                format!("partition {topic}-{partition} of the source ends before its copy; {advice}");
+            return Check::new("lag", false, detail);
+        }
         let mut lags = self.names.iter().map(|(topic, name)| offsets.topic_lag(topic, name));
         let partitions = count(offsets.source_ends.len(), "partition");
         match lags.try_fold(0_i64, |sum, lag| Some(sum.saturating_add(lag?))) {
@@ -234,14 +247,22 @@ impl<'a> Promotion<'a> {
                 };
                 Check::new("lag", false, format!("{} in {partitions}; {advice}", count(lag, "offset")))
             }
-            None => Check::new("lag", false, "a partition has no leader, or does not exist here".to_owned()),
+            None => {
+                let detail = "a partition has no leader, or does not exist in both clusters";
+                Check::new("lag", false, detail.to_owned())
+            }
         }
     }
 
     /// Reads the offsets. Those of this cluster are the ends of the copy after the promotion.
     async fn offsets(&self, known: &Metadata) -> MirrorOffsets {
         let Mirror { source, target, .. } = self.mirror;
-        let mut offsets = MirrorOffsets::read(&source.cluster, &target.cluster, known, &self.names).await;
+        // The first offset of a new topic with the same name would delete records of the copy, and
+        // its committed offsets would move the groups.
+        let same = self.topics.iter().filter(|(topic, state)| !state.is_replaced(topic, known));
+        let names: BTreeMap<String, String> =
+            same.map(|(topic, state)| (topic.clone(), state.name.clone())).collect();
+        let mut offsets = MirrorOffsets::read(&source.cluster, &target.cluster, known, &names).await;
         offsets.skip_deleted_records(&self.names);
         // The batches that an interrupted promotion has appended are not records of the source.
         for state in self.topics.values() {
@@ -302,10 +323,11 @@ impl<'a> Promotion<'a> {
             Some(known) => self.offsets(known).await,
             None => MirrorOffsets::read_target(&target.cluster, &self.names).await?,
         };
-        if !force && !self.check_lag(&offsets).is_met {
+        let lag = self.check_lag(&offsets);
+        if !force && !lag.is_met {
             self.cancel().await?;
-            let advice = "stop its producers and run the command again";
-            return Err(MirrorError::Request(format!("the source has received records; {advice}")));
+            let reason = "the source has changed since the checks; stop its producers";
+            return Err(MirrorError::Request(format!("{reason}. Lag: {}", lag.detail)));
         }
         let mut promoted = PromotedTopics::default();
         if known.is_some() {

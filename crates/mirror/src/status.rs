@@ -55,10 +55,13 @@ impl MirrorStatus {
     pub async fn read(mirror: &Mirror) -> Result<Self, MirrorError> {
         let Mirror { name, definition, source, target, store, .. } = mirror;
         let topics = store.topics(name).await?;
-        let names: BTreeMap<String, String> =
-            topics.iter().map(|(topic, state)| (topic.clone(), state.value.name.clone())).collect();
         let (offsets, source_error) = match source.cluster.refresh_all().await {
-            Ok(known) => (MirrorOffsets::read(&source.cluster, &target.cluster, &known, &names).await, None),
+            Ok(known) => {
+                let same = topics.iter().filter(|(topic, state)| !state.value.is_replaced(topic, &known));
+                let names: BTreeMap<String, String> =
+                    same.map(|(topic, state)| (topic.clone(), state.value.name.clone())).collect();
+                (MirrorOffsets::read(&source.cluster, &target.cluster, &known, &names).await, None)
+            }
             Err(error) => (MirrorOffsets::default(), Some(error.to_string())),
         };
         let topics = topics.into_iter().map(|(topic, state)| {

@@ -151,6 +151,31 @@ async fn copy_topics(old: &Cluster, new: &Cluster, new_shell: &Shell, names: &[&
     source.set_committed_offsets(GROUP, &all).await.unwrap();
 }
 
+/// Replaces a topic at the source with a shorter one while the mirror is stopped, and promotes it.
+async fn promote_replaced_topic(old_shell: &Shell, new_shell: &Shell, mirror: &Mirror) {
+    let (name, source) = ("replaced", &mirror.source.cluster);
+    let copied = records(new_shell, name).await;
+    run(old_shell, &["topic", "delete", name, "--purge"]).await;
+    run(old_shell, &["topic", "create", name, "-p", "2"]).await;
+    let old_id = state(mirror, name).await.source_id;
+    wait_until("the broker has the new topic", DEADLINE, async || {
+        source.refresh_all().await.unwrap().topics.get(name).is_some_and(|found| found.id != old_id)
+    })
+    .await;
+    write_first_batch(source, name, PartitionId(0)).await;
+    source.delete_records(&TopicPartition::new(name, PartitionId(0)), END).await.unwrap();
+    let topics = Box::pin(MirrorStatus::read(mirror)).await.unwrap().topics;
+    assert_eq!(topics.iter().find(|topic| topic.name == name).unwrap().lag, None);
+
+    let patterns = [name.to_owned()];
+    let promotion = Promotion::new(mirror, &patterns).await.unwrap();
+    let checks = Box::pin(promotion.check(Duration::ZERO)).await;
+    assert!(checks.iter().any(|it| !it.is_met && it.detail.contains("created again")), "{checks:?}");
+    assert!(Box::pin(promotion.run(false)).await.is_err());
+    Box::pin(Promotion::new(mirror, &patterns).await.unwrap().run(true)).await.unwrap();
+    assert_eq!(records(new_shell, name).await, copied, "the start of the new topic deletes no records");
+}
+
 /// Returns the id of a new idempotent producer.
 async fn producer_id(cluster: &Cluster) -> i64 {
     let kafka = client(cluster);
@@ -173,7 +198,7 @@ async fn promotions_can_stop_after_any_step() {
     let ids = [producer_id(&old).await, producer_id(&new).await];
     assert!(ids[0].abs_diff(ids[1]) > 1_000_000 && ids.iter().all(|id| *id < (1 << 53)), "{ids:?}");
 
-    let names: Vec<&str> = STEPS.iter().map(|(_, name)| *name).chain(["early", "late"]).collect();
+    let names: Vec<&str> = STEPS.iter().map(|(_, name)| *name).chain(["early", "late", "replaced"]).collect();
     Box::pin(copy_topics(&old, &new, &new_shell, &names)).await;
     let (target, mut expected) = (client(&new), CommittedOffsets::new());
     for (step, name) in STEPS {
@@ -201,6 +226,8 @@ async fn promotions_can_stop_after_any_step() {
         assert!(refused.exit == 1 && output.contains("FAIL  lag") && output.contains(advice), "{output}");
         assert_eq!(state(&mirror, name).await.phase, phase, "{name}");
     }
+
+    Box::pin(promote_replaced_topic(&old_shell, &new_shell, &mirror)).await;
 
     // The stored offsets of a group cannot be read, so the last copy of the groups fails.
     run(&new_shell, &["kv", "put", "_mirrors/groups/old/target/damaged", "1"]).await;
