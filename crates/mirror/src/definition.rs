@@ -87,6 +87,9 @@ pub struct MirroredTopic {
     /// corresponding position at the source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned_to: Vec<(Offset, Offset)>,
+    /// Records that this cluster had deleted before they were copied back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_returned: Vec<MissingRecords>,
     /// Records that the source had deleted before they were copied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<MissingRecords>,
@@ -132,6 +135,16 @@ impl MirroredTopic {
     /// Whether the source has deleted this topic and created another one with its name.
     pub(crate) fn is_replaced(&self, topic: &str, known: &Metadata) -> bool {
         known.topics.get(topic).is_some_and(|found| found.id != self.source_id)
+    }
+
+    /// Adds a range to [`not_returned`](Self::not_returned). If there are too many ranges, extends
+    /// the last one of the partition.
+    pub(crate) fn add_not_returned(&mut self, deleted: MissingRecords) {
+        let is_full = self.not_returned.len() >= MISSING_MAX;
+        match self.not_returned.iter_mut().rfind(|known| known.partition == deleted.partition) {
+            Some(last) if is_full || last.end >= deleted.start => last.end = last.end.max(deleted.end),
+            _ => self.not_returned.push(deleted),
+        }
     }
 
     /// Adds a report to the state. Returns whether the state has changed.

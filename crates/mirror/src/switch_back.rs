@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use common::Offset;
+use common::{Offset, PartitionId};
 use kafka_client::{
     CommittedOffset, CommittedOffsets, Consumer, ConsumerOptions, Delivery, FetchedRecords, IsolationLevel,
     NewRecord, OffsetSpec, Producer, ProducerOptions, RecordHeader, StartAt, TopicPartition,
@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     Mirror, MirrorError,
-    definition::{MirroredTopic, Phase, matches_pattern},
+    definition::{MirroredTopic, MissingRecords, Phase, matches_pattern},
     groups::GroupCopier,
     offsets::read,
     returned_records::last_equal_positions,
@@ -84,6 +84,8 @@ struct ReturnedPartition {
     known_end: Offset,
     /// The offsets at the source that other clients have written since the last process.
     foreign: Range<Offset>,
+    /// The offsets in this cluster that were deleted before they were copied back.
+    deleted: Vec<Range<Offset>>,
 }
 
 /// Copies promoted topics back to the source.
@@ -146,6 +148,15 @@ impl<'a> SwitchBack<'a> {
             [it.start..it.source_start, it.foreign.clone()].map(|range| (it.source.clone(), range))
         });
         ranges.filter(|(_, range)| !range.is_empty()).collect()
+    }
+
+    /// Returns the offsets that this cluster had deleted before they were copied back, including
+    /// those that earlier processes have found.
+    pub fn deleted(&self) -> Vec<(TopicPartition, Range<Offset>)> {
+        let partitions = self.partitions.iter();
+        let ranges = partitions
+            .flat_map(|(here, it)| it.deleted.iter().map(move |range| (here.clone(), range.clone())));
+        ranges.collect()
     }
 
     /// Copies new records and the committed offsets of the groups. `report` is called regularly.
@@ -285,20 +296,26 @@ async fn find_partitions(
             return Err(MirrorError::Request(format!("{reason}, before the promotion at offset {start}")));
         }
     }
-    let store_ends = |state: &mut MirroredTopic| {
-        if state.returned_at.is_empty() {
-            state.returned_at.clone_from(&ends);
-        }
-    };
-    let state = mirror.store.update_topic(&mirror.name, topic, store_ends).await?;
     let specs = known.partition_ids().map(|id| TopicPartition::new(state.name.clone(), id));
     let specs: Vec<_> = specs.map(|here| (here, OffsetSpec::Earliest)).collect();
     let log_starts = mirror.target.cluster.offsets(specs).await?;
+    let change = |state: &mut MirroredTopic| {
+        if state.returned_at.is_empty() {
+            state.returned_at.clone_from(&ends);
+        }
+        for (here, log_start) in &log_starts {
+            if let Some(deleted) = log_start.and_then(|start| deleted_records(state, here.partition, start)) {
+                state.add_not_returned(deleted);
+            }
+        }
+    };
+    let state = mirror.store.update_topic(&mirror.name, topic, change).await?;
     let partitions = sources.into_iter().zip(&ends).enumerate().map(|(index, (source, end))| {
         let offset = |offsets: &[Offset]| offsets.get(index).copied().unwrap_or_default();
         let (start, source_start) = (offset(&state.promoted_at), offset(&state.returned_at));
         let here = TopicPartition::new(state.name.clone(), source.partition);
         let progress = state.returned_to.get(index).copied().unwrap_or((start, source_start));
+        let deleted = state.not_returned.iter().filter(|range| range.partition == here.partition);
         let returned = ReturnedPartition {
             source,
             start,
@@ -308,6 +325,7 @@ async fn find_partitions(
             map: OffsetMap::new((start, source_start), progress),
             known_end: *end,
             foreign: *end..*end,
+            deleted: deleted.map(|range| range.start..range.end).collect(),
         };
         (here, returned)
     });
@@ -316,6 +334,19 @@ async fn find_partitions(
         partition.find_progress(mirror, here).await?;
     }
     Ok(partitions)
+}
+
+/// Returns the offsets between the stored progress and the start of the log in this cluster.
+fn deleted_records(
+    state: &MirroredTopic,
+    partition: PartitionId,
+    log_start: Offset,
+) -> Option<MissingRecords> {
+    let index = usize::try_from(partition.0).ok()?;
+    // The first offset of this cluster ends the import and has no record.
+    let first = state.promoted_at.get(index).map_or(Offset(0), |start| *start + 1);
+    let start = state.returned_to.get(index).map_or(first, |(here, _)| first.max(*here));
+    (start < log_start).then_some(MissingRecords { partition, start, end: log_start })
 }
 
 /// A record for the source.
@@ -421,6 +452,23 @@ mod tests {
         assert_eq!(offsets, [10, 11, 12, 13]);
         let translated = [5, 10, 11, 12, 13, 14, 15, 16, 99].map(|here| map.translate(Offset(here)).0);
         assert_eq!(translated, [5, 10, 10, 11, 12, 12, 13, 14, 14]);
+    }
+
+    #[test]
+    fn only_deleted_records_after_the_progress_are_missing() {
+        let mut state = MirroredTopic { promoted_at: vec![Offset(10)], ..MirroredTopic::default() };
+        let mut check = |progress: Option<i64>, log_start| {
+            state.returned_to = progress.into_iter().map(|here| (Offset(here), Offset(here))).collect();
+            if let Some(deleted) = deleted_records(&state, PartitionId(0), Offset(log_start)) {
+                state.add_not_returned(deleted);
+            }
+            state.not_returned.iter().map(|range| (range.start.0, range.end.0)).collect::<Vec<_>>()
+        };
+        assert!(check(None, 11).is_empty(), "offset 10 has ended the import");
+        assert_eq!(check(None, 13), [(11, 13)]);
+        assert_eq!(check(Some(10), 15), [(11, 15)]);
+        assert_eq!(check(Some(20), 20), [(11, 15)]);
+        assert_eq!(check(Some(20), 25), [(11, 15), (20, 25)]);
     }
 
     #[test]

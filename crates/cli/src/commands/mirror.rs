@@ -151,20 +151,7 @@ impl MirrorCommand {
             Self::Promote(args) => args.run(controllers, connection).await,
             Self::Back { name, topics, follow } => {
                 let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;
-                let back = SwitchBack::new(&mirror, &topics).await.map_err(failure)?;
-                for (TopicPartition { topic, partition }, Range { start, end }) in back.source_only() {
-                    let name = format!("{topic}-{partition}");
-                    say!("{name}: offsets {start} to {end} exist only at the source; groups skip them");
-                }
-                let mut last = ReturnedRecords::default();
-                let report = |returned: ReturnedRecords| {
-                    print_progress(&last, &returned);
-                    last = returned;
-                };
-                let returned = back.run(follow, report).await.map_err(failure)?;
-                let records = count(returned.records, "record");
-                say!("the source has all records; this command wrote {records}");
-                Ok(())
+                Box::pin(switch_back(&mirror, &topics, follow)).await
             }
             Self::Stop { name, delete } => {
                 let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;
@@ -252,6 +239,27 @@ impl PromoteArgs {
         say!("to switch back, run `dmq mirror back {}`, which writes new records to the source", self.name);
         Ok(())
     }
+}
+
+/// Writes the new records of promoted topics to the source, and lists the differences that remain.
+async fn switch_back(mirror: &Mirror, topics: &[String], follow: bool) -> Result<(), Failure> {
+    let back = SwitchBack::new(mirror, topics).await.map_err(failure)?;
+    for (TopicPartition { topic, partition }, Range { start, end }) in back.source_only() {
+        say!("{topic}-{partition}: offsets {start} to {end} exist only at the source; groups skip them");
+    }
+    let which = if back.deleted().is_empty() { "all records" } else { "all records except the deleted ones" };
+    for (TopicPartition { topic, partition }, Range { start, end }) in back.deleted() {
+        let name = format!("{topic}-{partition}");
+        say!("warning: {name}: offsets {start} to {end} were deleted here before they were copied back");
+    }
+    let mut last = ReturnedRecords::default();
+    let report = |returned: ReturnedRecords| {
+        print_progress(&last, &returned);
+        last = returned;
+    };
+    let returned = back.run(follow, report).await.map_err(failure)?;
+    say!("the source has {which}; this command wrote {}", count(returned.records, "record"));
+    Ok(())
 }
 
 /// Copies the ACLs and quotas that this cluster lacks, unless the mirror leaves them out.

@@ -282,6 +282,13 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
     assert_eq!(run(&old_shell, &["consume", "orders"]).await.stdout, "a\nforgotten\nb\nc\nlate\nd\ne\n");
     assert!(back.stderr.contains("offsets 4 to 5 exist only at the source"), "{}", back.stderr);
+
+    // Two records are deleted before they are copied back.
+    produce(&new_shell, "orders", "f\ng\nh\n").await;
+    kafka(&new).delete_records(&TopicPartition::new("orders", PartitionId(0)), Offset(8)).await.unwrap();
+    let back = run(&new_shell, &["mirror", "back", "old"]).await;
+    assert!(back.stderr.contains("offsets 6 to 8 were deleted here"), "{}", back.stderr);
+    assert!(run(&old_shell, &["consume", "orders"]).await.stdout.ends_with("d\ne\nh\n"));
 }
 
 /// Commits an offset of a group at the source, and waits until the mirror has copied it.
