@@ -16,7 +16,7 @@ use crate::{
     BackupError, MetadataKey,
     cut::Controllers,
     manifest::{BACKUPS, Manifest, StoredFile, StoredKeys},
-    restore::{RestoreOptions, RestoredBackup},
+    restore::{RestoreOptions, RestoredBackup, marks::RESTORE_KEYS},
 };
 
 /// An upper bound on the revisions that a quorum commits per millisecond.
@@ -29,7 +29,8 @@ const REVISION_MARGIN: u64 = 12 * 3_600_000 * REVISIONS_PER_MS;
 const CONCURRENT_BATCHES: usize = 8;
 
 /// Writes the keys of a backup. Sessions end with their cluster, and so do their keys, such as
-/// locks. A mirror cannot resume on restored topics, so mirror state is omitted as well.
+/// locks. A mirror cannot resume on restored topics, so mirror state is omitted as well, like
+/// the marks of unfinished restorations.
 pub(crate) async fn write(
     storage: &ObjectStorage,
     id: &str,
@@ -40,7 +41,8 @@ pub(crate) async fn write(
     if revision == Revision(0) {
         return Ok(None);
     }
-    keys.retain(|info| info.session.is_none() && !info.key.starts_with(MIRROR_KEYS));
+    let is_local = |name: &str| name.starts_with(MIRROR_KEYS) || name.starts_with(RESTORE_KEYS);
+    keys.retain(|info| info.session.is_none() && !is_local(&info.key));
     let file = StoredFile::write(storage, format!("{BACKUPS}/{id}/keys.ndjson.zst"), &keys, key).await?;
     Ok(Some(StoredKeys { revision, count: keys.len(), file }))
 }

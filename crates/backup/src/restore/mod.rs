@@ -2,6 +2,7 @@
 //!
 //! - [`plan`]: finds conflicts before the first write.
 //! - `topic`: creates a read-only topic and imports its records.
+//! - `marks`: identifies the topics of unfinished restorations.
 //! - `reader`: reads the records from the objects.
 //! - `groups`: sets the committed offsets of groups.
 //! - `jobs`: lets restored queues resume reading their delay topics.
@@ -9,6 +10,7 @@
 
 mod groups;
 mod jobs;
+pub(crate) mod marks;
 mod metadata;
 pub mod plan;
 mod reader;
@@ -34,8 +36,8 @@ pub struct RestoreOptions {
     pub new_name: Option<String>,
     /// Settings that replace those of the backup.
     pub configs: BTreeMap<String, String>,
-    /// Resume an interrupted restore: read-only topics are completed, and writable topics are left
-    /// unchanged.
+    /// Resume an interrupted restore: its read-only topics are completed, and other existing topics
+    /// are left unchanged.
     pub resume: bool,
     /// Leave the topics read-only.
     pub read_only: bool,

@@ -7,7 +7,7 @@ use http_api::TopicInfo;
 use metadata_client::api;
 use settings::{broker_config, topic_config};
 
-use super::RestoreOptions;
+use super::{RestoreOptions, marks::TopicOwners};
 use crate::{
     BackupError,
     cut::Source,
@@ -57,7 +57,9 @@ impl RestorePlan {
         let Some(controllers) = &target.controllers else { return Ok(Self::default()) };
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
         let brokers = controllers.metadata.call(&api::brokers()).await?.len();
-        let mut plan = Self::of(manifest, options, &existing, brokers)?;
+        let owners =
+            if options.resume { TopicOwners::read(controllers).await? } else { TopicOwners::default() };
+        let mut plan = Self::of(manifest, options, &existing, &owners, brokers)?;
         for topic in &plan.topics {
             for partition in topic.partitions.iter().filter(|partition| !partition.missing.is_empty()) {
                 let (name, id) = (&topic.original_name, partition.partition);
@@ -83,6 +85,7 @@ impl RestorePlan {
         manifest: &Manifest,
         options: &RestoreOptions,
         existing: &[TopicInfo],
+        owners: &TopicOwners,
         brokers: usize,
     ) -> Result<Self, BackupError> {
         let mut topics: Vec<&TopicBackup> = Vec::new();
@@ -109,6 +112,16 @@ impl RestorePlan {
             let found = existing.iter().find(|existing| existing.topic_name.as_str() == name);
             match found {
                 Some(found) if options.resume && topic_config::is_read_only(&found.configs) => {
+                    let Some(mark) = owners.restoration(found) else {
+                        let reason = "does not belong to an unfinished restore and is left unchanged";
+                        plan.warnings.push(format!("read-only topic `{name}` {reason}"));
+                        continue;
+                    };
+                    if mark.backup != manifest.id || mark.original_name != topic.name {
+                        let origin = format!("topic `{}` of backup {}", mark.original_name, mark.backup);
+                        let advice = "resume that restore, or delete the topic";
+                        plan.conflicts.push(format!("topic `{name}` is restored from {origin}; {advice}"));
+                    }
                     let is_same = found.num_partitions == topic.partitions.len();
                     let conflict = || format!("topic `{name}` has a different number of partitions");
                     plan.conflicts.extend((!is_same).then(conflict));
@@ -173,7 +186,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::manifest::StoredFile;
+    use crate::{manifest::StoredFile, restore::marks::RestoreMark};
 
     fn manifest() -> Manifest {
         let partition = PartitionBackup {
@@ -217,11 +230,38 @@ mod tests {
         }
     }
 
+    /// Marks topic `a`. Existing topics have the id 0.
+    fn owners(backup: &str, original_name: &str, id: u128) -> TopicOwners {
+        let topic_id = Some(common::TopicId(Uuid::from_u128(id)));
+        let mark =
+            RestoreMark { backup: backup.to_owned(), original_name: original_name.to_owned(), topic_id };
+        TopicOwners { marks: [("a".to_owned(), mark)].into(), ..TopicOwners::default() }
+    }
+
+    #[test]
+    fn only_the_topics_of_the_same_restoration_are_resumed() {
+        let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
+        let plan = |owners: &TopicOwners| {
+            RestorePlan::of(&manifest(), &options, &[existing("a", true)], owners, 2).unwrap()
+        };
+        let mirrored = TopicOwners { mirrored: ["a".to_owned()].into(), ..owners("1", "a", 0) };
+        for foreign in [TopicOwners::default(), owners("1", "a", 7), mirrored] {
+            let plan = plan(&foreign);
+            let topics: Vec<_> = plan.topics.iter().map(|it| &*it.name).collect();
+            assert_eq!(topics, ["b"], "{foreign:?}");
+            assert!(plan.warnings.iter().any(|warning| warning.contains("read-only topic `a`")), "{plan:?}");
+        }
+        for other in [owners("2", "a", 0), owners("1", "b", 0)] {
+            assert_eq!(plan(&other).conflicts.len(), 1, "{other:?}");
+        }
+    }
+
     #[test]
     fn existing_topics_are_conflicts_unless_a_restoration_was_interrupted() {
         let mut options = RestoreOptions::default();
         let plan = |options: &RestoreOptions, read_only| {
-            RestorePlan::of(&manifest(), options, &[existing("a", read_only)], 2).unwrap()
+            RestorePlan::of(&manifest(), options, &[existing("a", read_only)], &owners("1", "a", 0), 2)
+                .unwrap()
         };
         assert_eq!(plan(&options, true).conflicts, ["topic `a` exists"]);
         options.resume = true;
@@ -238,14 +278,18 @@ mod tests {
     #[test]
     fn a_topic_can_get_another_name() {
         let mut options = RestoreOptions { new_name: Some("c".to_owned()), ..RestoreOptions::default() };
-        assert!(RestorePlan::of(&manifest(), &options, &[], 2).is_err(), "two topics cannot have one name");
+        let none = TopicOwners::default();
+        assert!(
+            RestorePlan::of(&manifest(), &options, &[], &none, 2).is_err(),
+            "two topics cannot have one name"
+        );
         options.topics = vec!["a".to_owned()];
-        let plan = RestorePlan::of(&manifest(), &options, &[existing("a", false)], 2).unwrap();
+        let plan = RestorePlan::of(&manifest(), &options, &[existing("a", false)], &none, 2).unwrap();
         let topic = plan.topics.first().unwrap();
         assert_eq!((&*topic.original_name, &*topic.name, topic.replication_factor), ("a", "c", 2));
         assert_eq!(topic.configs.len(), 1);
         assert_eq!(plan.warnings, ["topic `a`: setting `made.up=1` is not supported"]);
         options.topics = vec!["none".to_owned()];
-        assert!(RestorePlan::of(&manifest(), &options, &[], 2).is_err());
+        assert!(RestorePlan::of(&manifest(), &options, &[], &none, 2).is_err());
     }
 }

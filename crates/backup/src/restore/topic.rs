@@ -8,11 +8,11 @@ use http_api::{
     backups::{ImportQuery, ImportResponse},
     topics::RaiseLeaderEpochsRequest,
 };
-use metadata_client::api;
+use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
 use settings::topic_config::READ_ONLY;
 
-use super::{jobs::DelayTopics, plan::PlannedTopic, reader::BatchReader};
+use super::{jobs::DelayTopics, marks, plan::PlannedTopic, reader::BatchReader};
 use crate::{
     BackupError,
     copy::name_of,
@@ -33,7 +33,7 @@ pub(super) async fn restore(
     topic: &PlannedTopic,
 ) -> Result<(), BackupError> {
     if !topic.exists {
-        create(controllers, topic).await?;
+        create(controllers, &manifest.id, topic).await?;
     }
     // Clients ignore a leader whose epoch is lower than one they have already seen.
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.objects);
@@ -68,10 +68,10 @@ pub(super) async fn make_writable(
     let configs = [(READ_ONLY.to_owned(), value)].into();
     let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
     controllers.metadata.call(&api::alter_topic(&topic.name, &request)).await?;
-    Ok(())
+    marks::remove(controllers, topic).await
 }
 
-async fn create(controllers: &Controllers, topic: &PlannedTopic) -> Result<(), BackupError> {
+async fn create(controllers: &Controllers, backup: &str, topic: &PlannedTopic) -> Result<(), BackupError> {
     let mut configs = topic.configs.clone();
     configs.insert(READ_ONLY.to_owned(), "true".to_owned());
     let request = CreateTopicRequest {
@@ -81,8 +81,17 @@ async fn create(controllers: &Controllers, topic: &PlannedTopic) -> Result<(), B
         configs,
         ..CreateTopicRequest::default()
     };
-    controllers.metadata.call(&api::create_topic(&request)).await?;
-    Ok(())
+    // An interruption must not leave the topic without a mark.
+    marks::write(controllers, backup, topic, None).await?;
+    match controllers.metadata.call(&api::create_topic(&request)).await {
+        Ok(created) => marks::write(controllers, backup, topic, Some(created.topic_id)).await,
+        Err(error) => {
+            if matches!(&error, CallError::Problem(problem) if problem.status < 500) {
+                marks::remove(controllers, topic).await?;
+            }
+            Err(error.into())
+        }
+    }
 }
 
 /// The restoration of one partition.

@@ -116,7 +116,7 @@ pub(crate) struct RestoreArgs {
     /// Setting that overrides the one in the backup, such as retention.ms=-1; can be repeated
     #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
-    /// Resume an interrupted restore; writable topics are left unchanged
+    /// Resume an interrupted restore; other existing topics are left unchanged
     #[arg(long)]
     resume: bool,
     /// Leave the topics read-only, so that no records are written or deleted

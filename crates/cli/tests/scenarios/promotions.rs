@@ -151,6 +151,18 @@ async fn copy_topics(old: &Cluster, new: &Cluster, new_shell: &Shell, names: &[&
     source.set_committed_offsets(GROUP, &all).await.unwrap();
 }
 
+/// Checks that a resumed restoration leaves a mirrored topic with the same name unchanged.
+async fn resume_on_mirrored_topic(old_shell: &Shell, new_shell: &Shell, mirror: &Mirror) {
+    let (name, directory) = ("early", tempfile::tempdir().unwrap());
+    let url = directory.path().to_str().unwrap();
+    let copied = records(new_shell, name).await;
+    run(old_shell, &["backup", "create", url, "--topic", name]).await;
+    let resumed = run(new_shell, &["backup", "restore", url, "--topic", name, "--resume"]).await.stderr;
+    assert!(resumed.contains("does not belong to an unfinished restore"), "{resumed}");
+    assert!(!is_done(mirror, name, Step::Writable).await);
+    assert_eq!(records(new_shell, name).await, copied);
+}
+
 /// Replaces a topic at the source with a shorter one while the mirror is stopped, and promotes it.
 async fn promote_replaced_topic(old_shell: &Shell, new_shell: &Shell, mirror: &Mirror) {
     let (name, source) = ("replaced", &mirror.source.cluster);
@@ -227,6 +239,7 @@ async fn promotions_can_stop_after_any_step() {
         assert_eq!(state(&mirror, name).await.phase, phase, "{name}");
     }
 
+    Box::pin(resume_on_mirrored_topic(&old_shell, &new_shell, &mirror)).await;
     Box::pin(promote_replaced_topic(&old_shell, &new_shell, &mirror)).await;
 
     // The stored offsets of a group cannot be read, so the last copy of the groups fails.

@@ -1,0 +1,114 @@
+//! Marks in the key-value store that identify the topics of unfinished restorations.
+//!
+//! Mirrors and operators also make topics read-only. Resuming on such a topic would append foreign
+//! records, move its groups and make it writable.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::TopicId;
+use http_api::{
+    TopicInfo,
+    kv::{KeyInfo, KeysQuery, MIRROR_KEYS, PutKeyRequest},
+    query::Consistency,
+};
+use metadata_client::api;
+use serde::{Deserialize, Serialize};
+use serde_json::value::to_raw_value;
+
+use super::plan::PlannedTopic;
+use crate::{BackupError, cut::Controllers};
+
+/// The prefix of the marks. The name of the topic follows.
+pub(crate) const RESTORE_KEYS: &str = "_restores/";
+
+/// The origin of a topic that is being restored.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RestoreMark {
+    /// The id of the backup.
+    pub(super) backup: String,
+    /// The name of the topic in the backup.
+    pub(super) original_name: String,
+    /// The id of the new topic. `None` while it is being created.
+    pub(super) topic_id: Option<TopicId>,
+}
+
+/// The fields of a mirrored topic's state that show whether the mirror still uses the topic.
+#[derive(Deserialize)]
+struct MirrorState {
+    name: String,
+    phase: String,
+}
+
+/// The restorations and mirrors that write to read-only topics.
+#[derive(Debug, Default)]
+pub(super) struct TopicOwners {
+    /// The marks by topic name.
+    pub(super) marks: BTreeMap<String, RestoreMark>,
+    /// The topics that mirrors copy to.
+    pub(super) mirrored: BTreeSet<String>,
+}
+
+impl TopicOwners {
+    pub(super) async fn read(controllers: &Controllers) -> Result<Self, BackupError> {
+        let mut owners = Self::default();
+        for KeyInfo { key, value, .. } in list(controllers, RESTORE_KEYS.to_owned()).await? {
+            if let (Some(name), Ok(mark)) =
+                (key.strip_prefix(RESTORE_KEYS), serde_json::from_str(value.get()))
+            {
+                owners.marks.insert(name.to_owned(), mark);
+            }
+        }
+        for KeyInfo { key, value, .. } in list(controllers, format!("{MIRROR_KEYS}topics/")).await? {
+            let state: MirrorState = serde_json::from_str(value.get()).map_err(|error| {
+                BackupError::Request(format!("this version cannot read key `{key}`: {error}"))
+            })?;
+            if state.phase != "promoted" {
+                owners.mirrored.insert(state.name);
+            }
+        }
+        Ok(owners)
+    }
+
+    /// Returns the mark of a topic if a restoration has created it and no mirror has taken it over.
+    pub(super) fn restoration(&self, topic: &TopicInfo) -> Option<&RestoreMark> {
+        let name = topic.topic_name.as_str();
+        let mark = self.marks.get(name)?;
+        let is_same = mark.topic_id.is_none_or(|id| id == topic.topic_id);
+        (is_same && !self.mirrored.contains(name)).then_some(mark)
+    }
+}
+
+/// Marks a topic as part of the restoration of a backup.
+pub(super) async fn write(
+    controllers: &Controllers,
+    backup: &str,
+    topic: &PlannedTopic,
+    topic_id: Option<TopicId>,
+) -> Result<(), BackupError> {
+    let mark =
+        RestoreMark { backup: backup.to_owned(), original_name: topic.original_name.clone(), topic_id };
+    let value = to_raw_value(&mark).map_err(|error| BackupError::Request(error.to_string()))?;
+    let request = PutKeyRequest { value, if_revision: None, session: None, ttl_ms: None, max_wait_ms: None };
+    controllers.metadata.call(&api::kv::put(&format!("{RESTORE_KEYS}{}", topic.name), &request)).await?;
+    Ok(())
+}
+
+/// Removes the mark of a topic.
+pub(super) async fn remove(controllers: &Controllers, topic: &PlannedTopic) -> Result<(), BackupError> {
+    controllers.metadata.call(&api::kv::delete(&format!("{RESTORE_KEYS}{}", topic.name), None)).await?;
+    Ok(())
+}
+
+async fn list(controllers: &Controllers, prefix: String) -> Result<Vec<KeyInfo>, BackupError> {
+    let mut query = KeysQuery { prefix, consistency: Consistency::Linearizable, ..KeysQuery::default() };
+    let mut keys = Vec::new();
+    loop {
+        let page = controllers.metadata.call(&api::kv::list(&query)).await?;
+        keys.extend(page.keys);
+        match page.next {
+            Some(next) => query.after = next,
+            None => return Ok(keys),
+        }
+    }
+}
