@@ -308,6 +308,13 @@ fn topic_defaults(metadata: &[Box<RawValue>]) -> Configs {
     broker_config::topic_defaults(&[&cluster_wide.unwrap_or_default()])
 }
 
+/// Returns the values of [`topic_defaults`] that decide which records are kept.
+pub(crate) fn retention_defaults(metadata: &[Box<RawValue>]) -> Configs {
+    let mut defaults = topic_defaults(metadata);
+    defaults.retain(|name, _| matches!(name.as_str(), "cleanup.policy" | "retention.bytes" | "retention.ms"));
+    defaults
+}
+
 /// Returns the settings that a topic needs in a DistributedMQ cluster to behave as before.
 fn portable_values(configs: TopicConfigs) -> BTreeMap<String, String> {
     let portable = configs.values.into_iter().filter_map(|(name, values)| {

@@ -49,6 +49,9 @@ pub struct Manifest {
     pub has_whole_transactions: bool,
     /// Settings, users, ACLs and quotas. Present only in backups of DistributedMQ clusters.
     pub metadata: Option<StoredFile>,
+    /// The cluster-wide defaults of the topic settings that decide which records are kept.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub retention_defaults: BTreeMap<String, String>,
     /// The offsets of all groups.
     pub groups: StoredFile,
     /// The key-value store. Absent if it was never used, and if the backup is partial.

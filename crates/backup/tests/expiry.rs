@@ -50,6 +50,7 @@ async fn store_with(storage: &ObjectStorage, day: u64, objects: &[&str], partial
         partitions: vec![partition],
     };
     let manifest = Manifest {
+        retention_defaults: [].into(),
         format: 1,
         id: id.clone(),
         created_ms: day * DAY_MS,

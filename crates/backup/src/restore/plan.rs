@@ -67,6 +67,9 @@ impl RestorePlan {
             }
         }
         let is_encrypted = manifest.metadata.as_ref().is_some_and(|metadata| metadata.encrypted);
+        let restores_settings = options.topics.is_empty() && (!is_encrypted || options.key.is_some());
+        let current = controllers.metadata.call(&api::broker_configs(None)).await?.configs;
+        plan.keep_retention(manifest, &broker_config::topic_defaults(&[&current]), restores_settings);
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =
                 "users, ACLs, quotas, settings and keys are encrypted and will be missing without --key-file";
@@ -152,6 +155,26 @@ impl RestorePlan {
         Ok(plan)
     }
 
+    /// Gives the topics the retention that they inherited from their cluster, unless they inherit
+    /// the same here. Otherwise, restored records could be deleted as soon as a topic is writable.
+    /// `current` has the cluster-wide defaults, which a restoration never replaces.
+    fn keep_retention(
+        &mut self,
+        manifest: &Manifest,
+        current: &BTreeMap<String, String>,
+        restores_settings: bool,
+    ) {
+        for (name, value) in &manifest.retention_defaults {
+            let is_inherited = current.get(name).map_or(restores_settings, |current| current == value);
+            if is_inherited {
+                continue;
+            }
+            for topic in self.topics.iter_mut().filter(|topic| topic.name != JOBS_TOPIC) {
+                topic.configs.entry(name.clone()).or_insert_with(|| value.clone());
+            }
+        }
+    }
+
     /// Returns the settings of a topic that this version supports.
     fn supported_configs(
         &mut self,
@@ -213,6 +236,7 @@ mod tests {
             partial: false,
             has_whole_transactions: true,
             metadata: None,
+            retention_defaults: BTreeMap::new(),
             groups,
             keys: None,
             topics: vec![topic("a"), topic("b")],
@@ -273,6 +297,27 @@ mod tests {
         assert!(resumed.conflicts.is_empty());
         let topics: Vec<_> = resumed.topics.iter().map(|it| (&*it.name, it.exists)).collect();
         assert_eq!(topics, [("a", true), ("b", false)]);
+    }
+
+    #[test]
+    fn topics_keep_the_retention_that_they_inherited() {
+        let defaults = |value: &str| -> BTreeMap<String, String> {
+            ["retention.bytes", "retention.ms"].map(|name| (name.to_owned(), value.to_owned())).into()
+        };
+        let manifest = Manifest { retention_defaults: defaults("-1"), ..manifest() };
+        for (current, restores_settings, expected) in [
+            (BTreeMap::new(), false, Some("-1")),
+            (BTreeMap::new(), true, None),
+            (defaults("-1"), false, None),
+            (defaults("100"), true, Some("-1")),
+        ] {
+            let (options, owners) = (RestoreOptions::default(), TopicOwners::default());
+            let mut plan = RestorePlan::of(&manifest, &options, &[], &owners, 2).unwrap();
+            plan.keep_retention(&manifest, &current, restores_settings);
+            let value = |name: &str| plan.topics.first().unwrap().configs.get(name).map(String::as_str);
+            assert_eq!(value("retention.bytes"), expected, "{current:?}, {restores_settings}");
+            assert_eq!(value("retention.ms"), Some("5"), "the topic has its own value");
+        }
     }
 
     #[test]
