@@ -69,7 +69,7 @@ sed '/^programs$/d' "$out/selected" | xargs -r -P 2 --process-slot-var=SLOT -I C
 if grep -qx programs "$out/selected"; then
     cluster num.partitions=4
     mapfile -t programs < <(selected_tests java all | sed -n 's/^programs:://p')
-    python3 "$here/java/programs.py" "$bootstrap" "$build/lib" "$out" "${programs[@]}"
+    DMQ_SERVICES=$cluster_dir/services.json python3 "$here/java/programs.py" "$bootstrap" "$build/lib" "$out" "${programs[@]}"
 fi
 judge java "Apache Kafka $version, some tests of $older (Maven Central, test jars)" junit $(ls "$out"/*/TEST-junit-jupiter.xml "$out"/TEST-programs.xml 2>/dev/null)
 finish

@@ -2,7 +2,7 @@
 
 usage: programs.py BOOTSTRAP JARS OUT [NAME...]
 
-Without a NAME, all programs run.
+Without a NAME, all programs run. DMQ is the path of the binary, and DMQ_SERVICES that of the cluster's services.json.
 """
 
 import json
@@ -241,10 +241,88 @@ def transactional_performance():
     assert sum(map(len, committed_values("transactions").values())) == RECORDS, "not every record was committed"
 
 
+def share_workers():
+    """The workers of docs/share-groups.md in Java and curl share a group. The Java worker is killed while it holds a
+    record. Then a record without an address becomes a dead letter, and one command sends it back."""
+    create("emails")
+    dmq("group", "config", "mailer", "--config", "share.auto.offset.reset=earliest")
+    stall, sent, workers = OUT / "stall", [], []
+    output = lambda name: (OUT / f"worker-{name}.log").read_text()
+    mailed = lambda name: set(re.findall(r"user\d+", output(name)))
+    dead_letters = lambda: json.loads(dmq("group", "dead", "list", "mailer", "-o", "json"))["deadLetters"]
+
+    def send_until(description, condition):
+        def attempt():
+            sent.append(f"user{len(sent)}")
+            dmq("produce", "emails", input=json.dumps({"to": sent[-1]}))
+            return condition()
+
+        wait_until(description, attempt)
+
+    try:
+        for name, arguments in documented_workers(stall).items():
+            with (OUT / f"worker-{name}.log").open("w") as out:
+                workers.append(subprocess.Popen(arguments, stdout=out, stderr=out, start_new_session=True))
+            send_until(f"the {name} worker receives a record", lambda: mailed(name))
+        stall.touch()
+        send_until("the Java worker holds a record", lambda: "stalled" in output("java"))
+        workers[0].kill()
+        wait_until("every mail is sent", lambda: mailed("java") | mailed("curl") == set(sent))
+        dmq("produce", "emails", input='{"subject": "hello"}')
+        wait_until("a dead letter", dead_letters)
+        [letter] = dead_letters()
+        assert letter["error"] == "no address", letter
+        dmq("group", "dead", "redrive", "mailer", "--execute")
+        wait_until("the record is rejected again", lambda: any(other["id"] != letter["id"] for other in dead_letters()))
+    finally:
+        for worker in workers:
+            os.killpg(worker.pid, signal.SIGKILL)
+            worker.wait()
+
+
+def documented_workers(stall):
+    """Returns the commands that run the workers of docs/share-groups.md. The Java worker stalls if a file exists."""
+    page = (pathlib.Path(__file__).parents[3] / "docs/share-groups.md").read_text()
+    block = lambda label: re.search(rf"\*\*{label}\*\*.*?```.*?\n(.*?)```", page, re.DOTALL)[1]
+    broker = json.loads(pathlib.Path(os.environ["DMQ_SERVICES"]).read_text())["services"]["storage-services"][0]
+    source = OUT / "Worker.java"
+    source.write_text(
+        """
+        import java.time.Duration;
+        import java.util.*;
+        import org.apache.kafka.clients.consumer.*;
+        import org.apache.kafka.common.serialization.StringDeserializer;
+
+        class Worker {
+            public static void main(String[] arguments) throws Exception { %s }
+
+            static void sendMail(String mail) throws InterruptedException {
+                if (new java.io.File(System.getProperty("stall")).exists()) {
+                    System.out.println("stalled");
+                    Thread.sleep(Long.MAX_VALUE);
+                }
+                System.out.println("mail to " + mail.split("\\"")[3]);
+            }
+        }
+        """
+        % block("Java").replace("localhost:19092", BOOTSTRAP)
+    )
+    return {
+        "java": ["java", f"-Dstall={stall}", *command(source)[1:]],
+        "curl": ["bash", "-c", block("curl").replace("localhost:8081", f"{broker['host']}:{broker['port']}")],
+    }
+
+
+def dmq(*arguments, input=None):
+    """Runs `dmq` with the cluster in DMQ_SERVICES, and returns its output."""
+    process = subprocess.run([os.environ["DMQ"], *arguments], input=input, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
+    assert process.returncode == 0, f"dmq {' '.join(arguments)}: {process.stderr[-300:]}"
+    return process.stdout
+
+
 def committed_values(topic):
     """Returns the values that `read_committed` consumers receive, by partition."""
-    arguments = ["consume", topic, "--bootstrap", BOOTSTRAP, "--read-committed", "--format", r"%p %s\n"]
-    output = subprocess.run([os.environ["DMQ"], *arguments], capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=True).stdout
+    output = dmq("consume", topic, "--read-committed", "--format", r"%p %s\n")
     values = {}
     for line in output.splitlines():
         partition, value = line.split(" ", 1)
@@ -266,6 +344,7 @@ PROGRAMS = {
     "StreamsEosTest[exactly_once_v2]": streams_eos_test,
     "TransactionalMessageCopier": transactional_message_copier,
     "ProducerPerformance[transactions]": transactional_performance,
+    "ShareWorkers[Java and curl]": share_workers,
 }
 
 
