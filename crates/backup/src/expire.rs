@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_storage::ObjectStorage;
+use uuid::Uuid;
 
 use crate::{
     BackupError, BackupTask,
@@ -39,26 +40,46 @@ pub struct ExpiredBackups {
 /// The backups that must not expire. Backups must be checked from newest to oldest.
 #[derive(Debug, Default)]
 struct NewestBackups {
+    /// The id and the topic ids of each cluster. The other fields refer to a cluster by its index.
+    clusters: Vec<(Option<String>, BTreeSet<Uuid>)>,
     /// The clusters with a complete backup of all topics.
-    complete: BTreeSet<Option<String>>,
+    complete: BTreeSet<usize>,
     /// The topics in the newest backup of each whole cluster.
-    current: BTreeMap<Option<String>, BTreeSet<String>>,
+    current: BTreeMap<usize, BTreeSet<String>>,
     /// Whether the newest backup of each topic has all of its records.
-    topics: BTreeMap<(Option<String>, String), bool>,
+    topics: BTreeMap<(usize, String), bool>,
 }
 
 impl NewestBackups {
+    /// Returns the index of a backup's cluster. A replacement cluster can have the same cluster id
+    /// and the same topic names, but it never has the same topic ids.
+    fn find_cluster(&mut self, manifest: &Manifest) -> usize {
+        let mut topic_ids: BTreeSet<Uuid> = manifest.topics.iter().map(|topic| topic.id).collect();
+        if topic_ids.is_empty() {
+            // Backups without topics can only be compared by their cluster ids.
+            topic_ids.insert(Uuid::nil());
+        }
+        for (index, (id, known)) in self.clusters.iter_mut().enumerate() {
+            if *id == manifest.cluster_id && !known.is_disjoint(&topic_ids) {
+                known.extend(topic_ids);
+                return index;
+            }
+        }
+        self.clusters.push((manifest.cluster_id.clone(), topic_ids));
+        self.clusters.len() - 1
+    }
+
     /// Whether a backup is the last complete one of a cluster, or has the newest copy of a topic.
     /// Topics that were deleted before a later backup of the whole cluster count only if they were
     /// selected for the backup.
     fn contain(&mut self, manifest: &Manifest) -> bool {
-        let cluster = &manifest.cluster_id;
+        let cluster = self.find_cluster(manifest);
         let is_whole = manifest.covers_cluster();
-        let mut is_needed = is_whole && manifest.is_complete() && self.complete.insert(cluster.clone());
-        let current = self.current.get(cluster);
+        let mut is_needed = is_whole && manifest.is_complete() && self.complete.insert(cluster);
+        let current = self.current.get(&cluster);
         for topic in &manifest.topics {
             let is_deleted = current.is_some_and(|current| !current.contains(&topic.name));
-            let key = (cluster.clone(), topic.name.clone());
+            let key = (cluster, topic.name.clone());
             let is_complete = topic.partitions.iter().all(|partition| partition.missing.is_empty());
             let is_newest = self.topics.get(&key).is_none_or(|has_all| !has_all && is_complete);
             if is_newest && (manifest.partial || !is_deleted) {
@@ -68,7 +89,7 @@ impl NewestBackups {
         }
         if is_whole && current.is_none() {
             let topics = manifest.topics.iter().map(|topic| topic.name.clone());
-            self.current.insert(cluster.clone(), topics.collect());
+            self.current.insert(cluster, topics.collect());
         }
         is_needed
     }
@@ -143,6 +164,11 @@ mod tests {
 
     /// Stores a backup of the time `id`. Names that end with `?` are topics with missing records.
     async fn store(storage: &ObjectStorage, id: u64, partial: bool, topics: &[&str]) {
+        store_with_id(storage, id, partial, topics, Uuid::nil()).await;
+    }
+
+    /// Like [`store`], but all topics have the id `topic_id`.
+    async fn store_with_id(storage: &ObjectStorage, id: u64, partial: bool, topics: &[&str], topic_id: Uuid) {
         let topic = |name: &&str| -> Value {
             let missing = json!([{ "start": 0, "end": 5, "reason": "no leader" }]);
             let missing = if name.ends_with('?') { missing } else { json!([]) };
@@ -150,7 +176,7 @@ mod tests {
                 "partition": 0, "start": 0, "end": 0, "copiedSinceMs": 0, "objects": [], "missing": missing,
             });
             json!({
-                "name": name.trim_end_matches('?'), "id": "00000000-0000-0000-0000-000000000000",
+                "name": name.trim_end_matches('?'), "id": topic_id,
                 "replicationFactor": 1, "configs": {}, "partitions": [partition],
             })
         };
@@ -181,6 +207,18 @@ mod tests {
         assert_eq!(left(&storage).await, ["2", "3", "5"], "the last backup of `a` is not complete");
         store(&storage, 6, false, &["a", "c"]).await;
         assert_eq!(left(&storage).await, ["3", "6"]);
+    }
+
+    #[tokio::test]
+    async fn a_replacement_with_the_same_cluster_id_does_not_expire_the_lost_cluster() {
+        let storage = ObjectStorage::from(SimulatedStorage::new());
+        let (lost, replacement) = (Uuid::from_u128(1), Uuid::from_u128(2));
+        store_with_id(&storage, 1, false, &["a", "b"], lost).await;
+        store_with_id(&storage, 2, false, &["a", "b"], lost).await;
+        // A client has created its topic again.
+        store_with_id(&storage, 3, false, &["a"], replacement).await;
+        store_with_id(&storage, 4, false, &["a"], replacement).await;
+        assert_eq!(left(&storage).await, ["2", "4"]);
     }
 
     #[tokio::test]
