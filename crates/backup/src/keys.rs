@@ -60,7 +60,7 @@ pub(crate) async fn restore(
     metadata.call(&api::kv::raise_revision(unused_revision(*revision, age_ms))).await?;
     if file.encrypted && options.key.is_none() {
         let advice = "run the command again with --resume and --key-file";
-        restored.skipped_metadata.push(format!("the keys of `dmq kv` are encrypted; {advice}"));
+        restored.failures.push(format!("the keys of `dmq kv` are encrypted; {advice}"));
         return Ok(());
     }
     let mut keys: Vec<KeyInfo> = file.read(storage, options.key.as_ref()).await?;

@@ -29,9 +29,7 @@ pub(super) async fn restore(
             Err(error) if error.is_group_in_use() => restored.skipped_groups.push(group),
             Err(error) if error.is_retriable() => return Err(error.into()),
             // A retry would be refused too, and the topics would stay read-only.
-            Err(error) => {
-                restored.skipped_metadata.push(format!("committed offsets of group `{group}`: {error}"))
-            }
+            Err(error) => restored.failures.push(format!("committed offsets of group `{group}`: {error}")),
         }
     }
     Ok(())

@@ -100,6 +100,24 @@ pub(super) async fn remove(controllers: &Controllers, topic: &PlannedTopic) -> R
     Ok(())
 }
 
+/// Records that the users and ACLs of a backup are restored. This mark is never removed.
+pub(super) async fn write_permissions(controllers: &Controllers, backup: &str) -> Result<(), BackupError> {
+    let value = to_raw_value(&true).map_err(|error| BackupError::Request(error.to_string()))?;
+    let request = PutKeyRequest { value, if_revision: None, session: None, ttl_ms: None, max_wait_ms: None };
+    controllers.metadata.call(&api::kv::put(&permissions_key(backup), &request)).await?;
+    Ok(())
+}
+
+/// Whether the users and ACLs of a backup have been restored.
+pub(super) async fn has_permissions(controllers: &Controllers, backup: &str) -> Result<bool, BackupError> {
+    Ok(!list(controllers, permissions_key(backup)).await?.is_empty())
+}
+
+/// Topic names contain no `/`, so this is never the mark of a topic.
+fn permissions_key(backup: &str) -> String {
+    format!("{RESTORE_KEYS}{backup}/permissions")
+}
+
 async fn list(controllers: &Controllers, prefix: String) -> Result<Vec<KeyInfo>, BackupError> {
     let mut query = KeysQuery { prefix, consistency: Consistency::Linearizable, ..KeysQuery::default() };
     let mut keys = Vec::new();

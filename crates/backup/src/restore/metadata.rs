@@ -2,65 +2,68 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use access::scram::ScramKeys;
 use http_api::{
-    acls::AlterAclsRequest, broker_configs::AlterBrokerConfigsRequest,
-    group_configs::AlterGroupConfigsRequest, quotas::AlterQuotasRequest, users::SetCredentialRequest,
+    broker_configs::AlterBrokerConfigsRequest, group_configs::AlterGroupConfigsRequest,
+    quotas::AlterQuotasRequest,
 };
 use metadata_client::{Call, api};
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 use serde::de::DeserializeOwned;
+use settings::broker_config;
 
-use super::plan::is_supported;
-use crate::{BackupError, MetadataKey, cut::Controllers, manifest::Manifest};
+use super::{RestoreOptions, RestoredBackup, permissions};
+use crate::{BackupError, cut::Controllers, manifest::Manifest};
 
-/// Restores the metadata. Returns descriptions of the parts that were not restored.
+/// Restores the metadata. Fails if the topics would be unsafe without a refused change.
 pub(super) async fn restore(
     controllers: &Controllers,
     storage: &ObjectStorage,
     manifest: &Manifest,
-    key: Option<&MetadataKey>,
-) -> Result<Vec<String>, BackupError> {
+    options: &RestoreOptions,
+    restored: &mut RestoredBackup,
+) -> Result<(), BackupError> {
     let Some(file) = &manifest.metadata else {
-        return Ok(vec!["the backup contains no users, ACLs or quotas".to_owned()]);
+        restored.skipped_metadata.push("the backup contains no users, ACLs or quotas".to_owned());
+        return Ok(());
     };
-    if file.encrypted && key.is_none() {
-        return Ok(vec![
-            "users, ACLs, quotas and settings are encrypted; run the command again with --resume \
-             and --key-file"
-                .to_owned(),
-        ]);
+    if file.encrypted && options.key.is_none() {
+        let advice = "run the command again with --resume and --key-file";
+        restored.failures.push(format!("users, ACLs, quotas and settings are encrypted; {advice}"));
+        return Ok(());
     }
-    let records = manifest.metadata(storage, key).await?;
-    let mut target = MetadataTarget::new(controllers).await?;
+    let records = manifest.metadata(storage, options.key.as_ref()).await?;
+    restored
+        .skipped_metadata
+        .extend(permissions::restore(controllers, manifest, &records, options.resume).await?);
+    let mut target = MetadataTarget::new(controllers, restored).await?;
     for record in records {
         target.restore(record).await?;
     }
-    Ok(target.skipped)
+    Ok(())
 }
 
 /// The cluster that receives the metadata.
 struct MetadataTarget<'a> {
     controllers: &'a Controllers,
-    users: BTreeSet<String>,
     quotas: BTreeSet<String>,
     /// The groups that have settings.
     groups: BTreeSet<String>,
-    skipped: Vec<String>,
+    restored: &'a mut RestoredBackup,
 }
 
 impl<'a> MetadataTarget<'a> {
-    async fn new(controllers: &'a Controllers) -> Result<Self, BackupError> {
-        let users = controllers.metadata.call(&api::users()).await?;
+    async fn new(
+        controllers: &'a Controllers,
+        restored: &'a mut RestoredBackup,
+    ) -> Result<Self, BackupError> {
         let quotas = controllers.metadata.call(&api::quotas()).await?.quotas;
         let groups = controllers.metadata.call(&api::all_group_configs()).await?;
         Ok(Self {
             controllers,
-            users: users.into_iter().map(|user| user.name.user().to_owned()).collect(),
             quotas: quotas.into_iter().map(|quota| format!("{:?}", quota.entity)).collect(),
             groups: groups.into_iter().map(|group| group.group_id).collect(),
-            skipped: Vec::new(),
+            restored,
         })
     }
 
@@ -68,16 +71,19 @@ impl<'a> MetadataTarget<'a> {
         match record {
             Record::BrokerConfigs { broker_id: None, configs } => {
                 let current = self.controllers.metadata.call(&api::broker_configs(None)).await?.configs;
-                let configs: BTreeMap<_, _> = configs
-                    .into_iter()
-                    .filter(|(name, value)| !current.contains_key(name) && is_supported(name, value))
-                    .map(|(name, value)| (name, Some(value)))
-                    .collect();
+                let configs = missing_settings(configs, &current, &mut self.restored.skipped_metadata);
                 if !configs.is_empty() {
-                    let request = AlterBrokerConfigsRequest { configs };
-                    self.send("cluster-wide broker settings", &api::alter_broker_configs(None, &request))
-                        .await;
+                    let call = api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs });
+                    // Without the retention settings, brokers could delete restored records.
+                    self.controllers.metadata.call(&call).await.map_err(|error| {
+                        BackupError::Request(format!(
+                            "cannot restore the cluster-wide broker settings: {error}"
+                        ))
+                    })?;
                 }
+            }
+            Record::BrokerConfigs { broker_id: Some(id), .. } => {
+                self.restored.skipped_metadata.push(format!("settings that apply only to broker {id}"));
             }
             Record::GroupConfigs { group_id, configs } if !self.groups.contains(&group_id) => {
                 let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();
@@ -85,38 +91,10 @@ impl<'a> MetadataTarget<'a> {
                 let what = format!("settings of group `{group_id}`");
                 self.send(&what, &api::alter_group_configs(&group_id, &request)).await;
             }
-            Record::Acl { acl } => {
-                let what = format!("ACL of {}", acl.principal);
-                let request = AlterAclsRequest { add: vec![acl], remove: Vec::new() };
-                self.send(&what, &api::alter_acls(&request)).await;
-            }
             Record::Quotas { entity, limits } if !self.quotas.contains(&format!("{entity:?}")) => {
                 let what = format!("quotas of {entity:?}");
                 let limits = limits.into_iter().map(|(key, value)| (key, Some(value))).collect();
                 self.send(&what, &api::alter_quotas(&AlterQuotasRequest { entity, limits })).await;
-            }
-            Record::User { name, user } => {
-                let name = name.user();
-                if self.users.contains(name) {
-                    self.skipped.push(format!("user `{name}` exists"));
-                    return Ok(());
-                }
-                for credential in user.credentials {
-                    if credential.secret == ScramKeys::default() {
-                        self.skipped.push(format!("the backup has no password for user `{name}`"));
-                        continue;
-                    }
-                    let request = SetCredentialRequest { credential };
-                    let what = format!("password for user `{name}`");
-                    self.send(&what, &api::set_credential(name, &request)).await;
-                }
-                for role in &user.roles {
-                    let what = format!("role of user `{name}`");
-                    self.send(&what, &api::add_role(name, role.name())).await;
-                }
-                if !user.tokens.is_empty() {
-                    self.skipped.push(format!("user `{name}` needs new API tokens"));
-                }
             }
             _ => {}
         }
@@ -126,7 +104,40 @@ impl<'a> MetadataTarget<'a> {
     /// Sends a change. If it is refused, the remaining changes are still sent.
     async fn send<T: DeserializeOwned>(&mut self, what: &str, call: &Call<T>) {
         if let Err(error) = self.controllers.metadata.call(call).await {
-            self.skipped.push(format!("{what}: {error}"));
+            self.restored.failures.push(format!("{what}: {error}"));
         }
+    }
+}
+
+/// Returns the broker settings that the cluster lacks. Adds unknown ones to `skipped`.
+fn missing_settings(
+    configs: BTreeMap<String, String>,
+    current: &BTreeMap<String, String>,
+    skipped: &mut Vec<String>,
+) -> BTreeMap<String, Option<String>> {
+    let mut missing = BTreeMap::new();
+    for (name, value) in configs {
+        if broker_config::setting(&name).is_none() {
+            skipped.push(format!("broker setting `{name}={value}` is not supported"));
+        } else if !current.contains_key(&name) {
+            missing.insert(name, Some(value));
+        }
+    }
+    missing
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_broker_settings_are_reported() {
+        let configs = [("log.retention.bytes", "-1"), ("log.retention.ms", "-1"), ("made.up", "1")];
+        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let current = BTreeMap::from([("log.retention.bytes".to_owned(), "5".to_owned())]);
+        let mut skipped = Vec::new();
+        let missing = missing_settings(configs.into(), &current, &mut skipped);
+        assert_eq!(missing, BTreeMap::from([("log.retention.ms".to_owned(), Some("-1".to_owned()))]));
+        assert_eq!(skipped, ["broker setting `made.up=1` is not supported"]);
     }
 }

@@ -7,11 +7,13 @@
 //! - `groups`: sets the committed offsets of groups.
 //! - `jobs`: lets restored queues resume reading their delay topics.
 //! - `metadata`: settings, users, ACLs and quotas.
+//! - `permissions`: restores users and ACLs in a safe order.
 
 mod groups;
 mod jobs;
 pub(crate) mod marks;
 mod metadata;
+mod permissions;
 pub mod plan;
 mod reader;
 mod topic;
@@ -62,6 +64,8 @@ pub struct RestoredBackup {
     pub skipped_groups: Vec<String>,
     /// Parts of the metadata that were not restored, with the reasons.
     pub skipped_metadata: Vec<String>,
+    /// Parts that were refused or could not be decrypted. They make the restoration incomplete.
+    pub failures: Vec<String>,
 }
 
 /// Restores a backup. `report` is called before each topic.
@@ -87,8 +91,7 @@ pub fn restore<'a>(
         let mut restored = RestoredBackup::default();
         if options.topics.is_empty() {
             // Cluster-wide settings apply to the topics that are created next.
-            restored.skipped_metadata =
-                metadata::restore(controllers, storage, manifest, options.key.as_ref()).await?;
+            metadata::restore(controllers, storage, manifest, options, &mut restored).await?;
             keys::restore(controllers, storage, manifest, options, &mut restored).await?;
         }
         for topic in &plan.topics {

@@ -198,11 +198,6 @@ impl RestorePlan {
     }
 }
 
-/// Whether this version supports a cluster-wide setting.
-pub(super) fn is_supported(name: &str, value: &str) -> bool {
-    broker_config::setting(name).is_some_and(|known| known.setting.kind.accepts(value))
-}
-
 #[cfg(test)]
 mod tests {
     use common::{Offset, PartitionId};

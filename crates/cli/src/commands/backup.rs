@@ -261,7 +261,9 @@ impl RestoreArgs {
                 failure(error)
             }
         })?;
-        restored.skipped_metadata.iter().for_each(|skipped| say!("not restored: {skipped}"));
+        for skipped in restored.skipped_metadata.iter().chain(&restored.failures) {
+            say!("not restored: {skipped}");
+        }
         for group in &restored.skipped_groups {
             say!(
                 "group `{group}` has members and keeps its offsets; stop its consumers and use `dmq \
@@ -274,7 +276,11 @@ impl RestoreArgs {
         if restored.keys > 0 {
             say!("restored {} of the key-value store", count(restored.keys, "key"));
         }
-        Ok(())
+        if restored.failures.is_empty() {
+            Ok(())
+        } else {
+            Err(Failure::failed("the restore is not complete"))
+        }
     }
 }
 

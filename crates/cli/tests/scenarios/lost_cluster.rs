@@ -1,7 +1,10 @@
 //! A lost cluster is restored from a backup, with all offsets.
 
+use access::AclFilter;
 use common::{Offset, PartitionId};
+use http_api::acls::AlterAclsRequest;
 use kafka_client::{CommittedOffset, CommittedOffsets, TopicPartition};
+use metadata_client::api;
 use testkit::{Cluster, Storage};
 
 use crate::{
@@ -60,17 +63,40 @@ pub(crate) async fn check(url: &str, variables: &[(String, String)]) {
     set_session_timeout(&shell, "55000").await;
     client(&cluster).set_committed_offsets(GROUP, &position("orders", 4)).await.unwrap();
     run(&shell, &["topic", "delete", "empty", "--purge"]).await;
+    assert_eq!(revoke_acls(&cluster).await, 1, "the ACL is restored");
     run(&shell, &["backup", "restore", url, "--resume"]).await;
+    assert_eq!(revoke_acls(&cluster).await, 0, "the ACL stays revoked");
     assert_eq!(records(&shell, "orders").await, all);
     assert_eq!(client(&cluster).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
     run(&shell, &["topic", "describe", "empty"]).await;
     let configs = run(&shell, &["group", "config", GROUP]).await.stdout;
     assert!(configs.contains("55000"), "{configs}");
+    Box::pin(check_own_backup(&cluster, &shell)).await;
 
     run(&shell, &["backup", "restore", url, "--topic", "orders", "--as", "orders-old", "--read-only"]).await;
     assert_eq!(records(&shell, "orders-old").await.lines().count(), written.lines().count());
     let refused = shell.run_with_input(&["produce", "orders-old"], "x\n").await;
     assert_ne!(refused.exit, 0, "the topic is read-only");
+}
+
+/// Removes all ACLs, and returns their number.
+async fn revoke_acls(cluster: &Cluster) -> usize {
+    let request = AlterAclsRequest { add: Vec::new(), remove: vec![AclFilter::default()] };
+    cluster.client().call(&api::alter_acls(&request)).await.unwrap().removed.concat().len()
+}
+
+/// Resumes an encrypted backup in the cluster that it was created from.
+async fn check_own_backup(cluster: &Cluster, shell: &Shell) {
+    let (directory, key) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(key.path(), "ab".repeat(32)).unwrap();
+    let (url, key_file) = (directory.path().to_str().unwrap(), key.path().to_str().unwrap());
+    run(shell, &["allow", "alice", "produce", "orders"]).await;
+    run(shell, &["backup", "create", url, "--key-file", key_file]).await;
+    assert_eq!(revoke_acls(cluster).await, 1);
+    let partly = shell.run(&["backup", "restore", url, "--resume"]).await;
+    assert!(partly.exit == 1 && partly.stderr.contains("is not complete"), "{}", partly.stderr);
+    run(shell, &["backup", "restore", url, "--resume", "--key-file", key_file]).await;
+    assert_eq!(revoke_acls(cluster).await, 0, "the ACL stays revoked");
 }
 
 async fn set_session_timeout(shell: &Shell, value: &str) {
@@ -87,6 +113,8 @@ async fn back_up(url: &str, variables: &[(String, String)]) -> String {
     produce(&shell, "orders", "a\nb\nc\nd\n").await;
     client(&cluster).set_committed_offsets(GROUP, &position("orders", 3)).await.unwrap();
     client(&cluster).set_share_offsets(SHARE_GROUP, &share_position("orders", 2)).await.unwrap();
+    run(&shell, &["user", "add", "alice"]).await;
+    run(&shell, &["allow", "alice", "produce", "orders"]).await;
     set_session_timeout(&shell, "50000").await;
     run(&shell, &["backup", "create", url]).await;
     produce(&shell, "orders", "e\nf\n").await;
