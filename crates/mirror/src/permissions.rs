@@ -105,26 +105,42 @@ impl MissingPermissions {
         resources: &[DescribeAclsResource],
         existing: &BTreeSet<AclBinding>,
     ) {
+        let mut unsafe_types = BTreeSet::new();
         for resource in resources {
             for description in &resource.acls {
                 let Some(acl) = parse_acl(resource, description) else {
                     let (principal, name) = (&description.principal, &resource.resource_name);
                     self.problems.push(format!("an ACL of `{principal}` for `{name}` is not supported"));
+                    // An operation that does not exist here needs no DENY.
+                    if description.permission_type == Permission::Deny.code()
+                        && Operation::from_code(description.operation).is_some()
+                    {
+                        unsafe_types.extend(ResourceType::from_code(resource.resource_type));
+                    }
                     continue;
                 };
                 if is_for_other_topic(definition, &acl) {
                     continue;
                 }
-                match translate_acl(definition, &acl) {
-                    Some(acl) if existing.contains(&acl) => {}
-                    Some(acl) => self.acls.push(acl),
-                    None => {
-                        let reason = "it applies to more than the mirrored topics";
-                        self.problems.push(format!("{} is not copied: {reason}", describe(&acl)));
+                for acl in narrow_denial(definition, acl) {
+                    match translate_acl(definition, &acl) {
+                        Some(acl) if existing.contains(&acl) => {}
+                        Some(acl) => self.acls.push(acl),
+                        None => {
+                            let reason = "it applies to more than the mirrored topics";
+                            self.problems.push(format!("{} is not copied: {reason}", describe(&acl)));
+                        }
                     }
                 }
             }
         }
+        for kind in unsafe_types {
+            self.acls.retain(|acl| acl.permission == Permission::Deny || acl.resource_type != kind);
+            let reason = "a Deny ACL that limits them is not supported";
+            self.problems.push(format!("Allow ACLs for resource type {kind} are not copied: {reason}"));
+        }
+        // An interrupted copy must not grant more access than the source.
+        self.acls.sort_by_key(|acl| acl.permission == Permission::Allow);
     }
 
     fn add_quotas(&mut self, entries: &[EntryData], existing: &BTreeSet<QuotaEntity>) {
@@ -203,15 +219,42 @@ fn is_for_other_topic(definition: &MirrorDefinition, acl: &AclBinding) -> bool {
     acl.resource_type == ResourceType::Topic && is_single && !definition.includes(&acl.resource_name)
 }
 
-/// Returns the ACL with local resource names. Returns `None` if it would apply to more than the
+/// Limits a DENY for several topics to those that the mirror can copy. Only the text before the
+/// first `*` of a pattern counts, so the result can deny more, but never less. Returns other ACLs
+/// unchanged.
+fn narrow_denial(definition: &MirrorDefinition, acl: AclBinding) -> BTreeSet<AclBinding> {
+    let denied = match (acl.permission, acl.resource_type, acl.pattern_type) {
+        (Permission::Deny, ResourceType::Topic, PatternType::Prefixed) => acl.resource_name.as_str(),
+        (Permission::Deny, ResourceType::Topic, PatternType::Literal) if acl.resource_name == WILDCARD => "",
+        _ => return BTreeSet::from([acl]),
+    };
+    let narrowed = definition.topics.iter().filter_map(|pattern| {
+        let (pattern_type, name) = match pattern.split_once('*') {
+            Some((start, _)) if denied.starts_with(start) => return Some(acl.clone()),
+            Some((start, _)) => (PatternType::Prefixed, start),
+            None => (PatternType::Literal, pattern.as_str()),
+        };
+        name.starts_with(denied).then(|| AclBinding {
+            pattern_type,
+            resource_name: name.to_owned(),
+            ..acl.clone()
+        })
+    });
+    narrowed.collect()
+}
+
+/// Returns the ACL with local resource names. Returns `None` if it would allow more than the
 /// mirrored topics, or it is only for brokers.
 fn translate_acl(definition: &MirrorDefinition, acl: &AclBinding) -> Option<AclBinding> {
     let mut acl = acl.clone();
     let prefix = definition.prefix.as_str();
     let copies_all = definition.topics.iter().any(|pattern| pattern == WILDCARD);
     let is_wildcard = acl.pattern_type == PatternType::Literal && acl.resource_name == WILDCARD;
+    let allows = acl.permission == Permission::Allow;
     match acl.resource_type {
-        ResourceType::Topic if (is_wildcard || acl.pattern_type == PatternType::Prefixed) && !copies_all => {
+        ResourceType::Topic
+            if (is_wildcard || acl.pattern_type == PatternType::Prefixed) && !copies_all && allows =>
+        {
             return None;
         }
         ResourceType::Topic if is_wildcard && !prefix.is_empty() => {
@@ -219,7 +262,7 @@ fn translate_acl(definition: &MirrorDefinition, acl: &AclBinding) -> Option<AclB
         }
         ResourceType::Topic if !is_wildcard => acl.resource_name.insert_str(0, prefix),
         ResourceType::Cluster
-            if !copies_all || !prefix.is_empty() || acl.operation == Operation::ClusterAction =>
+            if !copies_all || !prefix.is_empty() || (allows && acl.operation == Operation::ClusterAction) =>
         {
             return None;
         }
@@ -323,6 +366,41 @@ mod tests {
         assert_eq!(problems, 1, "this cluster can have other topics");
         let (some, problems) = copy("orders", "", &resources);
         assert_eq!((some.len(), problems), (2, 3), "{some:?}");
+    }
+
+    fn deny(name: &str, pattern: PatternType) -> DescribeAclsResource {
+        let mut denied = resource(ResourceType::Topic, name, pattern);
+        denied.acls[0].permission_type = Permission::Deny.code();
+        denied
+    }
+
+    #[test]
+    fn denials_for_several_topics_still_apply_to_the_mirrored_ones() {
+        let (all, some) = (deny("*", PatternType::Literal), deny("ord", PatternType::Prefixed));
+        for (denied, topics, prefix, expected) in [
+            (&all, "orders", "", "Literal orders"),
+            (&all, "orders*", "eu.", "Prefixed eu.orders"),
+            (&all, "*s", "", "Literal *"),
+            (&all, "*s", "eu.", "Prefixed eu."),
+            (&some, "orders", "eu.", "Literal eu.orders"),
+            (&some, "order*", "", "Prefixed order"),
+            (&some, "o*", "", "Prefixed ord"),
+        ] {
+            let allowed = resource(ResourceType::Topic, "orders", PatternType::Literal);
+            let (copied, problems) = copy(topics, prefix, &[allowed, denied.clone()]);
+            assert_eq!(copied, [expected.to_owned(), format!("Literal {prefix}orders")], "{topics}");
+            assert_eq!(problems, 0);
+        }
+        assert_eq!(copy("other*", "", &[some]), (Vec::new(), 0));
+    }
+
+    #[test]
+    fn nothing_is_allowed_that_an_unsupported_denial_could_limit() {
+        let mut denied = deny("*", PatternType::Literal);
+        denied.acls[0].principal = String::new();
+        let topic = resource(ResourceType::Topic, "orders", PatternType::Literal);
+        let group = resource(ResourceType::Group, "billing", PatternType::Literal);
+        assert_eq!(copy("*", "", &[topic, group, denied]), (vec!["Literal billing".to_owned()], 2));
     }
 
     #[test]
