@@ -45,6 +45,10 @@ impl DesiredTopic {
             }
         }
         desired.configs.extend(definition.configs.clone());
+        // Only a promotion may make the topic writable.
+        if let Some(value) = desired.configs.remove(READ_ONLY) {
+            desired.unsupported.push(format!("{READ_ONLY}={value}"));
+        }
         desired
     }
 
@@ -94,12 +98,15 @@ mod tests {
     }
 
     fn desired(source: &[(&str, &str)]) -> DesiredTopic {
+        desired_with(source, &[("retention.ms", "7")])
+    }
+
+    fn desired_with(source: &[(&str, &str)], replaced: &[(&str, &str)]) -> DesiredTopic {
         let replicas = vec![BrokerId(1), BrokerId(2), BrokerId(3)];
         let partition = PartitionMetadata { replicas, ..PartitionMetadata::default() };
         let partitions = vec![partition.clone(), partition];
         let topic = TopicMetadata { name: "orders".into(), id: Uuid::nil(), partitions };
-        let definition =
-            MirrorDefinition { configs: configs(&[("retention.ms", "7")]), ..MirrorDefinition::default() };
+        let definition = MirrorDefinition { configs: configs(replaced), ..MirrorDefinition::default() };
         DesiredTopic::new(&definition, &topic, &configs(source), 2)
     }
 
@@ -134,5 +141,8 @@ mod tests {
         let tier = ("remote.storage.enable", "true");
         existing.configs = configs(&[("read.only", "true"), ("retention.ms", "7"), tier]);
         assert_eq!(desired(&[]).change(&existing), None);
+        let writable = desired_with(&[], &[("read.only", "false"), ("retention.ms", "7")]);
+        assert_eq!(writable.change(&existing), None, "the copy stays read-only");
+        assert_eq!(writable.unsupported, ["read.only=false"]);
     }
 }
