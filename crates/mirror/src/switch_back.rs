@@ -119,6 +119,12 @@ impl<'a> SwitchBack<'a> {
             let reason = format!("mirror `{}` has no such promoted topic", mirror.name);
             return Err(MirrorError::Request(reason));
         }
+        let known = mirror.source.cluster.refresh_all().await?;
+        // The offsets of the promotion have no meaning in a new topic with the same name.
+        if let Some((topic, _)) = promoted.iter().find(|(topic, state)| state.is_replaced(topic, &known)) {
+            let reason = format!("topic `{topic}` was deleted and created again at the source");
+            return Err(MirrorError::Request(format!("{reason}; select the other topics with --topic")));
+        }
         let mut partitions = BTreeMap::new();
         for (topic, state) in promoted {
             partitions.extend(find_partitions(mirror, &topic, &state).await?);

@@ -186,6 +186,8 @@ async fn promote_replaced_topic(old_shell: &Shell, new_shell: &Shell, mirror: &M
     assert!(Box::pin(promotion.run(false)).await.is_err());
     Box::pin(Promotion::new(mirror, &patterns).await.unwrap().run(true)).await.unwrap();
     assert_eq!(records(new_shell, name).await, copied, "the start of the new topic deletes no records");
+    let back = new_shell.run(&["mirror", "back", MIRROR, "--topic", name]).await;
+    assert!(back.exit == 1 && back.stderr.contains("created again"), "{}", back.stderr);
 }
 
 /// Returns the id of a new idempotent producer.
