@@ -483,6 +483,15 @@ pub fn revision_mismatch(key: &Key, revision: Revision) -> Problem {
         .with("revision", revision.0)
 }
 
+/// Returns the problem for the repetition of a batch whose results have been dropped.
+pub fn result_gone(succeeded: bool, revision: Revision) -> Problem {
+    let detail = format!(
+        "the batch was already applied at revision {revision}, but its results have been dropped; \
+         read the keys instead"
+    );
+    Problem::new(ErrorCode::ResultGone, detail).with("succeeded", succeeded).with("revision", revision.0)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

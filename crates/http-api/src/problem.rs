@@ -188,6 +188,8 @@ error_codes! {
     HistoryGone = 410, "Metadata is too old", Never;
     /// No broker remembers which client wrote the record.
     TraceGone = 410, "Writer of the record is unknown", Never;
+    /// An earlier attempt of the request took effect, but its results have been dropped.
+    ResultGone = 410, "Result is no longer stored", Never;
     /// The request body is larger than the limit.
     PayloadTooLarge = 413, "Request body too large", Never;
     /// The record is larger than the topic's limit.

@@ -121,7 +121,7 @@ impl<R: AppliedRequest> RequestTable<R> {
             || self.by_age.first().is_some_and(|(_, entry)| now_ms - entry.time_ms() > limits.age_ms)
     }
 
-    fn remove_oldest(&mut self) {
+    pub(crate) fn remove_oldest(&mut self) {
         let Some((_, entry)) = self.by_age.pop_first() else { return };
         self.by_key.remove(&entry.key());
         self.size -= entry.size();

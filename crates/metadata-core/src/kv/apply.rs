@@ -61,7 +61,7 @@ impl Decision {
             KvOutcome::Done { results } | KvOutcome::Otherwise { results, .. } => {
                 results.contains(&OperationResult::Deleted(false))
             }
-            KvOutcome::SessionStarted { .. } | KvOutcome::Ended => false,
+            KvOutcome::SessionStarted { .. } | KvOutcome::Ended | KvOutcome::Forgotten { .. } => false,
         }
     }
 }
@@ -80,7 +80,7 @@ impl KeyValueStore {
             && let Some(known) = self.requests.get(request_id, principal)
         {
             let result = if known.fingerprint == fingerprint {
-                KvResult { result: Ok(known.outcome.clone()), revision: known.revision }
+                KvResult { result: Ok(known.outcome), revision: known.revision }
             } else {
                 let rejection = KvRejection::IdempotencyKeyReused { request_id };
                 KvResult { result: Err(rejection), revision: self.revision }

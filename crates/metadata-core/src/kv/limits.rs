@@ -34,11 +34,13 @@ pub const RAISED_REVISION_MAX: u64 = 1 << 52;
 pub const REQUESTS_MAX: usize = 262_144;
 /// Maximum time for which a request is remembered, in ms.
 pub const REQUESTS_AGE_MS_MAX: u64 = 15 * 60 * 1_000;
-/// Maximum length of all values in remembered results, in bytes.
-pub const REQUESTS_BYTES_MAX: usize = 16 * 1_024 * 1_024;
+/// Maximum size of a result that is kept as long as its request, in bytes.
+pub const SMALL_RESULT_BYTES_MAX: usize = 128;
+/// Maximum size of all larger remembered results, in bytes.
+pub const LARGE_RESULTS_BYTES_MAX: usize = 16 * 1_024 * 1_024;
 
 const _: () = {
     assert!(VALUE_BYTES_MAX + KEY_BYTES_MAX <= BATCH_BYTES_MAX, "a single value must fit into a batch");
     assert!(BATCH_BYTES_MAX <= STORE_BYTES_MAX, "a batch must fit into the store");
-    assert!(BATCH_BYTES_MAX <= REQUESTS_BYTES_MAX, "the largest result must fit");
+    assert!(2 * BATCH_BYTES_MAX <= LARGE_RESULTS_BYTES_MAX, "the largest result must fit");
 };

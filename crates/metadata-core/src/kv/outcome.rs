@@ -8,6 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::{Key, KeyEntry};
 use crate::RequestId;
 
+/// The size of an [`OperationResult`], in bytes. It must be the same on all platforms, because it
+/// determines which results the nodes remember.
+const OPERATION_RESULT_BYTES: usize = 16;
+/// The size of a [`KeyEntry`] with its allocations, excluding the value, in bytes.
+const ENTRY_BYTES: usize = 128;
+
 /// The result of a command with the revision of the store after it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -43,6 +49,11 @@ pub enum KvOutcome {
     },
     /// Sessions ended, or keys expired.
     Ended,
+    /// An earlier attempt of the batch was applied, but its results have been dropped.
+    Forgotten {
+        /// Whether its conditions held.
+        succeeded: bool,
+    },
 }
 
 /// The result of an operation.
@@ -62,15 +73,29 @@ pub enum OperationResult {
 impl KvOutcome {
     /// The length of all values in the result, in bytes.
     pub(super) fn bytes(&self) -> usize {
-        let results: &[OperationResult] = match self {
+        self.entries().map(|entry| entry.value.get().len()).sum()
+    }
+
+    /// The estimated size of the data that the result keeps in memory, in bytes.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let key = if let Self::Otherwise { key, .. } = self { key.as_str().len() } else { 0 };
+        let results = self.results().len() * OPERATION_RESULT_BYTES;
+        key + results + self.entries().count() * ENTRY_BYTES + self.bytes()
+    }
+
+    fn results(&self) -> &[OperationResult] {
+        match self {
             Self::Done { results } | Self::Otherwise { results, .. } => results.as_ref(),
-            Self::SessionStarted { .. } | Self::Ended => &[],
-        };
-        let bytes = |result: &OperationResult| match result {
-            OperationResult::Entry(Some(entry)) => entry.value.get().len(),
-            _ => 0,
-        };
-        results.iter().map(bytes).sum()
+            Self::SessionStarted { .. } | Self::Ended | Self::Forgotten { .. } => &[],
+        }
+    }
+
+    /// The entries that the batch has read.
+    fn entries(&self) -> impl Iterator<Item = &KeyEntry> {
+        self.results().iter().filter_map(|result| match result {
+            OperationResult::Entry(entry) => entry.as_deref(),
+            OperationResult::Put | OperationResult::Number(_) | OperationResult::Deleted(_) => None,
+        })
     }
 }
 

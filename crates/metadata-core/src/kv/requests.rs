@@ -3,18 +3,24 @@
 //! Only requests that changed the store or deleted a missing key are recorded. All others are
 //! decided again: a request that waits for a lock uses the same id for each attempt. The store has
 //! its own table, because it receives more requests in a second than the metadata in an hour.
+//!
+//! Large results have a table and a size limit of their own. When one is removed, its request stays
+//! remembered as [`KvOutcome::Forgotten`], so that a retry is not applied again.
 
 use common::{PrincipalName, Revision};
 
 use super::{
     KvOutcome,
-    limits::{REQUESTS_AGE_MS_MAX, REQUESTS_BYTES_MAX, REQUESTS_MAX},
+    limits::{LARGE_RESULTS_BYTES_MAX, REQUESTS_AGE_MS_MAX, REQUESTS_MAX, SMALL_RESULT_BYTES_MAX},
 };
 use crate::{
     RequestId,
     digest::Digest,
     request_table::{AppliedRequest, RequestKey, RequestTable, TableLimits},
 };
+
+/// The memory overhead of a [`LargeResult`] and its index entries, in bytes.
+const LARGE_RESULT_BYTES: usize = 256;
 
 /// A request and its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,11 +37,23 @@ pub(super) struct RememberedRequest {
 }
 
 /// All remembered requests.
-pub(super) type Requests = RequestTable<RememberedRequest>;
+#[derive(Debug, Clone, Default)]
+pub(super) struct Requests {
+    table: RequestTable<RememberedRequest>,
+    /// The newest large results of the requests in `table`, in the same order.
+    large_results: RequestTable<LargeResult>,
+}
+
+/// A result that can be removed before its request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct LargeResult {
+    key: RequestKey,
+    outcome: KvOutcome,
+}
 
 impl AppliedRequest for RememberedRequest {
     const LIMITS: TableLimits =
-        TableLimits { requests: REQUESTS_MAX, size: REQUESTS_BYTES_MAX, age_ms: REQUESTS_AGE_MS_MAX };
+        TableLimits { requests: REQUESTS_MAX, size: usize::MAX, age_ms: REQUESTS_AGE_MS_MAX };
 
     fn key(&self) -> RequestKey {
         (self.request_id, self.principal.clone())
@@ -49,9 +67,8 @@ impl AppliedRequest for RememberedRequest {
         self.time_ms = time_ms;
     }
 
-    /// The length of the values in the result.
     fn size(&self) -> usize {
-        self.outcome.bytes()
+        self.outcome.memory_bytes()
     }
 
     fn digest(&self) -> u64 {
@@ -62,15 +79,86 @@ impl AppliedRequest for RememberedRequest {
     }
 }
 
+/// It needs no time and no digest, because the requests determine which results are kept.
+impl AppliedRequest for LargeResult {
+    const LIMITS: TableLimits =
+        TableLimits { requests: usize::MAX, size: LARGE_RESULTS_BYTES_MAX, age_ms: u64::MAX };
+
+    fn key(&self) -> RequestKey {
+        self.key.clone()
+    }
+
+    fn time_ms(&self) -> u64 {
+        0
+    }
+
+    fn set_time_ms(&mut self, _: u64) {}
+
+    fn size(&self) -> usize {
+        LARGE_RESULT_BYTES + self.outcome.memory_bytes()
+    }
+
+    fn digest(&self) -> u64 {
+        0
+    }
+}
+
 impl Requests {
-    pub(super) fn get(&self, id: RequestId, principal: Option<&PrincipalName>) -> Option<&RememberedRequest> {
-        self.find(&(id, principal.cloned()))
+    pub(super) fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    pub(super) fn digest(&self) -> u64 {
+        self.table.digest()
+    }
+
+    pub(super) fn get(&self, id: RequestId, principal: Option<&PrincipalName>) -> Option<RememberedRequest> {
+        self.table.find(&(id, principal.cloned())).map(|request| self.with_result(request))
+    }
+
+    /// All requests, from the oldest to the newest.
+    pub(super) fn iter(&self) -> impl Iterator<Item = RememberedRequest> {
+        self.table.iter().map(|request| self.with_result(request))
+    }
+
+    /// Stores a new request, and removes old requests and results if necessary.
+    pub(super) fn remember(&mut self, mut request: RememberedRequest) {
+        if request.size() > SMALL_RESULT_BYTES_MAX {
+            let succeeded = !matches!(request.outcome, KvOutcome::Otherwise { .. });
+            let outcome = std::mem::replace(&mut request.outcome, KvOutcome::Forgotten { succeeded });
+            self.large_results.remember(LargeResult { key: request.key(), outcome });
+        }
+        self.table.remember(request);
+        while self.oldest_result_lacks_request() {
+            self.large_results.remove_oldest();
+        }
+    }
+
+    /// Whether the indexes match the entries, and each result belongs to a request.
+    pub(super) fn indexes_hold(&self) -> bool {
+        self.table.indexes_hold()
+            && self.large_results.indexes_hold()
+            && self.large_results.iter().all(|result| self.table.find(&result.key).is_some())
+    }
+
+    fn oldest_result_lacks_request(&self) -> bool {
+        self.large_results.iter().next().is_some_and(|result| self.table.find(&result.key).is_none())
+    }
+
+    /// Returns a request with its large result, if that is still stored.
+    fn with_result(&self, request: &RememberedRequest) -> RememberedRequest {
+        let mut request = request.clone();
+        if let Some(result) = self.large_results.find(&request.key()) {
+            request.outcome = result.outcome.clone();
+        }
+        request
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kv::{OperationResult, limits::BATCH_OPERATIONS_MAX};
 
     fn entry(id: usize, time_ms: u64) -> RememberedRequest {
         RememberedRequest {
@@ -81,6 +169,33 @@ mod tests {
             revision: Revision(1),
             outcome: KvOutcome::Ended,
         }
+    }
+
+    /// The outcome of the longest batch of additions.
+    fn numbers(number: i64) -> KvOutcome {
+        KvOutcome::Done { results: vec![OperationResult::Number(number); BATCH_OPERATIONS_MAX].into() }
+    }
+
+    #[test]
+    fn results_without_values_count_towards_the_size_limit() {
+        let (mut requests, outcome) = (Requests::default(), numbers(1));
+        let fitting = LARGE_RESULTS_BYTES_MAX / (BATCH_OPERATIONS_MAX * size_of::<OperationResult>());
+        for id in 0..=fitting {
+            requests.remember(RememberedRequest { outcome: outcome.clone(), ..entry(id, 0) });
+        }
+        let kept = requests.iter().filter(|request| request.outcome == outcome).count();
+        assert!((fitting / 2..=fitting).contains(&kept), "{kept} of {fitting}");
+        assert_eq!(requests.len(), fitting + 1);
+    }
+
+    #[test]
+    fn a_large_result_ends_with_its_request() {
+        let (mut requests, later) = (Requests::default(), REQUESTS_AGE_MS_MAX + 1);
+        requests.remember(RememberedRequest { outcome: numbers(1), ..entry(1, 0) });
+        requests.remember(entry(2, later));
+        assert!(requests.indexes_hold());
+        requests.remember(RememberedRequest { outcome: numbers(2), ..entry(1, later) });
+        assert_eq!(requests.get(RequestId::from_u128(1), None).unwrap().outcome, numbers(2));
     }
 
     #[test]

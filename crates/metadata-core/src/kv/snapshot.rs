@@ -88,7 +88,7 @@ impl KeyValueStore {
         });
         let keys = self.with_prefix("");
         let keys = keys.map(|(key, entry)| KvRecord::Key { key: key.clone(), entry: Arc::clone(entry) });
-        let requests = self.requests.iter().cloned().map(|request| KvRecord::Request {
+        let requests = self.requests.iter().map(|request| KvRecord::Request {
             request_id: request.request_id,
             principal: request.principal,
             time_ms: request.time_ms,

@@ -6,7 +6,7 @@ use common::{PrincipalName, Revision, SessionId};
 use proptest::prelude::*;
 
 use super::{
-    limits::{BATCH_OPERATIONS_MAX, COUNTER_MAX, SESSION_KEYS_MAX},
+    limits::{BATCH_OPERATIONS_MAX, COUNTER_MAX, SESSION_KEYS_MAX, VALUE_BYTES_MAX},
     *,
 };
 use crate::RequestId;
@@ -140,6 +140,52 @@ fn a_request_is_applied_once_for_each_user() {
     kv.apply_as("bob", Some(2), lock());
     kv.apply(batch(vec![], vec![KvOperation::Delete { key: key("n") }])).unwrap();
     assert_eq!(kv.apply_as("bob", Some(2), lock()).result.result, done([OperationResult::Put]));
+}
+
+#[test]
+fn large_results_do_not_evict_requests() {
+    let mut kv = Applier::default();
+    kv.apply(batch(vec![], vec![put("large", &format!("\"{}\"", "a".repeat(VALUE_BYTES_MAX - 2)))])).unwrap();
+    let increment = || batch(vec![], vec![add("n", 1)]);
+    let operations = [vec![add("m", 1)], vec![KvOperation::Get { key: key("large") }; 8]].concat();
+    // The condition holds only for the first batch.
+    let read = KvCommand::Batch(KvBatch {
+        conditions: vec![at("m", 0)],
+        operations: operations.clone(),
+        otherwise: operations,
+    });
+    let first = kv.apply_as("alice", Some(1), increment()).result;
+    let reads: Vec<KvResult> = (0..40).map(|id| kv.apply_as("bob", Some(id), read.clone()).result).collect();
+    let restored = KeyValueStore::from_records(kv.store.records().map(Ok::<_, Infallible>)).unwrap();
+    for store in [kv.store.clone(), restored] {
+        kv.store = store;
+        assert_eq!(kv.apply_as("alice", Some(1), increment()).result, first);
+        for (id, succeeded, revision) in [(0, true, reads[0].revision), (1, false, reads[1].revision)] {
+            let forgotten = KvResult { result: Ok(KvOutcome::Forgotten { succeeded }), revision };
+            assert_eq!(kv.apply_as("bob", Some(id), read.clone()).result, forgotten);
+        }
+        assert_eq!(kv.apply_as("bob", Some(39), read.clone()).result, reads[39]);
+        assert_eq!((kv.value("n"), kv.value("m")), (Some("1"), Some("40")));
+    }
+}
+
+#[test]
+fn a_snapshot_loads_although_its_results_exceed_the_limit() {
+    let mut kv = Applier::default();
+    for id in 0..3 {
+        kv.apply_as("alice", Some(id), batch(vec![], vec![add("n", 1)]));
+    }
+    let results = vec![OperationResult::Put; limits::LARGE_RESULTS_BYTES_MAX / 40];
+    let large = KvOutcome::Done { results: results.into() };
+    let records = kv.store.records().map(|mut record| {
+        if let KvRecord::Request { outcome, .. } = &mut record {
+            outcome.clone_from(&large);
+        }
+        Ok::<_, Infallible>(record)
+    });
+    let restored = KeyValueStore::from_records(records).unwrap();
+    let is_forgotten = restored.requests.iter().map(|it| matches!(it.outcome, KvOutcome::Forgotten { .. }));
+    assert_eq!(is_forgotten.collect::<Vec<_>>(), [true, false, false]);
 }
 
 #[test]

@@ -53,6 +53,9 @@ pub(super) enum KvWriteProblems {
     /// The key has another revision or value, or is not an integer
     #[response(status = 409, content_type = "application/problem+json")]
     Mismatch(#[to_schema] Problem),
+    /// An earlier attempt of the batch took effect, but its results have been dropped
+    #[response(status = 410, content_type = "application/problem+json")]
+    ResultGone(#[to_schema] Problem),
     /// The value or the body is too large
     #[response(status = 413, content_type = "application/problem+json")]
     TooLarge(#[to_schema] Problem),

@@ -4,7 +4,7 @@ use access::Operation;
 use axum::Json;
 use common::Revision;
 use http_api::{
-    kv::{BatchRequest, BatchResult, WriteResult, revision_mismatch},
+    kv::{BatchRequest, BatchResult, WriteResult, result_gone, revision_mismatch},
     paths,
 };
 use metadata_core::kv::{JsonText, KvBatch, KvCommand, KvOperation, KvOutcome, OperationResult};
@@ -52,6 +52,7 @@ pub(crate) async fn batch(
         KvOutcome::Done { results } => (true, results),
         KvOutcome::Otherwise { results, .. } if has_else => (false, results),
         KvOutcome::Otherwise { key, revision, .. } => return Err(revision_mismatch(&key, revision).into()),
+        KvOutcome::Forgotten { succeeded } => return Err(result_gone(succeeded, revision).into()),
         KvOutcome::SessionStarted { .. } | KvOutcome::Ended => return Err(unexpected_outcome()),
     };
     let results = results.iter().map(|result| write_result(result, revision)).collect();

@@ -146,7 +146,9 @@ impl KvClient {
                 Ok((result, store))
             }
             (KvOutcome::Otherwise { key, revision, .. }, _) => Err(revision_mismatch(&key, revision).into()),
-            (KvOutcome::SessionStarted { .. } | KvOutcome::Ended, _) => Err(unexpected_outcome()),
+            (KvOutcome::SessionStarted { .. } | KvOutcome::Ended | KvOutcome::Forgotten { .. }, _) => {
+                Err(unexpected_outcome())
+            }
         }
     }
 }
