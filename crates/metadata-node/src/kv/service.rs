@@ -23,10 +23,6 @@ use crate::raft::{Consensus, LeaderHint, ProposeError, ReadError, inbound::RpcRe
 /// The maximum number of requests that wait for a change of a key, and of open streams.
 const WATCHES_MAX: usize = 2_000;
 
-/// The maximum number of streams that send the whole store at the same time. Each one keeps a copy
-/// of everything that changes meanwhile.
-const RESETS_MAX: usize = 4;
-
 /// The key-value store on this node. Cheap to clone; clones share one state.
 #[derive(Clone)]
 pub(crate) struct KvService {
@@ -40,7 +36,6 @@ struct Shared {
     expiry: Expiry,
     queues: KeyQueues,
     watches: Arc<Semaphore>,
-    resets: Arc<Semaphore>,
     shutdown: Shutdown,
 }
 
@@ -75,7 +70,6 @@ impl KvService {
             consensus,
             queues: KeyQueues::default(),
             watches: Arc::new(Semaphore::new(WATCHES_MAX)),
-            resets: Arc::new(Semaphore::new(RESETS_MAX)),
             shutdown: tasks.shutdown().clone(),
         };
         Self { shared: Arc::new(shared) }
@@ -191,12 +185,6 @@ impl KvService {
     /// Reserves one of the watches until the permit is dropped. `None`: all are in use.
     pub(crate) fn reserve_watch(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.shared.watches).try_acquire_owned().ok()
-    }
-
-    /// Waits until a stream may send the whole store.
-    pub(crate) async fn reserve_reset(&self) -> Option<OwnedSemaphorePermit> {
-        // The semaphore is never closed.
-        Arc::clone(&self.shared.resets).acquire_owned().await.ok()
     }
 
     /// Waits until the node shuts down.

@@ -7,6 +7,9 @@
 //! - If changes are missing, the stream sends all keys again. These events have no id, so a client
 //!   that disconnects in between starts again.
 //! - An idle stream still sends ids, so that its client's position does not fall behind.
+//!
+//! A slow client must not keep an old state of the store in memory. Each page of keys therefore
+//! comes from the current state, and follows the changes of the keys that were already sent.
 
 use std::{convert::Infallible, fmt::Write as _, time::Duration};
 
@@ -92,11 +95,10 @@ fn parse_id(id: &HeaderValue) -> Result<Revision, Problem> {
 
 /// A transfer of all keys that is in progress.
 struct Reset {
-    /// The store at one revision. It shares its data with the current one.
-    store: KeyValueStore,
+    /// The client has the keys up to `after` as they were at this revision.
+    revision: Revision,
     /// The last key that was sent.
     after: String,
-    _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// A stream of events.
@@ -141,10 +143,10 @@ impl KeyEvents {
                 return (format!("event: problem\ndata: {data}\n\n").into(), None);
             }
             let newest = *self.revisions.borrow_and_update();
-            let events = match (self.reset.is_some(), self.position) {
-                (true, _) => self.send_keys(),
-                (false, Some(position)) => self.send_changes(position),
-                (false, None) => self.start_reset().await,
+            let events = match (self.reset.take(), self.position) {
+                (Some(reset), _) => self.continue_reset(reset),
+                (None, Some(position)) => self.send_changes(position),
+                (None, None) => self.start_reset(),
             };
             if !events.is_empty() {
                 return (events.into(), Some(self));
@@ -171,27 +173,40 @@ impl KeyEvents {
     }
 
     /// Begins to send all keys. The empty id makes a client that disconnects start again.
-    async fn start_reset(&mut self) -> String {
-        let permit = self.client.kv().reserve_reset().await;
-        let store = self.client.kv().read(|kv, _| kv.clone()).0;
-        let revision = store.revision();
-        self.reset = Some(Reset { store, after: String::new(), _permit: permit });
+    fn start_reset(&mut self) -> String {
+        let revision = self.client.kv().read(|kv, _| kv.revision()).0;
+        self.reset = Some(Reset { revision, after: String::new() });
         format!("id:\nevent: reset\ndata: {{\"revision\":{revision}}}\n\n")
     }
 
-    /// Returns the next keys, or the end of the transfer.
-    fn send_keys(&mut self) -> String {
+    /// Returns the changes of the keys that were already sent. Once those are current, the next
+    /// keys follow. If changes are missing, the transfer starts again.
+    fn continue_reset(&mut self, mut reset: Reset) -> String {
         let mut events = String::new();
-        let Some(reset) = &mut self.reset else { return events };
-        let mut last = None;
-        for (key, entry) in reset.store.after(&reset.after, &self.prefix).take(PAGE_MAX) {
-            if events.len() >= EVENTS_BYTES {
-                break;
-            }
-            last = Some(key.as_str().to_owned());
+        let store = self.client.kv().read(|kv, _| kv.clone()).0;
+        let Some(mut recent) = next_page(&self.client, reset.revision, &self.prefix) else { return events };
+        reset.revision = recent.revision.min(store.revision());
+        recent.changes.retain(|change| {
+            change.revision <= reset.revision && change.key.as_str() <= reset.after.as_str()
+        });
+        for change in &visible_changes(&self.client, &recent.changes) {
+            push(&mut events, change);
+        }
+        if reset.revision == store.revision() {
+            self.send_keys(&store, &reset.after, &mut events);
+        } else {
+            self.reset = Some(reset);
+        }
+        events
+    }
+
+    /// Appends the next keys, and the end of the transfer after the last one.
+    fn send_keys(&mut self, store: &KeyValueStore, after: &str, events: &mut String) {
+        let revision = store.revision();
+        for (count, (key, entry)) in (1_usize..).zip(store.after(after, &self.prefix)) {
             if self.client.permissions().sees_key(key.as_str()) {
                 push(
-                    &mut events,
+                    events,
                     &KeyChangeInfo {
                         key: key.as_str().to_owned(),
                         value: Some(entry.value.clone()),
@@ -200,15 +215,14 @@ impl KeyEvents {
                     },
                 );
             }
+            if count >= PAGE_MAX || events.len() >= EVENTS_BYTES {
+                self.reset = Some(Reset { revision, after: key.as_str().to_owned() });
+                return;
+            }
         }
-        if let Some(last) = last {
-            reset.after = last;
-            return events;
-        }
-        let revision = reset.store.revision();
         self.position = Some(revision);
-        self.reset = None;
-        format!("id: {revision}\nevent: complete\ndata: {{\"revision\":{revision}}}\n\n")
+        // Writing to a String cannot fail.
+        let _ = write!(events, "id: {revision}\nevent: complete\ndata: {{\"revision\":{revision}}}\n\n");
     }
 
     /// Returns the changes after `position`. If some are missing, all keys must be sent again.

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    body::Body,
+    body::{Body, BodyDataStream},
     http::{Method, Request},
 };
 use common::ListenerName;
@@ -219,12 +219,20 @@ async fn requests_wait_for_changes() {
 
 /// Returns the text of a stream until it contains `end`.
 async fn stream_until(node: &TestNode, query: &str, end: &str) -> String {
+    read_until(&mut open_stream(node, query).await, end).await
+}
+
+async fn open_stream(node: &TestNode, query: &str) -> BodyDataStream {
     let mut request = Request::get(format!("/api/v1/kv/stream?{query}")).body(Body::empty()).unwrap();
     let session = ClientSession::anonymous(ListenerName::REST, "10.0.0.7:5000".parse().unwrap());
     request.extensions_mut().insert(Arc::new(session));
     let response = node.router.clone().oneshot(request).await.unwrap();
     assert_eq!(response.status(), 200);
-    let (mut data, mut text) = (response.into_body().into_data_stream(), String::new());
+    response.into_body().into_data_stream()
+}
+
+async fn read_until(data: &mut BodyDataStream, end: &str) -> String {
+    let mut text = String::new();
     while !text.contains(end) {
         let bytes = timeout(Duration::from_secs(60), data.next()).await.unwrap().unwrap().unwrap();
         text.push_str(std::str::from_utf8(&bytes).unwrap());
@@ -249,6 +257,37 @@ async fn a_stream_continues_without_gaps_or_sends_everything() {
     let text = stream_until(&nodes[2], "prefix=a/", "complete").await;
     assert!(text.starts_with("id:\nevent: reset\n"), "{text}");
     assert_eq!(text.matches("\"key\"").count(), 3, "{text}");
+}
+
+#[tokio::test]
+async fn stalled_streams_block_no_others_and_miss_no_change() {
+    let node = TestNode::leading().await;
+    // The first page ends after `e`.
+    for key in ["a", "b", "c", "d", "e", "f", "g"] {
+        put(&node, key, json!({"value": "x".repeat(60_000)})).await.expect_status(200);
+    }
+    let mut stalled = Vec::new();
+    for _ in 0..8 {
+        let mut stream = open_stream(&node, "prefix=").await;
+        assert!(!read_until(&mut stream, r#""key":"e""#).await.contains(r#""key":"f""#));
+        stalled.push(stream);
+    }
+    let batch = json!({"do": [
+        {"delete": {"key": "a"}}, {"put": {"key": "e", "value": 1}},
+        {"delete": {"key": "f"}}, {"put": {"key": "g", "value": 2}},
+    ]});
+    let revision = node.post("/api/v1/kv/batch", &batch).await.expect_status(200)["revision"].clone();
+    let text = read_until(&mut stalled[0], "complete").await;
+    let data = text.lines().filter_map(|line| line.strip_prefix("data: "));
+    let events: Vec<Value> = data.map(|data| serde_json::from_str(data).unwrap()).collect();
+    let expected = [
+        json!({"key": "a", "deleted": true, "revision": revision}),
+        json!({"key": "e", "value": 1, "revision": revision}),
+        json!({"key": "g", "value": 2, "revision": revision}),
+        json!({"revision": revision}),
+    ];
+    assert_eq!(events, expected);
+    assert_eq!(text.matches("id:").count(), 1, "only the end of the transfer has an id: {text}");
 }
 
 #[tokio::test]
