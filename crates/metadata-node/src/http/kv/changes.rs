@@ -7,6 +7,7 @@ use common::Revision;
 use http_api::{
     kv::{ChangeList, ChangesQuery, KeyChangeInfo, PAGE_MAX, WAIT_MS_MAX},
     paths,
+    query::Consistency,
 };
 use metadata_core::kv::{KeyChange, RecentChanges};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -25,6 +26,11 @@ pub(super) const QUIET_PAUSE: Duration = Duration::from_millis(10);
 /// own copy, and the threads that serialize it also run Raft.
 pub(super) const PAGE_BYTES: usize = 1024 * 1024;
 
+/// The state that a client needs to follow changes. A node that is cut off from the quorum receives
+/// none, and must not report that nothing has changed.
+pub(super) const RECENT_STATE: ReadRequirements =
+    ReadRequirements { consistency: Consistency::Local, max_staleness_ms: Some(5_000), min_revision: None };
+
 /// Get recent changes
 ///
 /// Returns the changes after `since`, and waits for the first one. If `reset` is true, changes are
@@ -38,7 +44,7 @@ pub(crate) async fn changes(
     QueryParams(query): QueryParams<ChangesQuery>,
 ) -> ApiResult<Json<ChangeList>> {
     let ChangesQuery { prefix, mut since, max_wait_ms } = query;
-    client.wait_for_state(ReadRequirements::default()).await?;
+    client.wait_for_state(RECENT_STATE).await?;
     let wait = Duration::from_millis(max_wait_ms.min(WAIT_MS_MAX));
     let _watch = if wait.is_zero() { None } else { Some(client.reserve_watch()?) };
     let deadline = Instant::now() + wait;

@@ -25,6 +25,7 @@ use http_api::{
     ErrorCode, Problem, headers,
     kv::{KeyChangeInfo, KvStreamQuery, PAGE_MAX},
     paths,
+    query::Consistency,
 };
 use metadata_core::kv::KeyValueStore;
 use tokio::{
@@ -33,7 +34,7 @@ use tokio::{
 };
 
 use super::{
-    changes::{QUIET_PAUSE, next_page, visible_changes},
+    changes::{QUIET_PAUSE, RECENT_STATE, next_page, visible_changes},
     client::KvClient,
 };
 use crate::{
@@ -46,6 +47,9 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Buffered events are sent once they reach this size, in bytes.
 const EVENTS_BYTES: usize = 256 * 1024;
+
+/// The last event of a stream if the node shuts down.
+const LEAVING: &str = "event: leaving\ndata: {}\n\n";
 
 /// Follow changes
 ///
@@ -66,13 +70,13 @@ pub(crate) async fn stream(
     QueryParams(query): QueryParams<KvStreamQuery>,
     request_headers: HeaderMap,
 ) -> ApiResult<Response> {
-    client.wait_for_state(ReadRequirements::default()).await?;
+    client.wait_for_state(RECENT_STATE).await?;
     let watch = client.reserve_watch()?;
     let last_event = match request_headers.get(headers::LAST_EVENT_ID) {
         Some(id) if !id.is_empty() => Some(parse_id(id)?),
         _ => None,
     };
-    let events = KeyEvents::start(client, query, last_event, watch).await;
+    let events = KeyEvents::start(client, query, last_event, watch).await?;
     let events = stream::unfold(Some(events), async |events| {
         let (bytes, rest) = events?.next().await;
         Some((Ok::<_, Infallible>(bytes), rest))
@@ -118,18 +122,25 @@ impl KeyEvents {
         query: KvStreamQuery,
         last_event: Option<Revision>,
         watch: OwnedSemaphorePermit,
-    ) -> Self {
+    ) -> ApiResult<Self> {
         let mut position = last_event.or(query.since);
         if let Some(revision) = position {
             // The client may have received this revision from a node that is ahead. If it never
             // appears, it belongs to another history.
             let deadline = Instant::now() + client.kv().consensus().wait_max();
             if client.kv().wait_for_revision(revision, deadline).await.is_err() {
+                // A node that is cut off would replace the client's keys with older ones.
+                client
+                    .wait_for_state(ReadRequirements {
+                        consistency: Consistency::Linearizable,
+                        ..RECENT_STATE
+                    })
+                    .await?;
                 position = None;
             }
         }
         let revisions = client.kv().watch_revision();
-        Self { client, prefix: query.prefix, position, reset: None, revisions, _watch: watch }
+        Ok(Self { client, prefix: query.prefix, position, reset: None, revisions, _watch: watch })
     }
 
     /// Returns the next bytes to send, and the rest of the stream unless it ends.
@@ -139,8 +150,7 @@ impl KeyEvents {
         loop {
             if !self.client.permissions().are_current() {
                 let problem = Problem::new(ErrorCode::NotAuthenticated, "the password or token was deleted");
-                let data = serde_json::to_string(&problem).unwrap_or_default();
-                return (format!("event: problem\ndata: {data}\n\n").into(), None);
+                return (problem_event(&problem), None);
             }
             let newest = *self.revisions.borrow_and_update();
             let events = match (self.reset.take(), self.position) {
@@ -161,15 +171,28 @@ impl KeyEvents {
                 timeout_at(keep_alive_at, self.revisions.changed()).await
             };
             let is_quiet = tokio::select! {
-                () = client.kv().shutdown() => return ("event: leaving\ndata: {}\n\n".into(), None),
+                () = client.kv().shutdown() => return (LEAVING.into(), None),
                 _ = changed => Instant::now() >= keep_alive_at,
                 () = client.permissions().login_end() => continue,
             };
             if let Some(position) = self.position.filter(|_| is_quiet) {
-                // An event without data only sets the id.
-                return (format!("id: {position}\n\n").into(), Some(self));
+                return self.keep_alive(position).await;
             }
         }
+    }
+
+    /// Returns the position of an idle stream. Ends the stream if this node may lack changes.
+    async fn keep_alive(self, position: Revision) -> (Bytes, Option<Self>) {
+        let state = tokio::select! {
+            () = self.client.kv().shutdown() => return (LEAVING.into(), None),
+            state = self.client.kv().wait_for_state(RECENT_STATE) => state,
+        };
+        if state.is_err() {
+            let detail = "this node cannot reach the quorum and may lack changes; reconnect to another node";
+            return (problem_event(&Problem::new(ErrorCode::QuorumUnavailable, detail)), None);
+        }
+        // An event without data only sets the id.
+        (format!("id: {position}\n\n").into(), Some(self))
     }
 
     /// Begins to send all keys. The empty id makes a client that disconnects start again.
@@ -243,6 +266,11 @@ impl KeyEvents {
         self.position = Some(recent.revision);
         events
     }
+}
+
+fn problem_event(problem: &Problem) -> Bytes {
+    let data = serde_json::to_string(problem).unwrap_or_default();
+    format!("event: problem\ndata: {data}\n\n").into()
 }
 
 fn push(events: &mut String, change: &KeyChangeInfo) {

@@ -309,6 +309,26 @@ async fn a_stream_sends_its_position_while_only_other_keys_change() {
 }
 
 #[tokio::test]
+async fn without_a_majority_streams_end_and_polls_fail() {
+    let mut nodes = quorum().await;
+    let alone = nodes.pop().unwrap();
+    alone.eventually("the recovery", || alone.consensus.is_recovered().then_some(())).await;
+    let mut stream = open_stream(&alone, "prefix=").await;
+    read_until(&mut stream, "complete").await;
+    for node in &nodes {
+        node.tasks.drain(Duration::from_secs(5)).await;
+    }
+    alone.eventually("no leader", || alone.consensus.leader().leader.is_none().then_some(())).await;
+    tokio::time::pause();
+    let text = read_until(&mut stream, "\n\n").await;
+    assert!(text.starts_with("event: problem\n") && text.contains("QUORUM_UNAVAILABLE"), "{text}");
+    assert!(stream.next().await.is_none());
+    for path in ["/api/v1/kv/stream", "/api/v1/kv/changes?since=0"] {
+        alone.get(path).await.expect_problem(ErrorCode::QuorumUnavailable);
+    }
+}
+
+#[tokio::test]
 async fn without_a_majority_plain_reads_report_their_age() {
     let mut nodes = quorum().await;
     let written = put(&nodes[0], "a", json!({"value": 1})).await.expect_status(200);
