@@ -32,7 +32,7 @@ use tokio::{
 use super::command::parse_value;
 use crate::{
     commands::{
-        child_process::{send_signal, terminate},
+        child_process::{Watchdog, send_signal, terminate},
         time::parse_timeout,
     },
     connection::ConnectionArgs,
@@ -279,12 +279,16 @@ impl KeyHolder {
         command.args(arguments).env(FENCING_TOKEN, token.to_string()).kill_on_drop(true);
         // Signals then also reach the processes that a script starts. In a group of its own, the
         // command could not read from the terminal.
-        if !io::stdin().is_terminal() {
+        let leads_group = !io::stdin().is_terminal();
+        if leads_group {
             command.process_group(0);
         }
         let started = command.spawn();
         let mut child =
             started.map_err(|error| Failure::usage(format!("{}: {error}", program.to_string_lossy())))?;
+        let _watchdog = Watchdog::start(&child, leads_group).inspect_err(|error| {
+            say!("the command will continue if this process is killed: /bin/sh: {error}")
+        });
         let mut lost = pin!(session.keep());
         let mut is_stopping = false;
         loop {
