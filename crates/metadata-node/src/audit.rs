@@ -10,7 +10,7 @@ use settings::services_json::SecurityConfig;
 
 use crate::raft::Consensus;
 
-/// Starts the delivery of events, if permissions are checked.
+/// Starts delivering audit events if permission checks are enabled.
 pub(crate) fn start(
     security: &SecurityConfig,
     consensus: &Consensus,
@@ -29,7 +29,7 @@ pub(crate) fn start(
     tasks.spawn(TaskKind::Request, "audit.delivery", |stop| deliver(authorizer, process, stop, deliver_to));
 }
 
-/// Sends entries to the leader of the audit log. Returns whether they are in the log.
+/// Sends entries to the leader of the audit topic. Returns whether they were appended.
 async fn send(http: HttpClient, consensus: Consensus, entries: Vec<AuditEntry>) -> bool {
     let url = consensus.read(|state| {
         let leader = state.topic(AUDIT_TOPIC)?.partitions.first()?.leader?;

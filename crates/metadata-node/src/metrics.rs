@@ -126,8 +126,8 @@ struct StateGauges {
 }
 
 /// The metric `kafka_brokers`, which kafka_exporter also has. All nodes know the number, but only
-/// the controller exposes it. So a sum over all nodes is correct, as are dashboards that expect one
-/// exporter per cluster.
+/// the controller exposes it. This keeps sums over all nodes correct, as well as dashboards that
+/// expect one exporter per cluster.
 #[derive(Debug, Clone)]
 struct LiveBrokers(Arc<AtomicI64>);
 
@@ -409,7 +409,7 @@ impl StateGauges {
     }
 }
 
-/// Sets a gauge. Prometheus supports only signed numbers.
+/// Sets a gauge. The value saturates at `i64::MAX`, because gauges are signed.
 fn set<N: TryInto<i64>>(gauge: &Gauge, value: N) {
     gauge.set(value.try_into().unwrap_or(i64::MAX));
 }

@@ -176,7 +176,7 @@ fn timings(config: &ClusterConfig) -> Timings {
     Timings::new(millis(raft.heartbeat), election)
 }
 
-/// Resolves a relative SQLite path in `data_dir`, if it is set.
+/// Resolves a relative SQLite path against `data_dir`, if that is set.
 fn with_data_dir(database: DatabaseUrl, data_dir: Option<&Path>) -> DatabaseUrl {
     match data_dir {
         Some(data_dir) => database.with_sqlite_base(&data_dir.to_string_lossy()),
@@ -186,7 +186,8 @@ fn with_data_dir(database: DatabaseUrl, data_dir: Option<&Path>) -> DatabaseUrl 
 
 /// Runs the node until it receives SIGTERM or SIGINT, or until its Raft core stops unexpectedly.
 ///
-/// The future is boxed, so that the node is compiled in this crate and not in the program.
+/// The future is boxed, so that the node is compiled in this crate rather than in the calling
+/// binary.
 pub fn run(options: Options) -> BoxFuture<'static, Result<(), StartError>> {
     Box::pin(run_node(options))
 }
@@ -248,9 +249,9 @@ pub fn read_database(
     })
 }
 
-/// Creates the database of the first node of a new quorum, after most nodes of the previous one
-/// were lost. `known_term` is the highest known term of the previous quorum. Without a database of
-/// that quorum, `keys` is empty.
+/// Initializes the database for the first node of a new quorum, after the previous quorum lost most
+/// of its nodes. `known_term` is the highest term known from the previous quorum. `keys` is empty
+/// if none of its databases survived.
 pub fn create_quorum(
     options: &Options,
     state: State,

@@ -9,7 +9,7 @@ use runtime::http::HostPattern;
 /// take precedence over `services.json`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// Id of this node, as in `services.json`. Never reuse the id of a node that lost its disk.
+    /// ID of this node, as in `services.json`. Never reuse the id of a node that lost its disk.
     #[arg(long, env = "DMQ_NODE_ID")]
     pub id: NodeId,
     /// Cluster configuration file.

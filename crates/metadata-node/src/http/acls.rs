@@ -42,7 +42,7 @@ pub(super) async fn list(
 
 /// Add and remove ACLs
 ///
-/// The change takes effect in one step. An ACL that is removed and added in the same request exists
+/// The change takes effect atomically. An ACL that is removed and added in the same request exists
 /// afterwards.
 #[utoipa::path(
     post, operation_id = "alterAcls", path = paths::ACLS, tag = "access", params(WriteQuery),
@@ -61,7 +61,7 @@ pub(super) async fn alter(
             Rejection::LimitExceeded { what: "filters of one request".to_owned(), value, bound }.into()
         );
     }
-    // The command contains the ACLs and not the filters, so that the history shows what was
+    // The command contains the ACLs rather than the filters, so that the history shows what was
     // removed.
     let removed: Vec<Vec<AclBinding>> = if remove.is_empty() {
         Vec::new()

@@ -29,7 +29,7 @@ pub(crate) struct Api {
     pub(super) kv: KvService,
     pub(super) metrics: Arc<Metrics>,
     pub(super) images: ImageCache,
-    /// The proofs of brokers that were verified recently.
+    /// Recently verified broker proofs.
     pub(super) verified: VerifiedProofs,
     /// Identifies users and checks their permissions.
     pub(super) authorizer: Arc<Authorizer>,
@@ -82,14 +82,14 @@ impl Api {
         })
     }
 
-    /// Returns the same node with other security settings.
+    /// Returns the same node with a different authorizer.
     #[cfg(test)]
     pub(crate) fn with_authorizer(&self, authorizer: Arc<Authorizer>) -> Arc<Self> {
         let (store, controller, kv) = (self.store.clone(), self.controller.clone(), self.kv.clone());
         Self::new(self.consensus.clone(), store, controller, kv, Arc::clone(&self.metrics), authorizer)
     }
 
-    /// Waits until the applied state has the requested consistency.
+    /// Waits until the applied state satisfies the requested consistency level.
     pub(super) async fn wait_for_consistency(&self, consistency: Consistency) -> ApiResult<()> {
         if !self.consensus.is_recovered() {
             let detail =
@@ -114,7 +114,7 @@ impl Api {
     }
 }
 
-/// Converts the known leader for the API.
+/// Converts the known leader to its API representation.
 pub(super) fn controller_info(hint: &LeaderHint) -> Option<ControllerInfo> {
     let leader = hint.leader.as_ref()?;
     Some(ControllerInfo {

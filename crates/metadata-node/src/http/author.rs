@@ -31,7 +31,8 @@ impl FromRequestParts<Arc<Api>> for Author {
         if !parts.headers.contains_key(headers::ON_BEHALF_OF) {
             return Ok(Self::User(session));
         }
-        // Any client can send the header, so it is trusted only in requests from a broker.
+        // Any client can set the on-behalf-of header, so it is trusted only in requests from a
+        // broker.
         let sender = SenderProof::from_request_parts(parts, api).await?;
         let Some(broker) = sender.identify_broker(api) else { return Ok(Self::User(session)) };
         let user = forwarded_user(parts)?;
@@ -39,7 +40,7 @@ impl FromRequestParts<Arc<Api>> for Author {
     }
 }
 
-/// Parses the user that a broker has forwarded with a request.
+/// Parses the user on whose behalf a broker forwarded the request.
 fn forwarded_user(parts: &Parts) -> Result<ForwardedUser, ProblemResponse> {
     let mut values = parts.headers.get_all(headers::ON_BEHALF_OF).iter().map(HeaderValue::as_bytes);
     let user = match (values.next(), values.next()) {

@@ -1,4 +1,4 @@
-//! The settings of brokers: cluster-wide ones, and those of a single broker.
+//! Cluster-wide and per-broker settings.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use super::{
 
 /// Get the cluster-wide broker settings
 ///
-/// They apply to all brokers that do not have their own value.
+/// These settings apply to every broker that does not override them.
 #[utoipa::path(
     get, operation_id = "getClusterBrokerConfigs", path = paths::BROKER_CONFIGS, tag = "brokers",
     params(ReadQuery),
@@ -40,7 +40,7 @@ pub(super) async fn get_cluster_configs(
 
 /// Change the cluster-wide broker settings
 ///
-/// They apply to all brokers that do not have their own value, without a restart. `null` removes a
+/// Changes apply, without a restart, to every broker that does not override them. `null` removes a
 /// setting.
 #[utoipa::path(
     patch, operation_id = "alterClusterBrokerConfigs", path = paths::BROKER_CONFIGS, tag = "brokers",
@@ -59,7 +59,7 @@ pub(super) async fn alter_cluster_configs(
 
 /// Get the settings of a broker
 ///
-/// Only the settings of this broker, without the cluster-wide ones.
+/// Returns only this broker's own settings, not the cluster-wide ones.
 #[utoipa::path(
     get, operation_id = "getBrokerConfigs", path = paths::CONFIGS_OF_BROKER, tag = "brokers",
     params(ReadQuery, ("id" = BrokerId, Path)),
@@ -84,7 +84,7 @@ pub(super) async fn get_broker_configs(
 
 /// Change the settings of a broker
 ///
-/// They apply without a restart, and take precedence over the settings with which the broker was
+/// Changes apply without a restart, and take precedence over the settings with which the broker was
 /// started. `null` removes a setting.
 #[utoipa::path(
     patch, operation_id = "alterBrokerConfigs", path = paths::CONFIGS_OF_BROKER, tag = "brokers",
@@ -106,7 +106,7 @@ pub(super) async fn alter_broker_configs(
     Ok(Json(configs_info(&api, Some(id))))
 }
 
-/// Returns the current settings. After a write, this node has already applied it.
+/// Returns the current settings. After a write, they already reflect the change.
 fn configs_info(api: &Api, broker_id: Option<BrokerId>) -> BrokerConfigsInfo {
     api.consensus.read(|state| {
         let kept = state.broker_configs();

@@ -86,8 +86,8 @@ pub(super) async fn register(
         rack: request.rack,
         remote_storage: request.remote_storage && level >= TIERED_STORAGE_LEVEL,
         directory_id: request.directory_id,
-        // Nodes of older releases cannot read it. The broker registers again after all nodes have
-        // been upgraded.
+        // Nodes of older releases cannot read the key. The broker registers again after all nodes
+        // have been upgraded.
         public_key: public_key.filter(|_| level >= BROKER_KEYS_LEVEL),
         directory_stamps,
         previous_is_gone,
@@ -173,7 +173,7 @@ pub(super) async fn get(
 }
 
 /// Counts only the partitions of visible topics if the user lacks the Describe permission on the
-/// cluster. The totals would reveal that other topics exist.
+/// cluster. Otherwise, the totals would reveal that other topics exist.
 fn count_visible_partitions(api: &Api, permissions: &Permissions, brokers: &mut [BrokerInfo]) {
     if permissions.sees(ResourceType::Cluster, CLUSTER_NAME) {
         return;
@@ -201,8 +201,8 @@ fn show_heartbeat(api: &Api, broker: &mut BrokerInfo) {
 
 /// Remove a broker
 ///
-/// The broker must be stopped and must not have any replicas. Its settings and its key are removed,
-/// too, so another process can then register with its id.
+/// The broker must be stopped and must not have any replicas. Its settings and key are also
+/// removed, so another process can then register with its id.
 #[utoipa::path(
     delete, operation_id = "removeBroker", path = paths::BROKER, tag = "brokers",
     params(WriteQuery, ("id" = BrokerId, Path)),
@@ -227,8 +227,8 @@ pub(super) async fn remove(
     }
 }
 
-/// Refuses the removal of a broker whose process is running, because it would register again
-/// immediately. A broker with replicas is not checked: its removal fails with a better error.
+/// Refuses to remove a running broker, because it would register again immediately. Brokers that
+/// still have replicas are skipped, since their removal fails later with a more specific error.
 async fn require_stopped(api: &Api, term: Term, id: BrokerId) -> ApiResult<()> {
     let broker = api.consensus.read(|state| match state.replica_partitions(id) {
         0 => state.broker(id).cloned(),
@@ -242,7 +242,7 @@ async fn require_stopped(api: &Api, term: Term, id: BrokerId) -> ApiResult<()> {
     Err(Problem::new(ErrorCode::BrokerRunning, detail).with("brokerId", id.0).into())
 }
 
-/// Converts a broker for the API, without its last heartbeat.
+/// Converts a broker to its API representation, without its last heartbeat.
 pub(super) fn broker_info(state: &Metadata, broker: &Broker) -> BrokerInfo {
     let id = broker.broker_id;
     BrokerInfo::new(broker, state.leader_partitions(id), state.replica_partitions(id))

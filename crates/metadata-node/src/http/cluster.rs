@@ -35,8 +35,8 @@ const DELTAS_MAX: usize = 10_000;
 /// `If-None-Match`, the response for an unchanged image is 304. Only registered brokers receive the
 /// secrets of users.
 ///
-/// With `?version=` or `?at=`, returns an image of the past. It contains neither the controller nor
-/// the metadata nodes of that time, nor the settings of brokers that were removed since.
+/// With `?version=` or `?at=`, returns a historical image. It omits the controller, the metadata
+/// nodes, and the settings of brokers that have since been removed.
 #[utoipa::path(
     get, operation_id = "getCluster", path = paths::CLUSTER, tag = "cluster",
     params(
@@ -73,7 +73,7 @@ pub(super) async fn get(
             event: if is_broker { event } else { event.without_secrets() },
         };
         let deltas: Vec<_> = changes.into_iter().map(delta).collect();
-        // The version of the last delta, because the state may have changed in the meantime.
+        // Use the last delta's version, because the state may have advanced in the meantime.
         let version = deltas.last().map_or(since, |delta| delta.version);
         let answer = Json(DeltaSet { from_version: since, version, deltas });
         return Ok(([(header::ETAG, etag(version))], answer).into_response());

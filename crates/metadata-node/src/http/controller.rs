@@ -17,7 +17,7 @@ use crate::raft::STORAGE_FULL;
 
 /// Get the controller
 ///
-/// Returns the leader of the metadata quorum that this node knows, or 503 if it knows none.
+/// Returns the metadata quorum's leader as known to this node, or 503 if no leader is known.
 #[utoipa::path(
     get, operation_id = "getController", path = paths::CONTROLLER, tag = "cluster", params(ReadQuery),
     responses(

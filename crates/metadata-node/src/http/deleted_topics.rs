@@ -38,7 +38,7 @@ pub(super) async fn list(
 
 /// Restore a deleted topic
 ///
-/// The topic has all of its records and settings again. Its id stays the same.
+/// The topic regains all of its records and settings, and keeps its id.
 #[utoipa::path(
     post, operation_id = "restoreTopic", path = paths::DELETED_TOPIC, tag = "topics",
     params(WriteQuery, ("id" = TopicId, Path)),
@@ -72,7 +72,7 @@ pub(super) async fn restore(
 
 /// Delete the records of a deleted topic
 ///
-/// The topic can then not be restored. Its disk space becomes free.
+/// Frees the topic's disk space. The topic can no longer be restored.
 #[utoipa::path(
     delete, operation_id = "purgeTopic", path = paths::DELETED_TOPIC, tag = "topics",
     params(WriteQuery, ("id" = TopicId, Path)),
@@ -95,7 +95,7 @@ pub(super) async fn purge(
     }
 }
 
-/// Returns the name that a deleted topic had.
+/// Returns the former name of a deleted topic.
 fn former_name(api: &Api, topic_id: TopicId) -> ApiResult<TopicName> {
     let deleted = |state: &metadata_core::State| {
         state.deleted_topics().get(topic_id).map(|deleted| deleted.topic.topic_name.clone())

@@ -25,13 +25,13 @@ use crate::store::HistoryQuery;
 /// The default interval between the two points in time, in ms.
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
-/// Number of events that are read at once.
+/// The number of events read per page.
 const PAGE_EVENTS: usize = 1_000;
 
 /// Compare the metadata at two moments
 ///
 /// Returns the changed values of brokers, topics, settings, users, ACLs and quotas. The author and
-/// the time refer to the last change of the object. A response has at most 10,000 values.
+/// time are those of each object's most recent change. A response contains at most 10,000 values.
 #[utoipa::path(
     get, operation_id = "getDiff", path = paths::DIFF, tag = "cluster", params(DiffQuery),
     responses(
@@ -78,7 +78,7 @@ pub(super) async fn get(
     Ok(Json(MetadataDiff { from, to, changes: changes.collect(), omitted }))
 }
 
-/// Returns the moment with this version or time, if there is one.
+/// Builds a moment from a version or a time, if either is given.
 fn moment(
     version: Option<MetadataVersion>,
     time: Option<u64>,
@@ -94,7 +94,7 @@ fn moment(
     }
 }
 
-/// Returns the author and the time of the last change of each object after `from`, up to `to`.
+/// Returns who last changed each object, and when, for versions after `from` up to `to`.
 async fn authors(
     api: &Api,
     from: MetadataVersion,

@@ -17,9 +17,9 @@ use super::{
 
 /// Elect partition leaders
 ///
-/// Returns partitions to their preferred leaders, if these are online and in sync. Without a body,
-/// this applies to all partitions. With `unclean`, partitions without a leader get any replica that
-/// is online as their leader; acknowledged records can be lost.
+/// Moves leadership back to the preferred replicas that are online and in sync. Without a body,
+/// this applies to all partitions. With `unclean`, any online replica can be elected for a
+/// leaderless partition, which can lose acknowledged records.
 #[utoipa::path(
     post, operation_id = "electLeaders", path = paths::ELECTIONS, tag = "topics", params(WriteQuery),
     request_body(content = Option<ElectLeadersRequest>, content_type = "application/json"),

@@ -36,8 +36,8 @@ pub(super) async fn get(
 
 /// Raise the feature level
 ///
-/// This finalizes an upgrade. It is refused while a metadata node or a broker does not respond or
-/// does not support the level. The level cannot be lowered.
+/// This finalizes an upgrade. It is refused if any metadata node or broker is unreachable or does
+/// not support the level. The level cannot be lowered.
 #[utoipa::path(
     post, operation_id = "setFeatureLevel", path = paths::FEATURES, tag = "cluster",
     params(WriteQuery), request_body = SetFeatureLevelRequest,

@@ -1,5 +1,5 @@
 //! The settings of consumer groups. A group can have settings before it exists, because the
-//! controller does not know the groups.
+//! controller does not track groups.
 
 use std::sync::Arc;
 
@@ -43,7 +43,8 @@ pub(super) async fn list(
 
 /// Get the settings of a group
 ///
-/// Only the settings of this group. For all others, the settings of its coordinator apply.
+/// Returns only the settings made for this group. Other settings default to the coordinator's
+/// values.
 #[utoipa::path(
     get, operation_id = "getGroupConfigs", path = paths::CONFIGS_OF_GROUP, tag = "groups",
     params(ReadQuery, ("group" = String, Path, description = "The group's id")),
@@ -60,7 +61,7 @@ pub(super) async fn get(
 
 /// Change the settings of a group
 ///
-/// Its members receive them with their next heartbeats. `null` removes a setting.
+/// Group members receive the changes with their next heartbeat. `null` removes a setting.
 #[utoipa::path(
     patch, operation_id = "alterGroupConfigs", path = paths::CONFIGS_OF_GROUP, tag = "groups",
     params(WriteQuery, ("group" = String, Path, description = "The group's id")),
@@ -82,7 +83,7 @@ pub(super) async fn alter(
     Ok(Json(configs_info(&api, group_id)))
 }
 
-/// Returns the current settings. After a write, this node has already applied it.
+/// Returns the current settings. After a write, they already reflect the change.
 fn configs_info(api: &Api, group_id: String) -> GroupConfigsInfo {
     api.consensus.read(|state| {
         let configs = state.group_configs().get(&group_id).cloned().unwrap_or_default();

@@ -17,12 +17,12 @@ use utoipa::IntoParams;
 
 use super::{api::Api, params::QueryParams, problem_response::ApiResult};
 
-/// The maximum number of committed entries that are not applied yet. A node further behind is not
-/// ready, because its state is outdated.
+/// The maximum number of entries that are committed but not yet applied. A node that lags further
+/// is not ready, because its state is stale.
 const APPLY_LAG_MAX: u64 = 1_000;
 
-/// The maximum number of queued operations of the database. A node with more is not ready, because
-/// its database is too slow or hangs.
+/// The maximum number of queued database operations. A node with a longer queue is not ready,
+/// because its database is too slow or unresponsive.
 const STORE_QUEUE_MAX: u64 = 10_000;
 
 /// Parameters of `GET /readyz`.
@@ -30,7 +30,7 @@ const STORE_QUEUE_MAX: u64 = 10_000;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ReadyQuery {
-    /// Include the checks and their results. `?verbose` is enough.
+    /// Include the individual checks and their results. `?verbose` works without a value.
     #[serde(default, deserialize_with = "flag")]
     #[param(required = false, allow_reserved)]
     verbose: bool,

@@ -18,9 +18,9 @@ use super::{
 
 /// Send the heartbeat of a broker
 ///
-/// An empty body is a heartbeat of the current broker epoch. A broker that registered with a key
-/// must prove its heartbeats with it. Other heartbeats also receive a response, but do not extend
-/// the session.
+/// An empty body counts as a heartbeat for the current broker epoch. A broker that registered with
+/// a key must sign its heartbeats. Heartbeats without a valid signature receive a response, but do
+/// not extend the session.
 #[utoipa::path(
     post, operation_id = "heartbeat", path = paths::HEARTBEAT, tag = "brokers",
     params(WriteQuery, ("brokerId" = BrokerId, Path)),

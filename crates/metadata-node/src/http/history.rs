@@ -42,7 +42,7 @@ pub(super) async fn get(
     }
     let since = query.since.map(|since| since.min(MetadataVersion(INDEX_MAX)));
     for (name, text) in [("author", &query.author), ("kind", &query.kind)] {
-        // PostgreSQL refuses the character NUL.
+        // PostgreSQL rejects NUL characters.
         if text.as_ref().is_some_and(|text| text.contains(char::is_control)) {
             let detail = format!("query: {name} contains a control character");
             return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", name).into());

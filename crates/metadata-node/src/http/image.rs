@@ -19,8 +19,8 @@ use super::{
     problem_response::ApiResult,
 };
 
-/// A state with more partitions is serialized on a blocking thread, because that takes
-/// milliseconds.
+/// A state with more partitions than this is serialized on a blocking thread, because serialization
+/// then takes milliseconds.
 const PARTITIONS_INLINE_MAX: usize = 500;
 
 /// An [`http_api::ClusterImage`] with borrowed contents.
@@ -106,7 +106,8 @@ pub(super) async fn topics(api: &Arc<Api>) -> ApiResult<Bytes> {
     Ok(serialize(state, |state| to_json(&TopicList(state), 0)).await)
 }
 
-/// Serializes `state` with `write`. A large state does not delay other requests.
+/// Serializes `state` with `write`, on a blocking thread if it is large enough to delay other
+/// requests.
 async fn serialize(state: State, write: impl FnOnce(&State) -> Bytes + Send + 'static) -> Bytes {
     if state.total_partitions() <= PARTITIONS_INLINE_MAX {
         return write(&state);

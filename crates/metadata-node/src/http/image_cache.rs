@@ -7,12 +7,12 @@ use http_api::RaftMember;
 /// The newest images that clients have requested.
 #[derive(Default)]
 pub(super) struct ImageCache {
-    /// The image without secrets, for all other clients.
+    /// The image without secrets, for clients other than brokers.
     pub(super) public: NewestImage,
     /// The image with the secrets of users, for brokers.
     pub(super) for_brokers: NewestImage,
-    /// Locked while a request uses a past state. Only one is built at a time, because it can be
-    /// large and take seconds to compute.
+    /// Locked while a request uses a past state. Only one such state is built at a time, because it
+    /// can be large and take seconds to compute.
     pub(super) past: tokio::sync::Mutex<()>,
 }
 

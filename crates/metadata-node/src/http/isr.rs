@@ -22,8 +22,8 @@ use super::{
 
 /// Change ISRs
 ///
-/// A partition leader sends a batch of compare-and-set changes. Each change succeeds or fails on
-/// its own.
+/// A partition leader sends a batch of compare-and-set changes. Each change succeeds or fails
+/// independently.
 #[utoipa::path(
     post, operation_id = "alterIsr", path = paths::ISR, tag = "brokers",
     params(WriteQuery), request_body = AlterIsrRequest,

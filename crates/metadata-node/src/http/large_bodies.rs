@@ -37,8 +37,8 @@ pub(super) struct LargeBodies {
     /// Maximum size of a body that the handlers read, in bytes.
     bytes_max: usize,
     transfer_timeout: Duration,
-    /// Verifies the proofs of other members. Their requests do not wait. `None` if members do not
-    /// use these routes.
+    /// Verifies the proofs of other quorum members, whose requests never wait for memory. `None` if
+    /// members do not use these routes.
     consensus: Option<Consensus>,
 }
 

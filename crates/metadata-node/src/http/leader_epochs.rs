@@ -14,7 +14,7 @@ use super::{
 
 /// Raise the leader epochs of a topic
 ///
-/// Records with higher leader epochs than the partition cannot be imported.
+/// Records cannot be imported if their leader epoch is higher than the partition's.
 #[utoipa::path(
     post, operation_id = "raiseLeaderEpochs", path = paths::LEADER_EPOCHS, tag = "topics",
     params(WriteQuery), request_body = RaiseLeaderEpochsRequest,

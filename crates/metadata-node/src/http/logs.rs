@@ -12,7 +12,7 @@ use super::{params::QueryParams, problem_response::ApiResult, responses::ReadPro
 
 /// Get the recent log lines of this node
 ///
-/// Returns the newest lines that the query selects, oldest first. The node keeps up to 10,000 lines
+/// Returns the newest lines that match the query, oldest first. The node keeps up to 10,000 lines
 /// in memory. Brokers serve their own lines at the same path.
 #[utoipa::path(
     get, operation_id = "getLogs", path = paths::LOGS, tag = "health", params(LogsQuery),

@@ -36,7 +36,7 @@ pub(super) async fn list(State(api): State<Arc<Api>>) -> Json<Vec<RaftMember>> {
 /// Add a node to the quorum
 ///
 /// The node must be running with an empty database and an id that was never used. It joins as a
-/// learner, catches up, and then becomes a voter. The response is sent after that.
+/// learner, catches up, and then becomes a voter. The response is sent once it is a voter.
 #[utoipa::path(
     post, operation_id = "addMember", path = paths::RAFT_MEMBERS, tag = "raft",
     params(WriteQuery), request_body = AddMemberRequest,
@@ -60,7 +60,7 @@ pub(super) async fn add(
 
 /// Remove a node from the quorum
 ///
-/// Its id cannot be used again.
+/// The node's id cannot be reused.
 #[utoipa::path(
     delete, operation_id = "removeMember", path = paths::RAFT_MEMBER, tag = "raft",
     params(WriteQuery, ("id" = NodeId, Path)),
@@ -85,8 +85,8 @@ pub(super) async fn remove(
 
 /// Transfer leadership
 ///
-/// The new leader is the node in the body, or the voter with the most complete log. The response is
-/// sent after it leads.
+/// The new leader is the node named in the body or, by default, the voter with the most complete
+/// log. The response is sent once that node has become the leader.
 #[utoipa::path(
     post, operation_id = "transferLeader", path = paths::RAFT_TRANSFER_LEADER, tag = "raft",
     params(WriteQuery),

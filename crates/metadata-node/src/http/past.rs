@@ -13,14 +13,14 @@ use super::{
 };
 use crate::store::{HistoryEntry, HistoryQuery};
 
-/// Number of events that are read at once.
+/// The number of events read per page.
 const PAGE_EVENTS: usize = 1_000;
 
 /// States that lie more than this many events in the past are not reconstructed, because that would
 /// take too long.
 const EVENTS_MAX: usize = 50_000;
 
-/// A moment of the past.
+/// A point in the metadata history.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Moment {
     /// After all events up to this version.
@@ -53,8 +53,8 @@ impl Moment {
     }
 }
 
-/// Returns the state at a moment. A moment in the future yields the current state. `_turn` locks
-/// `api.images.past`. Hold it while you use the state, which can be large.
+/// Returns the state at a moment. A moment in the future yields the current state. `_turn` is the
+/// guard of `api.images.past`. Hold it while you use the state, which can be large.
 pub(super) async fn state_at(api: &Api, _turn: &MutexGuard<'_, ()>, moment: Moment) -> ApiResult<State> {
     let mut state = api.consensus.read(Clone::clone);
     let (mut limit, mut undone) = (PAGE_EVENTS, 0);
@@ -86,8 +86,8 @@ pub(super) async fn state_at(api: &Api, _turn: &MutexGuard<'_, ()>, moment: Mome
     }
 }
 
-/// Undoes events, which are sorted from the newest to the oldest, until `moment` is reached. `rest`
-/// is the version before them.
+/// Undoes `events`, sorted newest first, until `moment` is reached. `rest` is the version that
+/// precedes the oldest of them.
 fn undo(
     mut state: State,
     events: &[HistoryEntry],

@@ -18,7 +18,7 @@ use crate::{
 /// The result of a handler.
 pub(crate) type ApiResult<T> = Result<T, ProblemResponse>;
 
-/// The shortest possible value, because an election takes less than a second.
+/// The shortest useful `Retry-After` delay, because an election takes less than a second.
 const RETRY_AFTER_SECONDS: &str = "1";
 
 /// An error response: a problem, and headers that name the controller.
@@ -50,7 +50,8 @@ impl ProblemResponse {
         Self::new(Problem::new(code, detail))
     }
 
-    /// `this` node does not lead. The response names the controller, if it is known.
+    /// Creates the response for when node `this` is not the leader. It names the controller, if
+    /// known.
     pub(crate) fn not_controller(this: NodeId, hint: &LeaderHint) -> Self {
         let Some(leader) = &hint.leader else {
             let detail = "this node is not the controller, and no controller is known: an election is in \
@@ -72,7 +73,7 @@ impl ProblemResponse {
         response
     }
 
-    /// A proposal of `this` node failed, or its outcome is unknown.
+    /// Creates the response for a proposal on node `this` that failed or has an unknown outcome.
     pub(crate) fn from_propose_error(this: NodeId, error: &ProposeError) -> Self {
         let detail = error.to_string();
         match error {
@@ -90,7 +91,7 @@ impl ProblemResponse {
         }
     }
 
-    /// `this` node did not change the membership, or did not transfer leadership.
+    /// Creates the response for a failed membership change or leadership transfer on node `this`.
     pub(crate) fn from_membership_error(this: NodeId, error: &MembershipError) -> Self {
         let detail = error.to_string();
         let code = match error {
@@ -117,7 +118,7 @@ impl ProblemResponse {
     }
 
     /// Returns the current revision of the key if a request to the key-value store failed because
-    /// it expected a different one.
+    /// it expected a different revision.
     pub(crate) fn revision_mismatch(&self) -> Option<Revision> {
         let problem = &self.0.problem;
         let revision = problem.fields.get("revision").filter(|_| problem.code == ErrorCode::RevisionMismatch);
@@ -128,7 +129,7 @@ impl ProblemResponse {
     fn add_leader_headers(&mut self, leader: &LeaderAddress) {
         let id = HeaderValue::from(leader.id.0);
         self.0.headers.insert(HeaderName::from_static(headers::CONTROLLER_LEADER), id);
-        // Such a URL is refused when a member is added.
+        // A URL that is not a valid header value is rejected when the member is added.
         if let Ok(url) = HeaderValue::from_str(&leader.url) {
             self.0.headers.insert(HeaderName::from_static(headers::CONTROLLER_URL), url);
         }

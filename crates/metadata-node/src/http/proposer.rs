@@ -1,4 +1,4 @@
-//! The requirements of all writes, which are checked before the body: this node leads, and the
+//! Preconditions for all writes, checked before the body is read: this node is the leader, and the
 //! idempotency key is valid.
 
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use super::{
 };
 use crate::raft::{LeaderHint, STORAGE_FULL};
 
-/// Requires that this node leads. Otherwise the response is 503, or 307 with `?redirect=true`.
+/// Requires this node to be the leader. Otherwise the response is 503, or 307 with
+/// `?redirect=true`.
 #[derive(Debug)]
 pub(crate) struct RequireLeader(pub(crate) LeaderHint);
 
@@ -48,7 +49,7 @@ impl FromRequestParts<Arc<Api>> for RequireLeader {
     }
 }
 
-/// Proposes commands for a request. Requires that this node leads.
+/// Proposes commands for a request. Requires this node to be the leader.
 pub(crate) struct Proposer {
     api: Arc<Api>,
     hint: LeaderHint,
@@ -73,14 +74,15 @@ impl Proposer {
         self.hint.term
     }
 
-    /// Sets the broker that sent the request as the author in the history.
+    /// Records the sending broker as the author in the history.
     #[must_use]
     pub(crate) fn for_broker(mut self, id: BrokerId) -> Self {
         self.author = Author::Broker(id);
         self
     }
 
-    /// Ignores the idempotency key. For commands that contain a new secret in each attempt.
+    /// Ignores the idempotency key. Use this for commands that contain a new secret in each
+    /// attempt.
     #[must_use]
     pub(crate) fn without_idempotency_key(mut self) -> Self {
         self.request_id = None;
@@ -133,7 +135,7 @@ impl Proposer {
         Ok((decided.result?, decided.version))
     }
 
-    /// Returns this node as the controller.
+    /// Returns this node's details as the controller.
     pub(crate) fn controller_info(&self) -> ApiResult<ControllerInfo> {
         controller_info(&self.hint)
             .ok_or_else(|| ProblemResponse::not_controller(self.api.node_id, &self.hint))

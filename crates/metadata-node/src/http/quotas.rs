@@ -37,7 +37,7 @@ pub(super) async fn list(
 
 /// Change the quotas of a user, a client id or an address
 ///
-/// `null` removes a quota. The name `<default>` applies to all without a quota of their own.
+/// `null` removes a quota. The name `<default>` applies to every entity without its own quota.
 #[utoipa::path(
     patch, operation_id = "alterQuotas", path = paths::QUOTAS, tag = "access", params(WriteQuery),
     request_body = AlterQuotasRequest,

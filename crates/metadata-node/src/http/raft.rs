@@ -61,9 +61,10 @@ pub(super) async fn log(
     shown.collect::<ApiResult<_>>().map(Json)
 }
 
-/// Get the last elections
+/// Get recent election events
 ///
-/// Returns the events that this node observed, oldest first. Ask all nodes to see a whole election.
+/// Returns the events that this node observed, oldest first. Query all nodes to see a whole
+/// election.
 #[utoipa::path(
     get, operation_id = "getRaftEvents", path = paths::RAFT_EVENTS, tag = "raft", params(RaftEventsQuery),
     responses((status = 200, body = Vec<RaftEvent>), ReadProblems)
@@ -75,10 +76,10 @@ pub(super) async fn events(
     Json(api.consensus.election_events(query.since))
 }
 
-/// Get the last terms of the quorum
+/// Get the quorum's recent terms
 ///
-/// Returns the terms that had a leader, newest first, with the time without a leader before them. A
-/// node knows the terms since its start.
+/// Returns the terms that had a leader, newest first, each with the length of the leaderless period
+/// before it. A node reports only the terms since it started.
 #[utoipa::path(
     get, operation_id = "getRaftTerms", path = paths::RAFT_TERMS, tag = "raft", params(RaftTermsQuery),
     responses((status = 200, body = Vec<RaftTerm>), ReadProblems)
@@ -93,7 +94,8 @@ pub(super) async fn terms(
     Ok(Json(terms))
 }
 
-/// Removes a command for the key-value store, because reading keys requires a separate permission.
+/// Redacts key-value commands from a log entry, because reading keys requires a separate
+/// permission.
 fn without_keys(mut payload: Value) -> Value {
     if let Some(command) = payload.get_mut("kv") {
         *command = Value::Null;
@@ -101,7 +103,7 @@ fn without_keys(mut payload: Value) -> Value {
     payload
 }
 
-/// Converts the status for the API.
+/// Converts the status to its API representation.
 fn raft_status(status: raft::RaftStatus) -> RaftStatus {
     RaftStatus {
         node_id: status.node_id,

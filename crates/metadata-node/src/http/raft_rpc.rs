@@ -30,7 +30,7 @@ use crate::{
     },
 };
 
-/// The headers of a request, and the node that sent it.
+/// The request's headers and the node that sent it.
 struct RequestHead {
     headers: HeaderMap,
     sender: PeerName,
@@ -45,7 +45,7 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestHead {
     }
 }
 
-/// Creates the routes between nodes with their body limits.
+/// Creates the routes for node-to-node RPCs, with their body limits.
 pub(crate) fn router(consensus: Consensus) -> Router {
     // Snapshots are not limited here, because they are read only after the sender was verified.
     let snapshot = post(install_snapshot).layer(DefaultBodyLimit::disable());
@@ -92,7 +92,7 @@ async fn card(State(consensus): State<Consensus>, head: RequestHead, body: Bytes
     answer(&consensus, &head, &body, async |header, request| consensus.card(&header, &request)).await
 }
 
-/// Creates the route for commands to the key-value store that other nodes forward.
+/// Creates the route for key-value commands forwarded by other nodes.
 pub(crate) fn kv_router(kv: KvService) -> Router {
     let large = LargeBodies::new(RPC_BODY_BYTES_MAX, Some(kv.consensus().clone()));
     Router::new()
@@ -106,7 +106,8 @@ async fn key_value(State(kv): State<KvService>, head: RequestHead, body: Bytes) 
     answer(kv.consensus(), &head, &body, async |header, command| kv.receive(&header, command).await).await
 }
 
-/// The body is the snapshot, so the request is in a header.
+/// Receives a snapshot. The request is carried in a header, since the body holds the snapshot
+/// itself.
 async fn install_snapshot(State(consensus): State<Consensus>, head: RequestHead, body: Body) -> Response {
     let request = head.headers.get(REQUEST_HEADER).map_or(&b""[..], HeaderValue::as_bytes);
     answer(&consensus, &head, request, async |header, request: InstallSnapshot| {

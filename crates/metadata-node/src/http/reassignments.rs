@@ -22,7 +22,7 @@ use super::{
 /// Reassign partitions
 ///
 /// The new replicas copy the data. After all of them are in sync, the old replicas are removed.
-/// `"replicas": null` cancels a reassignment. Each one succeeds or fails on its own.
+/// `"replicas": null` cancels a reassignment. Each reassignment succeeds or fails independently.
 #[utoipa::path(
     post, operation_id = "reassignPartitions", path = paths::REASSIGNMENTS, tag = "topics",
     params(WriteQuery),

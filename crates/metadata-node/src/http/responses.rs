@@ -3,7 +3,7 @@
 use http_api::Problem;
 use utoipa::IntoResponses;
 
-/// The possible problems of all reads.
+/// Problems that any read can return.
 #[derive(IntoResponses)]
 #[expect(dead_code, reason = "read by the derive macro only")]
 pub(super) enum ReadProblems {
@@ -15,7 +15,7 @@ pub(super) enum ReadProblems {
     Unavailable(#[to_schema] Problem),
 }
 
-/// The possible problems of all writes.
+/// Problems that any write can return.
 #[derive(IntoResponses)]
 #[expect(dead_code, reason = "read by the derive macro only")]
 pub(super) enum WriteProblems {
@@ -43,14 +43,14 @@ pub(super) enum WriteProblems {
     CommitUnknown(#[to_schema] Problem),
 }
 
-/// The possible problems of writes to the key-value store, in addition to [`ReadProblems`].
+/// Problems that key-value writes can return in addition to [`ReadProblems`].
 #[derive(IntoResponses)]
 #[expect(dead_code, reason = "read by the derive macro only")]
 pub(super) enum KvWriteProblems {
     /// The session does not exist, or has ended
     #[response(status = 404, content_type = "application/problem+json")]
     UnknownSession(#[to_schema] Problem),
-    /// The key has another revision or value, or is not an integer
+    /// The key has a different revision or value, or is not an integer
     #[response(status = 409, content_type = "application/problem+json")]
     Mismatch(#[to_schema] Problem),
     /// An earlier attempt of the batch took effect, but its results have been dropped

@@ -129,7 +129,7 @@ pub(crate) fn document() -> utoipa::openapi::OpenApi {
 /// The table of all routes and their descriptions.
 fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
     let cluster_id = Arc::new(cluster_id);
-    // Adds the guard to all operations of a path. Their metrics use the template of the path.
+    // Adds the guard to all operations of a path. Their metrics are labeled with the path template.
     let guarded = |(schemas, paths, router): Routes| {
         let template = paths.paths.keys().next().map_or("", String::as_str);
         let guard = RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics: metrics.route(template) };
@@ -191,7 +191,7 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
     router
 }
 
-/// Adds the requests of the key-value store.
+/// Adds the routes of the key-value store.
 fn with_keys(router: OpenApiRouter<Arc<Api>>, guarded: impl Fn(Routes) -> Routes) -> OpenApiRouter<Arc<Api>> {
     let router = router
         .routes(guarded(routes!(kv::list)))
@@ -203,7 +203,8 @@ fn with_keys(router: OpenApiRouter<Arc<Api>>, guarded: impl Fn(Routes) -> Routes
         .routes(guarded(routes!(kv::status)))
         .routes(guarded(routes!(kv::key_snapshot)))
         .routes(guarded(routes!(kv::raise_revision)));
-    // The document names the path of a key `{key}`. The router needs another form for slashes.
+    // The OpenAPI document writes the parameter as `{key}`, but the router needs a different
+    // pattern to match keys with slashes.
     let (schemas, described, handlers) = guarded(routes!(kv::get, kv::put, kv::add, kv::delete));
     let mut router = router.route(paths::KV_KEY_ROUTE, handlers);
     let document = router.get_openapi_mut();
@@ -263,7 +264,7 @@ where
 }
 
 impl RequestGuard {
-    /// Returns the response to a request that is meant for another cluster.
+    /// Returns an error response if the request is meant for another cluster.
     fn check_cluster(&self, request: &Request) -> Option<ProblemResponse> {
         let meant_for = request.headers().get(headers::CLUSTER_ID)?;
         let ClusterId(own) = self.cluster_id.as_ref();

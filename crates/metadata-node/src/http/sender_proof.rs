@@ -1,8 +1,8 @@
 //! [`SenderProof`]: the proof that a request comes from the broker that it names.
 //!
 //! A broker signs its requests with the key of its registration (`X-Broker-Proof`). Brokers of
-//! older releases and scripts register without a key. Any client can send requests for such a
-//! broker.
+//! older releases and scripts register without a key. Any client can send requests in such a
+//! broker's name.
 //!
 //! If TLS is required, the certificate of the connection must also name the broker.
 
@@ -23,7 +23,7 @@ use super::{
 pub(crate) struct SenderProof {
     /// The proof in the request. It has not been verified yet.
     proof: Option<BrokerProof>,
-    /// The node that the certificate of the connection names.
+    /// The node named by the connection's certificate.
     name: PeerName,
 }
 
@@ -67,7 +67,7 @@ impl SenderProof {
     }
 
     /// Requires that the request comes from the broker `id`. An unknown broker is accepted here,
-    /// because the request fails later with a better error.
+    /// because the request fails later with a more specific error.
     pub(crate) fn require_broker(&self, api: &Api, id: BrokerId) -> ApiResult<()> {
         let key = api.consensus.read(|state| state.broker(id).and_then(|broker| broker.public_key));
         if self.is_broker(api, id, key) {

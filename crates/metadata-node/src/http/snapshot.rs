@@ -14,7 +14,7 @@ use super::{api::Api, params::QueryParams, problem_response::ApiResult, response
 
 /// Get a snapshot of the metadata
 ///
-/// Returns the same records as a Raft snapshot: settings, users with the keys of their passwords,
+/// Returns the same records as a Raft snapshot: settings, users with their password-derived keys,
 /// ACLs, quotas and topics. The first record is a header.
 #[utoipa::path(
     get, operation_id = "getSnapshot", path = paths::SNAPSHOT, tag = "cluster", params(ReadQuery),

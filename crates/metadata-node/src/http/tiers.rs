@@ -17,7 +17,7 @@ use super::{
 
 /// Publish records in object storage
 ///
-/// A partition leader replaces the pointer to the records of the partition. This is a
+/// A partition leader updates the pointer to the partition's records in object storage, using
 /// compare-and-set.
 #[utoipa::path(
     post, operation_id = "publishTier", path = paths::TIERS, tag = "brokers",

@@ -73,7 +73,7 @@ pub(super) async fn create(
         None => usize::try_from(num_partitions).unwrap_or(0),
     };
     proposer.charge_partitions(added)?;
-    // A restoration creates the topic of job queues read-only, and then imports its records.
+    // A restore creates the job queue topic as read-only and then imports its records.
     let internal = topic_name.as_str() == JOBS_TOPIC
         && is_read_only(&request.configs)
         && permissions.cluster(Operation::Alter);
@@ -177,7 +177,7 @@ pub(super) async fn alter(
 
 /// Delete a topic
 ///
-/// The topic can be restored for the time in its setting `deletion.retention.ms`.
+/// The topic can be restored until its `deletion.retention.ms` has elapsed.
 #[utoipa::path(
     delete, operation_id = "deleteTopic", path = paths::TOPIC, tag = "topics",
     params(WriteQuery, ("name" = String, Path)),

@@ -103,10 +103,11 @@ pub(super) async fn set_password(
         };
         ScramMechanism::VALUES.map(credential).to_vec()
     };
-    // This takes milliseconds and must not delay other requests.
+    // Key derivation takes milliseconds and must not delay other requests.
     let credentials = runtime::blocking::run(derive).await;
     let change = UserChange::SetPassword { credentials, secret: decoy_key() };
-    // The salts are different in each attempt, and setting the password again is harmless.
+    // Each attempt uses different salts, so the idempotency key cannot be used. Setting the
+    // password twice is harmless.
     let command = Command::AlterUser { name, change };
     let (_, metadata_version) = proposer.without_idempotency_key().propose(command).await?;
     Ok(Json(SetPasswordResponse { password: generated, metadata_version }))
@@ -114,8 +115,8 @@ pub(super) async fn set_password(
 
 /// Set the password of a user for one mechanism
 ///
-/// The request contains the keys that were derived from the password. Brokers use it for Kafka's
-/// `AlterUserScramCredentials`.
+/// The request contains the keys that were derived from the password. Brokers use this operation
+/// for Kafka's `AlterUserScramCredentials`.
 #[utoipa::path(
     put, operation_id = "setUserCredential", path = paths::USER_CREDENTIALS, tag = "access",
     params(WriteQuery, ("user" = String, Path, description = "The name without `User:`")),
@@ -152,7 +153,7 @@ pub(super) async fn delete_credential(
 
 /// Delete a user
 ///
-/// Deletes all passwords, API tokens and roles. The ACLs of the user stay.
+/// Deletes all of the user's passwords, API tokens and roles. The user's ACLs are kept.
 #[utoipa::path(
     delete, operation_id = "deleteUser", path = paths::USER, tag = "access",
     params(WriteQuery, ("user" = String, Path, description = "The name without `User:`")),
@@ -167,8 +168,8 @@ pub(super) async fn remove(
 
 /// Create an API token
 ///
-/// The token is a password for Kafka clients with SASL PLAIN, and works in `Authorization: Bearer`.
-/// It is returned once.
+/// The token serves as a SASL PLAIN password for Kafka clients and as an `Authorization: Bearer`
+/// token. It is returned only once.
 #[utoipa::path(
     post, operation_id = "createToken", path = paths::USER_TOKENS, tag = "access",
     params(WriteQuery, ("user" = String, Path, description = "The name without `User:`")),
@@ -211,7 +212,7 @@ pub(super) async fn delete_token(
     delete(proposer, &user, UserChange::DeleteToken { token_name }).await
 }
 
-/// Give a role to a user
+/// Grant a role to a user
 ///
 /// ACLs for `Role:<role>` then apply to the user. Users who log in with a certificate or an OIDC
 /// token can have roles, too.
@@ -232,7 +233,7 @@ pub(super) async fn add_role(
     change_roles(proposer, &user, change).await
 }
 
-/// Remove a role of a user
+/// Revoke a role from a user
 #[utoipa::path(
     delete, operation_id = "removeRole", path = paths::USER_ROLE, tag = "access",
     params(
@@ -262,7 +263,7 @@ async fn delete(proposer: Proposer, user: &str, change: UserChange) -> ApiResult
     Ok(Json(CredentialDeleted { metadata_version }))
 }
 
-/// Returns the principal of the user in a path.
+/// Parses the user name from a request path into a principal.
 fn principal_name(user: &str) -> ApiResult<PrincipalName> {
     PrincipalName::of_user(user).map_err(|error| {
         let problem = Problem::new(ErrorCode::InvalidParameter, format!("path: user: {error}"));
@@ -270,7 +271,7 @@ fn principal_name(user: &str) -> ApiResult<PrincipalName> {
     })
 }
 
-/// Returns the role in a path.
+/// Parses the role name from a request path.
 fn role_name(role: &str) -> ApiResult<RoleName> {
     RoleName::new(role).map_err(|error| {
         let problem = Problem::new(ErrorCode::InvalidParameter, format!("path: role: {error}"));

@@ -9,7 +9,7 @@ use super::api::Api;
 
 /// List requests to this node that would be refused
 ///
-/// The list contains the last 24 hours. It is empty unless `security.authorization` is `report`.
+/// The list covers the last 24 hours. It is empty unless `security.authorization` is `report`.
 /// Brokers have their own lists at the same path.
 #[utoipa::path(
     get, operation_id = "wouldRefuse", path = paths::WOULD_REFUSE, tag = "access",

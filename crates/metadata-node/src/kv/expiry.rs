@@ -18,18 +18,18 @@ use tokio::time::{Instant, sleep, timeout};
 use super::lane::Lane;
 use crate::raft::Consensus;
 
-/// The minimum time between two updates from the store. Keys live at least this much longer than
-/// necessary while the store changes.
+/// The minimum interval between deadline updates from the store. While the store is changing, keys
+/// can outlive their time to live by this much or more.
 const UPDATE_PAUSE: Duration = Duration::from_millis(20);
 
 /// The interval between updates while nothing changes and no deadline is pending.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
-/// The deadlines on this node. Cheap to clone; clones share them.
+/// The deadlines on this node. Cheap to clone; all clones share one state.
 #[derive(Debug, Clone)]
 pub(super) struct Expiry {
     deadlines: Arc<Mutex<Deadlines>>,
-    /// The clock of the deadlines.
+    /// The clock against which deadlines are measured.
     clock: RunningClock,
 }
 
@@ -57,12 +57,13 @@ impl Expiry {
     }
 
     fn lock(&self) -> MutexGuard<'_, Deadlines> {
-        // A panic can only lose a deadline, and a restart of the term restores all of them.
+        // A panic can only lose a deadline, and all deadlines are rebuilt when the next term
+        // starts.
         self.deadlines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Ends expired keys and sessions while this node leads. Returns when the node stops.
+/// Removes expired keys and sessions while this node is the leader. Returns when the node stops.
 async fn run(consensus: Consensus, lane: Lane, expiry: Expiry, stop: StopSignal) {
     let mut hints = consensus.watch_leader();
     let mut term = Term::default();
@@ -88,7 +89,7 @@ async fn run(consensus: Consensus, lane: Lane, expiry: Expiry, stop: StopSignal)
     }
 }
 
-/// Proposes the end of expired keys and sessions, until it is dropped.
+/// Proposes the removal of expired keys and sessions until the future is dropped.
 async fn expire_during_term(consensus: &Consensus, lane: &Lane, expiry: &Expiry) {
     let mut revisions = consensus.watch_revision();
     let mut known = Position::restart(consensus, expiry);
@@ -126,7 +127,7 @@ async fn expire_during_term(consensus: &Consensus, lane: &Lane, expiry: &Expiry)
     }
 }
 
-/// The state of the store that the deadlines include.
+/// The store position that the deadlines reflect.
 struct Position {
     revision: Revision,
     session_changes: u64,
@@ -136,7 +137,8 @@ impl Position {
     /// Restarts the time to live of all sessions and keys.
     fn restart(consensus: &Consensus, expiry: &Expiry) -> Self {
         // The copy shares its data with the store. Neither the store nor the deadlines are locked
-        // while all keys are read: a renewal blocks writes while it waits for the deadlines.
+        // while all keys are read, because a renewal would block writes while waiting for the
+        // deadlines.
         let kv = consensus.read_keys(|kv, _| kv.clone());
         let keys = Deadlines::of_keys(expiry.clock.now(), &kv);
         expiry.lock().restart(expiry.clock.now(), &kv, keys);

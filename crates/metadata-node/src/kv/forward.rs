@@ -31,13 +31,13 @@ pub(crate) enum ForwardedCommand {
     },
 }
 
-/// The response from a node to a [`ForwardedCommand`].
+/// A node's response to a [`ForwardedCommand`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(crate) enum ForwardedResult {
     /// The command was applied or rejected.
     Decided(KvResult),
-    /// The session was renewed for this time in ms. `None`: it does not exist.
+    /// The session's time to live in ms after the renewal, or `None` if the session does not exist.
     Renewed(Option<u64>),
     /// The node is not the controller, and changed nothing.
     NotController,
@@ -77,7 +77,7 @@ impl From<Result<KvResult, ProposeError>> for ForwardedResult {
 
 impl ForwardedResult {
     /// Whether this result can be returned to the client. If an earlier attempt may have taken
-    /// effect, a refusal only describes the last one.
+    /// effect, a refusal is not final, because it describes only the latest attempt.
     fn is_final(&self, may_have_effect: bool) -> bool {
         match self {
             Self::Decided(_) | Self::Renewed(_) => true,
@@ -96,7 +96,7 @@ impl ForwardedCommand {
         }
     }
 
-    /// Gives a command without an idempotency key a new one.
+    /// Assigns an idempotency key to the command if it has none.
     fn make_repeatable(&mut self) {
         if let Self::Propose(proposal) = self {
             proposal.request_id.get_or_insert_with(RequestId::new_v4);
@@ -105,8 +105,8 @@ impl ForwardedCommand {
 }
 
 impl KvService {
-    /// Sends a command to the controller, wherever it is. Retries it during a failover if that is
-    /// safe.
+    /// Sends a command to the controller, whether local or remote. Retries during a failover if
+    /// that is safe.
     pub(super) async fn route(&self, mut command: ForwardedCommand) -> Result<ForwardedResult, ProposeError> {
         let started = Instant::now();
         let deadline = started + self.consensus().wait_max();
@@ -140,7 +140,7 @@ impl KvService {
         }
     }
 
-    /// Sends a command to another node. Gives up when another node leads, because the former leader
+    /// Sends a command to another node. Gives up when the leader changes, because the former leader
     /// may be paused or lost.
     async fn forward(
         &self,

@@ -1,11 +1,11 @@
-//! [`Freshness`]: an upper bound for the age of the applied state, and linearizable reads.
+//! [`Freshness`]: an upper bound on the age of the applied state, and linearizable reads.
 //!
 //! Suppose that this node began a ReadIndex at its own time `t` and has applied the index. Then its
 //! state includes everything that was acknowledged before `t`. The bound is the time since `t`. It
 //! does not compare clocks of different machines.
 //!
-//! One task performs the ReadIndexes. All reads that arrive during one of them share the next one,
-//! so their number does not grow with the number of readers.
+//! One task issues all ReadIndex requests. Reads that arrive while one is in flight share the next,
+//! so the number of requests does not grow with the number of readers.
 
 use std::{
     sync::{
@@ -23,25 +23,25 @@ use tokio::{
 
 use crate::raft::{Consensus, LeaderHint, ReadError};
 
-/// The time between two ReadIndexes while clients read.
+/// The interval between ReadIndex requests while clients are reading.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval between ReadIndexes while the store is in use but no client is reading.
+/// The interval between ReadIndex requests while the store is in use but no client is reading.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of ReadIndexes for a read with a maximum age. If each one takes longer than
-/// this age, the read fails.
+/// The maximum number of ReadIndex attempts for a read with a staleness bound. The read fails if
+/// every attempt takes longer than the bound.
 const ATTEMPTS_MAX: usize = 3;
 
-/// The results of the last ReadIndexes.
+/// The results of the most recent ReadIndex requests.
 #[derive(Debug, Clone, Default)]
 struct Proof {
-    /// The start of the last successful one.
+    /// When the last successful ReadIndex started.
     proven_at: Option<Instant>,
-    /// The start of the last failed one.
+    /// When the last failed ReadIndex started, and its error.
     failed: Option<(Instant, ReadError)>,
 }
 
-/// See the module. Cheap to clone; clones share one state.
+/// Tracks how stale the applied state can be. Cheap to clone; clones share one state.
 #[derive(Debug, Clone)]
 pub(super) struct Freshness {
     shared: Arc<Shared>,
@@ -53,7 +53,7 @@ struct Shared {
     /// Notified when a read waits for the next ReadIndex.
     request: Notify,
     origin: Instant,
-    /// The time of the last read in ms after `origin`. 0: there was none.
+    /// The time of the last read, in ms since `origin`, or 0 if there has been none.
     last_read_ms: AtomicU64,
 }
 
@@ -104,8 +104,8 @@ impl Freshness {
         Err(ReadError::NotCurrent { hint: LeaderHint::default(), waited_ms })
     }
 
-    /// Returns the upper bound for the age of the applied state, in ms. `None`: it is not known.
-    /// Call this before you read the state.
+    /// Returns an upper bound on the age of the applied state in ms, or `None` if it is unknown.
+    /// Call this before reading the state.
     pub(super) fn age_ms(&self) -> Option<u64> {
         let now_ms = clock::as_ms(self.shared.origin.elapsed()).max(1);
         self.shared.last_read_ms.store(now_ms, Ordering::Relaxed);

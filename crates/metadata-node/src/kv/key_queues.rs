@@ -1,7 +1,8 @@
-//! [`KeyQueues`]: the order of requests that wait until a key does not exist.
+//! [`KeyQueues`]: orders the requests that wait for a key to be deleted.
 //!
-//! Only the first request in the queue of a key tries to create it. So the release of a lock wakes
-//! one client, and not all of them (ZooKeeper's "herd effect"). Each node has its own queues.
+//! Only the first request in a key's queue tries to create the key. Releasing a lock therefore
+//! wakes one client rather than all of them (ZooKeeper's "herd effect"). Each node has its own
+//! queues.
 
 use std::{
     collections::BTreeMap,
@@ -11,11 +12,11 @@ use std::{
 use metadata_core::kv::Key;
 use tokio::sync::OwnedMutexGuard;
 
-/// The turn of a request. It ends when this is dropped.
+/// A request's turn at the head of the queue. Dropping it ends the turn.
 pub(crate) type Turn = OwnedMutexGuard<()>;
 
 /// One queue for each key that requests wait for. `tokio`'s mutex is fair: it serves waiting tasks
-/// in their order.
+/// in FIFO order.
 #[derive(Debug, Default)]
 pub(super) struct KeyQueues {
     queues: Mutex<BTreeMap<Key, Weak<tokio::sync::Mutex<()>>>>,
@@ -33,7 +34,7 @@ impl KeyQueues {
         if let Some(queue) = queues.get(key).and_then(Weak::upgrade) {
             return queue;
         }
-        // A queue ends with its last request.
+        // Drop the queues that have no requests left.
         queues.retain(|_, queue| queue.strong_count() > 0);
         let queue = Arc::default();
         queues.insert(key.clone(), Arc::downgrade(&queue));

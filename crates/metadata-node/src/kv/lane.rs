@@ -19,8 +19,8 @@ use tokio::{
 use super::window::Window;
 use crate::raft::{Consensus, KvWrite, ProposeError};
 
-/// The maximum size of the commands in the Raft core, in bytes. One AppendEntries carries up to 1
-/// MiB.
+/// The maximum total size of the commands in flight in the Raft core, in bytes. One AppendEntries
+/// carries up to 1 MiB.
 const BYTES_MAX: usize = BATCH_BYTES_MAX;
 
 /// The maximum number of commands that wait for the lane.
@@ -35,7 +35,7 @@ pub(super) struct Lane {
 /// A command that has not started yet.
 struct WaitingWrite {
     write: KvWrite,
-    /// The time at which it fails if it has not started.
+    /// The command fails if it has not started by this time.
     deadline: Instant,
 }
 
@@ -84,7 +84,7 @@ struct LaneTask<P> {
     /// The first waiting command.
     next: Option<WaitingWrite>,
     propose: P,
-    /// The batches in the Raft core. Each one returns its load and its start time.
+    /// The batches in flight in the Raft core. Each future yields the batch's load and start time.
     batches: FuturesUnordered<BoxFuture<'static, (Load, Instant)>>,
     /// The total load of these batches.
     load: Load,

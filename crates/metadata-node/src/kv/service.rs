@@ -99,7 +99,7 @@ impl KvService {
         }
     }
 
-    /// Processes a command of another node.
+    /// Processes a command forwarded by another node.
     pub(crate) async fn receive(
         &self,
         header: &Header,
@@ -116,7 +116,8 @@ impl KvService {
         }
         match command {
             ForwardedCommand::Propose(proposal) => {
-                // Remembered requests expire by this clock, so all of them use the same one.
+                // Remembered requests expire based on this timestamp, so it always comes from the
+                // controller's clock.
                 let proposal = KvProposal { time_ms: clock::unix_ms(), ..proposal };
                 self.shared.lane.propose(proposal, deadline).await.into()
             }
@@ -166,7 +167,7 @@ impl KvService {
         }
     }
 
-    /// Reads the store. Also returns the upper bound for the age of the result, in ms.
+    /// Reads the store. Also returns an upper bound on the age of the result, in ms.
     pub(crate) fn read<R>(&self, f: impl FnOnce(&KeyValueStore, &KeyHistory) -> R) -> (R, Option<u64>) {
         let age_ms = self.shared.freshness.age_ms();
         (self.consensus().read_keys(f), age_ms)
@@ -182,7 +183,7 @@ impl KvService {
         self.shared.queues.wait_for_turn(key).await
     }
 
-    /// Reserves one of the watches until the permit is dropped. `None`: all are in use.
+    /// Reserves a watch slot until the permit is dropped. Returns `None` if all slots are in use.
     pub(crate) fn reserve_watch(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.shared.watches).try_acquire_owned().ok()
     }
@@ -193,7 +194,7 @@ impl KvService {
     }
 }
 
-/// Converts a result of the controller that is not a decision.
+/// Converts a controller response other than a decision into an error.
 fn to_error(result: ForwardedResult) -> ProposeError {
     match result {
         ForwardedResult::Overloaded { waiting } => ProposeError::Overloaded { waiting },
@@ -201,7 +202,8 @@ fn to_error(result: ForwardedResult) -> ProposeError {
         ForwardedResult::StorageFull => ProposeError::StorageFull,
         ForwardedResult::ShuttingDown => ProposeError::ShuttingDown,
         ForwardedResult::NotController => ProposeError::NotController(LeaderHint::default()),
-        // A result of another command. It is unknown whether this one was applied.
+        // The result belongs to a different kind of command, so it is unknown whether this one was
+        // applied.
         ForwardedResult::Unknown | ForwardedResult::Decided(_) | ForwardedResult::Renewed(_) => {
             ProposeError::OutcomeUnknown { waited_ms: 0 }
         }

@@ -10,7 +10,8 @@ const COMMANDS_MIN: usize = 32;
 /// The largest window. One AppendEntries carries up to 300 entries.
 const COMMANDS_MAX: usize = 256;
 
-/// The number of batches between two changes of the window. Single batches vary too much.
+/// The number of batches between window adjustments. The latency of a single batch is too noisy to
+/// act on.
 const ROUND_BATCHES: u32 = 8;
 
 /// The interval at which the window is reset to its smallest size.
@@ -43,7 +44,7 @@ impl Window {
         self.commands
     }
 
-    /// Records the time of a batch while other commands wait for the window.
+    /// Records the latency of a batch that ran while other commands were waiting for the window.
     pub(super) fn record(&mut self, now: Instant, elapsed: Duration) {
         let (batches, total) = (self.round.0 + 1, self.round.1.saturating_add(elapsed));
         self.round = (batches, total);

@@ -18,7 +18,7 @@ use crate::{
     raft::{Consensus, ProposeError},
 };
 
-/// The maximum time that a broker has to respond to a probe.
+/// How long to wait for a broker to respond to a probe.
 const PROBE_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 
 /// The configuration of the controller.

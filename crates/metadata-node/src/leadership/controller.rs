@@ -19,16 +19,16 @@ use super::{
 };
 use crate::{metrics::Metrics, raft::Consensus};
 
-/// The maximum number of queued requests. Each one concerns a broker. If the queue is full, a
-/// request is dropped: the next heartbeat of a returning broker repeats it, and the process watch
-/// detects a failed broker in any case.
+/// The maximum number of queued requests, each of which concerns one broker. Dropping a request
+/// when the queue is full is safe: a returning broker's next heartbeat repeats it, and the process
+/// watch detects a failed broker anyway.
 const REQUESTS_MAX: usize = 4_096;
 
 /// The minimum interval between two report-triggered checks of the same broker.
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
 
-/// Access to the tasks of the controller. Cheap to clone; all clones share one state. On other
-/// nodes it does nothing.
+/// A handle to the controller's tasks. Cheap to clone; all clones share one state. It has no effect
+/// while this node is not the controller.
 #[derive(Clone)]
 pub(crate) struct Controller {
     context: Arc<LeaderContext>,
@@ -55,7 +55,7 @@ impl Controller {
     }
 
     /// Records a heartbeat of a broker's current registration in `term`. `metadata_version` is the
-    /// broker's version, if it has sent one, and `newest` is the newest version.
+    /// version that the broker reported, if any, and `newest` is the controller's current version.
     pub(crate) fn record_heartbeat(
         &self,
         term: Term,
@@ -80,8 +80,8 @@ impl Controller {
         let _ = self.requests.try_send(LeaderRequest::Unfence(broker, epoch));
     }
 
-    /// Requests a check of a broker that was reported as dead. Returns whether the check will take
-    /// place. It does not if the broker was checked recently or is already OFFLINE.
+    /// Requests a check of a broker that was reported as dead. Returns false, and skips the check,
+    /// if the broker was checked recently or is already OFFLINE.
     pub(crate) fn request_check(&self, broker: &Broker) -> bool {
         if broker.status == BrokerStatus::Offline {
             return false;
@@ -126,8 +126,8 @@ impl Controller {
 
     /// Whether the process of a registration has ended, so that another process may take its id.
     /// This is the case if its session has expired, its address refuses connections, or another
-    /// process responds there. Without any response, the new process must wait until the session
-    /// expires.
+    /// process responds there. If the address does not respond at all, the new process must wait
+    /// until the session expires.
     pub(crate) async fn is_gone(&self, term: Term, previous: &Broker) -> bool {
         self.context.sessions.start_term(term, &self.context.consensus);
         let silence = self.context.sessions.silence_of(previous.broker_id);
@@ -153,8 +153,8 @@ async fn run(context: Arc<LeaderContext>, requests: &mut mpsc::Receiver<LeaderRe
             tokio::select! {
                 () = leader_term.run(requests) => {}
                 () = ended => {
-                    // This node may lead again in the same term after its quorum has returned. It
-                    // receives no heartbeats until then.
+                    // This node may lead again in the same term once it regains contact with a
+                    // quorum. It receives no heartbeats until then.
                     context.sessions.end_term();
                     tracing::info!(
                         event = "controller.deposed",

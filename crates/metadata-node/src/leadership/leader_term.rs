@@ -36,13 +36,13 @@ const REFRESH_PAUSE: Duration = Duration::from_millis(20);
 /// The pause before retrying a proposal whose outcome is unknown.
 const PROPOSE_PAUSE: Duration = Duration::from_millis(100);
 
-/// The time between two searches for deleted topics that can no longer be restored.
+/// The interval between scans for deleted topics that can no longer be restored.
 const PURGE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The maximum number of partitions in one rebalance command. The next command follows immediately.
 const REBALANCE_PARTITIONS_MAX: usize = 1_000;
 
-/// A registration of a broker. Each registration has a different epoch.
+/// Identifies a broker registration. Each registration has a different epoch.
 type Registration = (BrokerId, BrokerEpoch);
 
 /// A request from a REST handler.
@@ -59,12 +59,12 @@ pub(super) struct LeaderTerm {
     context: Arc<LeaderContext>,
     term: Term,
     watched: BTreeMap<BrokerId, WatchedBroker>,
-    /// The process watches and the single checks. The result names a registration whose process has
-    /// ended, and the proof.
+    /// The running process watches and one-off checks. Each can yield a registration whose process
+    /// has ended, with the evidence.
     process_checks: FuturesUnordered<BoxFuture<'static, Option<(Registration, String)>>>,
     /// The registrations that the next command fences.
     to_fence: BTreeSet<Registration>,
-    /// The registrations in the current command. There is only one at a time.
+    /// The registrations that the in-flight command fences. Only one such command runs at a time.
     fencing: BTreeSet<Registration>,
     unfencing: BTreeSet<Registration>,
     proposals: FuturesUnordered<BoxFuture<'static, ProposalResult>>,
@@ -75,7 +75,7 @@ pub(super) struct LeaderTerm {
     /// The time of the next leader rebalance. `None` while one is in progress, and if rebalances
     /// are disabled.
     next_rebalance: Option<Instant>,
-    /// The time of the next search for deleted topics that can no longer be restored.
+    /// The time of the next scan for deleted topics that can no longer be restored.
     next_purge: Instant,
     /// Whether the metadata may have changed since the last refresh.
     needs_refresh: bool,
@@ -162,7 +162,8 @@ impl LeaderTerm {
         let now = Instant::now();
         let session_timeout = self.context.config.session_timeout;
         if now.duration_since(self.last_step) > session_timeout / 2 {
-            // Brokers that gave up on this node search for a controller only every few seconds.
+            // Brokers that gave up on this node look for a controller only every few seconds, so
+            // announce it again.
             tracing::warn!(
                 event = "controller.held_up",
                 "this node was paused; repeating the pushes to all brokers"
@@ -245,7 +246,7 @@ impl LeaderTerm {
         }));
     }
 
-    /// Handles the end of a process watch or a single check.
+    /// Handles the end of a process watch or a one-off check.
     fn process_checked(&mut self, result: Option<(Registration, String)>) {
         let Some((registration, proof)) = result else { return };
         let (broker, epoch) = registration;
@@ -311,7 +312,7 @@ impl LeaderTerm {
         }
         let context = Arc::clone(&self.context);
         self.proposals.push(Box::pin(async move {
-            // If this fails, the next search finds the same topics.
+            // If this fails, the next scan finds the same topics.
             context.propose(Command::PurgeTopics { topic_ids }).await;
             ProposalResult::TopicsPurged
         }));
@@ -421,8 +422,8 @@ impl LeaderTerm {
     }
 }
 
-/// Returns the brokers that were removed since the cluster was formed. `None`: this node no longer
-/// has the first changes of the cluster in memory.
+/// Returns the brokers that were removed since the cluster was formed. Returns `None` if the
+/// cluster's earliest changes have been evicted from this node's memory.
 fn removed_brokers(consensus: &Consensus) -> Option<BTreeSet<BrokerId>> {
     let changes = consensus.deltas_since(MetadataVersion(0))?;
     let removed = changes.iter().filter_map(|(_, event)| match **event {
@@ -450,8 +451,8 @@ fn expect_broker(broker: &BrokerEntry, level: u16) -> Command {
 async fn confirm(context: Arc<LeaderContext>, term: Term) {
     loop {
         let is_current = context.consensus.linearizable().await.is_ok();
-        // The leader also confirms the reads of followers, so this node must be the leader in this
-        // term.
+        // A linearizable read also succeeds on a follower, so check that this node is the leader in
+        // this term.
         let hint = context.consensus.leader();
         if is_current && hint.is_self && hint.term == term {
             return;

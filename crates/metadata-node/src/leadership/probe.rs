@@ -1,4 +1,4 @@
-//! Probes: a request to a broker's address shows which process runs there.
+//! Probes a broker's address to find out which process is running there.
 
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ pub(super) enum ProbeResult {
 pub(super) async fn probe(http: &HttpClient, broker: &Broker, timeout: Duration) -> ProbeResult {
     let send = || http.send(HttpRequest::get(format!("{}{}", broker.url(), paths::LIVEZ)).timeout(timeout));
     let mut response = send().await;
-    // An open connection can end together with the process. Only a new one is refused.
+    // An existing connection may simply break when the process ends. Retry, because only a new
+    // connection is refused.
     if let Err(error) = &response
         && !error.is_connection_refused()
         && !matches!(error, HttpError::Timeout { .. })

@@ -17,12 +17,12 @@ use super::{context::LeaderContext, probe::ProbeResult};
 /// The pause between probes of a broker that is shutting down.
 const LEAVING_PAUSE: Duration = Duration::from_millis(20);
 
-/// The pause between probes of a broker that does not respond. Its session continues to run in the
-/// meantime.
+/// The pause between probes of a broker that does not respond. Its session timeout keeps running in
+/// the meantime.
 const UNKNOWN_PAUSE: Duration = Duration::from_millis(500);
 
-/// If an address has never responded, a refused connection counts as proof only after this fraction
-/// of a session has passed without a heartbeat.
+/// If an address has never responded, a refused connection counts as proof only after the session
+/// timeout divided by this number has passed without a heartbeat.
 const SILENT_FRACTION: u32 = 3;
 
 /// Whether the process of a registration has responded at its address during this term.
@@ -60,7 +60,7 @@ pub(super) async fn wait_until_gone(
                 }
             }
             ProbeResult::Gone(proof) if is_conclusive(context, broker, seen_alive) => return proof,
-            // A longer time without a heartbeat will make the proof conclusive.
+            // The evidence becomes conclusive once more time passes without a heartbeat.
             ProbeResult::Gone(_) => LEAVING_PAUSE * 5,
             ProbeResult::Unknown(_) => UNKNOWN_PAUSE,
         };

@@ -35,8 +35,8 @@ pub(super) struct MetadataPushes {
 
 #[derive(Default)]
 struct PushState {
-    /// The last version that was pushed, even if the push failed. `None`: CONTROLLER_CHANGED is
-    /// next.
+    /// The last version that was pushed, even if the push failed. `None` if CONTROLLER_CHANGED must
+    /// be sent first.
     version: Option<MetadataVersion>,
     in_flight: bool,
 }
@@ -61,7 +61,7 @@ impl MetadataPushes {
         });
     }
 
-    /// Starts the pushes that are due. Returns the time of the next call, if it is already known.
+    /// Starts the pushes that are due. Returns when to call this again, if that is already known.
     pub(super) fn start_due(&mut self, context: &LeaderContext) -> Option<Instant> {
         let (version, due) = context.consensus.read(|state| {
             let due = state.brokers().filter(|broker| self.is_due(broker, state.version()));
@@ -82,8 +82,8 @@ impl MetadataPushes {
         None
     }
 
-    /// Waits until a push has ended, and returns whether it succeeded. Never returns while there is
-    /// none.
+    /// Waits for a push to finish and returns whether it succeeded. Stays pending if no push is in
+    /// flight.
     pub(super) async fn next_result(&mut self) -> bool {
         match self.in_flight.next().await {
             Some((broker, succeeded)) => {

@@ -1,6 +1,6 @@
-//! The sessions and the last heartbeats of the brokers. They belong to a term: heartbeats of an
-//! earlier term do not extend sessions. Pauses of this node do not count towards session
-//! timeouts, because it receives no heartbeats then.
+//! Broker sessions and last heartbeats. Both are scoped to a term: heartbeats from an earlier term
+//! do not extend sessions. Time during which this node is paused does not count towards session
+//! timeouts, because it cannot receive heartbeats then.
 
 use std::{
     collections::BTreeMap,
@@ -25,7 +25,7 @@ pub(super) struct SessionTracker {
 }
 
 struct TermSessions {
-    /// The term of the sessions.
+    /// The term to which the sessions belong.
     term: Term,
     sessions: BrokerSessions,
     /// The last heartbeat of each broker, for the REST API.
@@ -35,11 +35,11 @@ struct TermSessions {
 /// A received heartbeat. Times are Unix milliseconds of the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HeartbeatRecord {
-    /// The time at which it arrived.
+    /// When the heartbeat arrived.
     pub(crate) at_ms: u64,
     /// The metadata version of the broker.
     pub(crate) metadata_version: Option<MetadataVersion>,
-    /// The last time at which the broker had the newest metadata.
+    /// When the broker was last caught up with the newest metadata.
     pub(crate) caught_up_ms: Option<u64>,
     /// The newest metadata version when the heartbeat arrived.
     newest: MetadataVersion,
@@ -71,7 +71,7 @@ impl SessionTracker {
     }
 
     /// Starts `term` if it has not started yet, and gives each live broker a full session. The
-    /// first heartbeat can call this before the leader's task does.
+    /// handler of the first heartbeat may call this before the leader's task does.
     pub(super) fn start_term(&self, term: Term, consensus: &Consensus) {
         if self.lock().term < term {
             consensus.read(|state| {
@@ -93,8 +93,8 @@ impl SessionTracker {
         self.lock().term = Term::default();
     }
 
-    /// Records a heartbeat of a broker's current registration. `metadata_version` is the broker's
-    /// version, if it has sent one, and `newest` is the newest version.
+    /// Records a heartbeat of a broker's current registration. `metadata_version` is the version
+    /// that the broker reported, if any, and `newest` is the controller's current version.
     pub(super) fn record_heartbeat(
         &self,
         broker: BrokerId,

@@ -1,5 +1,5 @@
-//! The feature levels that the processes of the cluster support. A node stops when it reads a level
-//! that it does not know, so the level is raised only if all processes support it.
+//! The feature levels that the processes of the cluster support. A node stops when it encounters an
+//! unknown level, so the level is raised only if all processes support it.
 
 use futures_util::future::join_all;
 use http_api::Livez;

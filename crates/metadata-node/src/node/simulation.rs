@@ -19,7 +19,8 @@ pub struct SimulatedNode {
     pub id: NodeId,
     /// Its database, which outlives the process.
     pub database: MemoryDatabase,
-    /// The number of log entries between two snapshots. The log keeps a quarter of them.
+    /// The number of log entries between two snapshots. A quarter as many entries are retained in
+    /// the log after a snapshot.
     pub snapshot_entries: u64,
 }
 

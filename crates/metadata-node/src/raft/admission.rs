@@ -1,4 +1,4 @@
-//! Admission: whether and how a node participates after its start.
+//! Admission: whether and how a node participates after it starts.
 //!
 //! A database can be empty for three reasons: the cluster is new, this node is new, or this node
 //! has lost its disk. In the last case, the node has lost its votes and acknowledged entries. If it
@@ -20,9 +20,9 @@
 //!
 //! A non-empty database can be an older copy, for example from a restored volume or a virtual
 //! machine snapshot. Such a copy also lacks votes and acknowledged entries. The node therefore asks
-//! the other nodes for monotonically increasing values ([`DatabaseFacts`]), and does not
-//! participate if its database is behind them. An older copy is not detected if no other node
-//! responds or knows such facts.
+//! the other nodes for the monotonically increasing values that they have seen from it
+//! ([`DatabaseFacts`]), and does not participate if its database is behind them. An older copy is
+//! not detected if no other node responds or knows such facts.
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
@@ -42,7 +42,7 @@ use super::{
 };
 use crate::store::OpenedDatabase;
 
-/// The timeout for the first request to another node.
+/// The timeout for a hello request to another node.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for asking other nodes what they know about this database.
 const AGE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -74,7 +74,7 @@ pub(crate) enum AdmissionError {
         id: NodeId,
         /// The node that has recorded a different database.
         reporter: NodeId,
-        /// The recorded database.
+        /// The storage id of the recorded database.
         known: Uuid,
     },
     /// The database is an older copy.
@@ -89,7 +89,7 @@ pub(crate) enum AdmissionError {
         id: NodeId,
         /// The node that knows the newer fact.
         reporter: NodeId,
-        /// The fact that is missing in the database.
+        /// The fact that this database is missing.
         evidence: String,
     },
     /// The node was removed from the quorum.
@@ -102,7 +102,7 @@ pub(crate) enum AdmissionError {
         /// The node that knows about the removal.
         reporter: NodeId,
     },
-    /// The founders have different lists of founders.
+    /// The founders disagree on the list of founders.
     #[error(
         "node {reporter} would form a cluster of {theirs:?}, but this node would form one of {ours:?}; \
          use the same services.json on all nodes"
@@ -110,16 +110,16 @@ pub(crate) enum AdmissionError {
     OtherFounders {
         /// The node with the other list.
         reporter: NodeId,
-        /// Its founders.
+        /// The founders according to that node.
         theirs: BTreeMap<NodeId, String>,
-        /// The founders of this node.
+        /// The founders according to this node.
         ours: BTreeMap<NodeId, String>,
     },
     #[error("the Raft core stopped: {0}")]
     Stopped(String),
 }
 
-/// The age of a database when it was opened.
+/// How far a database had progressed when it was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct DatabaseAge {
     /// The number of times that the database has been opened, including this time.
@@ -133,7 +133,7 @@ impl DatabaseAge {
         Self { starts: opened.starts, term: opened.highest_term(), last_index: opened.last_index() }
     }
 
-    /// Returns a fact that another node knows and that this database lacks. `None`: there is none.
+    /// Returns a fact that another node remembers but this database lacks, if any.
     fn missing_fact(&self, remembered: &DatabaseFacts) -> Option<String> {
         // This start is counted only after the node has been admitted.
         if let Some(starts) = remembered.starts.filter(|starts| *starts >= self.starts) {
@@ -162,13 +162,14 @@ impl DatabaseAge {
 enum Decision {
     /// Form the cluster.
     Form,
-    /// Take part: the membership records this database.
+    /// Join the cluster: the membership records this database.
     Join,
-    /// Ask again. The text is the reason.
+    /// Ask again later, for the given reason.
     Wait(String),
 }
 
-/// Decides from the responses of other nodes. This function is pure. `founders` includes this node.
+/// Decides how to proceed, based on the other nodes' responses. This is a pure function. `founders`
+/// includes this node.
 fn decide(
     id: NodeId,
     storage_id: Uuid,
@@ -224,7 +225,7 @@ fn decide(
     Ok(Decision::Wait(text))
 }
 
-/// The number of other voters that must say that they are new. With fewer, a majority may have
+/// The number of other voters that must confirm that they are new. With fewer, a majority may have
 /// acknowledged an entry that none of them has.
 fn confirmations_needed(voters: usize) -> usize {
     let quorum = voters / 2 + 1;
@@ -232,7 +233,7 @@ fn confirmations_needed(voters: usize) -> usize {
 }
 
 impl Consensus {
-    /// Waits until it is clear whether this node may participate, and lets it participate.
+    /// Waits until it is clear whether this node may participate, and admits it if so.
     pub(crate) async fn admit(&self) -> Result<(), AdmissionError> {
         let inner = &*self.inner;
         if inner.has_history {
@@ -331,9 +332,9 @@ impl ConsensusInner {
 
     /// Writes the first entry, which contains the founders. Any founder may write it, but openraft
     /// then requests votes at once. So the first founder writes it as soon as enough others
-    /// participate, and the others only if it does not.
+    /// participate, and the other founders write it only if the first fails to.
     async fn form_cluster(&self) -> Result<(), AdmissionError> {
-        // The first election follows immediately and must not wait for proofs.
+        // Fetch the cards now, so that the election that follows does not have to wait for proofs.
         self.fetch_cards(HELLO_TIMEOUT).await;
         self.participate();
         let is_first = self.founders.keys().next() == Some(&self.identity.node_id());
@@ -360,7 +361,7 @@ impl ConsensusInner {
                 tracing::info!(event = "raft.formed", voters, "forming a new cluster");
                 Ok(())
             }
-            // Another founder was faster. Its entry is the same.
+            // Another founder initialized the cluster first, with an identical entry.
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(error)) => Err(AdmissionError::Stopped(error.to_string())),
             Err(RaftError::Fatal(error)) => Err(AdmissionError::Stopped(error.to_string())),
@@ -375,8 +376,9 @@ impl ConsensusInner {
         let target = loop {
             let Some(last) = self.last_log_at_start else { break 0 };
             let committed = metrics.borrow_and_update().cluster_committed;
-            // After an entry of a later term, no entry of the old log can be committed. The log of
-            // an idle cluster may never reach the old length again.
+            // Once an entry from a later term is committed, no further entry of the old log can be.
+            // Waiting for the old length is not an option, because an idle cluster may never reach
+            // it again.
             if let Some(committed) = committed
                 && (committed.index >= last.index || committed.committed_leader_id().term > last.term)
             {

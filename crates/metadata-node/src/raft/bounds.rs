@@ -1,4 +1,4 @@
-//! Limits for the numbers that other nodes send.
+//! Bounds on the terms and indexes received from other nodes.
 //!
 //! Raft stores each accepted term and index, and they only increase. A value near the maximum would
 //! leave no room for higher ones, and the quorum could never elect a leader again. So a node

@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use openraft::{AsyncRuntime, OptionalSend, impls::TokioRuntime};
 
 /// Forwards everything to [`TokioRuntime`]. Tasks are boxed, so that tokio's code for tasks is
-/// compiled once per type of result and not for each of openraft's tasks.
+/// compiled once per result type rather than once for each of openraft's tasks.
 #[derive(Debug)]
 pub(crate) struct BoxedTasks(TokioRuntime);
 

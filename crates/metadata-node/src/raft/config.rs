@@ -13,7 +13,8 @@ pub(crate) const COMMAND_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// log adapter reads at most this much for replication.
 pub(crate) const APPEND_BYTES_MAX: usize = 1024 * 1024;
 
-/// The maximum body size of RPCs except snapshots: one full AppendEntries with its JSON.
+/// The maximum body size for RPCs other than snapshots: one full AppendEntries, including JSON
+/// overhead.
 pub(crate) const RPC_BODY_BYTES_MAX: usize = 2 * (COMMAND_BYTES_MAX + APPEND_BYTES_MAX);
 
 /// The maximum number of entries in one AppendEntries.
@@ -26,8 +27,8 @@ pub(crate) const WAITING_PROPOSALS_MAX: usize = 16 * 1024;
 /// The number of entries between two snapshots. They take about 10 MB of log and are applied in 0.1
 /// s at a restart. Under full load (20,000 commits a second), snapshots are still seconds apart.
 const SNAPSHOT_EVERY_ENTRIES: u64 = 50_000;
-/// The number of entries that are kept before a snapshot. A node that was briefly offline catches
-/// up from them.
+/// The number of entries retained in the log behind a snapshot. A node that was briefly offline
+/// catches up from them.
 const ENTRIES_KEPT: u64 = 5_000;
 
 /// The timings of the quorum.
@@ -41,7 +42,7 @@ pub(crate) struct Timings {
     pub(crate) election_max: Duration,
     /// The number of entries between two snapshots.
     pub(crate) snapshot_entries: u64,
-    /// The number of entries that are kept before a snapshot.
+    /// The number of entries retained in the log behind a snapshot.
     pub(crate) kept_entries: u64,
 }
 
@@ -62,8 +63,8 @@ impl Timings {
         }
     }
 
-    /// The maximum time that a proposal or a linearizable read waits: long enough for two
-    /// elections, and at least two seconds.
+    /// How long a proposal or a linearizable read waits: long enough for two elections, and at
+    /// least two seconds.
     pub(crate) fn wait_max(&self) -> Duration {
         (self.election_max * 6).max(Duration::from_secs(2))
     }
@@ -75,11 +76,12 @@ impl Timings {
             heartbeat_interval: clock::as_ms(self.heartbeat),
             election_timeout_min: clock::as_ms(self.election_min),
             election_timeout_max: clock::as_ms(self.election_max),
-            // A restarted leader must not continue without an election. Followers commit entries
-            // that the leader itself has not flushed, so after a crash it could reuse their log ids
-            // for other entries. `tests/leader_restart.rs` demonstrates this.
+            // A restarted leader must not resume leadership without an election. Followers commit
+            // entries that the leader itself has not flushed, so after a crash it could reuse their
+            // log ids for other entries. `tests/leader_restart.rs` demonstrates this.
             enable_leader_restore: Some(Mutant::RestoreLeader.is_active()),
-            // A node that was paused or cut off does not depose a working leader when it returns.
+            // Pre-vote ensures that a node that was paused or cut off does not depose a working
+            // leader when it returns.
             enable_pre_vote: Some(true),
             // A leader without a quorum steps down and probes, so that the cluster recovers from a
             // partial network partition (openraft #2089).
@@ -101,7 +103,7 @@ impl Timings {
 
 /// The timings are inconsistent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("Raft timings: {0}")]
+#[error("invalid Raft timings: {0}")]
 pub(crate) struct TimingsError(String);
 
 #[cfg(test)]

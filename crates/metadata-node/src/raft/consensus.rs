@@ -56,9 +56,9 @@ pub(super) struct ConsensusInner {
     pub(super) founders: BTreeMap<NodeId, String>,
     /// The id of the database server, if it has one.
     pub(super) server_id: Option<u64>,
-    /// Whether the database contained a vote or log entries at start.
+    /// Whether the database contained a vote or log entries at startup.
     pub(super) has_history: bool,
-    /// The age of the database at start.
+    /// The age of the database at startup.
     pub(super) age: DatabaseAge,
     /// The highest stored term.
     pub(super) known_term: Arc<KnownTerm>,
@@ -73,18 +73,18 @@ pub(super) struct ConsensusInner {
     pub(super) recovered: watch::Sender<bool>,
     /// The last entry of the log at startup.
     pub(super) last_log_at_start: Option<LogPosition>,
-    /// The number of proposals that wait for their outcome.
+    /// The number of proposals awaiting their outcome.
     pub(super) waiting_proposals: AtomicUsize,
     /// On a follower: the time of the last message from the leader.
     pub(super) last_leader_contact: watch::Sender<Option<tokio::time::Instant>>,
     pub(super) raft_metrics: Arc<RaftMetrics>,
-    /// The last elections.
+    /// The recent elections.
     pub(super) elections: Arc<ElectionLog>,
     /// On the leader: the progress of the members.
     pub(super) progress: Arc<ProgressTracker>,
-    /// Held during each membership change that this node proposes. Raft accepts one change at a
-    /// time. With this lock, an operator's change waits for one by
-    /// [`member_records`](super::member_records) instead of failing.
+    /// Held during each membership change that this node proposes. Raft accepts only one change at
+    /// a time, so this lock makes an operator's change wait, rather than fail, while
+    /// [`member_records`](super::member_records) is making one.
     pub(super) membership_lock: tokio::sync::Mutex<()>,
 }
 
@@ -127,8 +127,8 @@ impl Consensus {
         self.inner.applied.feature_level()
     }
 
-    /// Returns the events after `version`. `None`: some of them have been dropped from memory, and
-    /// the client needs a full image.
+    /// Returns the events after `version`. Returns `None` if some of them have been dropped from
+    /// memory, and the client needs a full image.
     pub(crate) fn deltas_since(
         &self,
         version: MetadataVersion,
@@ -139,7 +139,7 @@ impl Consensus {
         self.inner.applied.read_changes(|changes| changes.since(version))
     }
 
-    /// The maximum time that a proposal or a linearizable read waits.
+    /// How long a proposal or a linearizable read waits before it times out.
     pub(crate) fn wait_max(&self) -> Duration {
         self.inner.timings.wait_max()
     }
@@ -164,8 +164,8 @@ impl Consensus {
         self.inner.applied.watch_version()
     }
 
-    /// Whether this process took part in forming the cluster. If so, no older version has ever been
-    /// a member.
+    /// Whether this process took part in forming the cluster. If so, no node running an older
+    /// release has ever been a member.
     pub(crate) fn has_formed_cluster(&self) -> bool {
         self.inner.has_formed_cluster.load(Ordering::Relaxed)
     }
@@ -214,7 +214,7 @@ impl Consensus {
             node_id: self.node_id(),
             role,
             current_term: common::Term(metrics.current_term),
-            // openraft still considers a leader without a quorum the leader. The API must not.
+            // openraft still reports a leader that has lost its quorum, but the API must not.
             leader_id: self.leader().leader.map(|leader| leader.id),
             commit_index: index(&metrics.local_committed),
             last_applied: applied,
@@ -245,8 +245,8 @@ impl Consensus {
         Some(format!("{STORAGE_FULL} ({reason})"))
     }
 
-    /// On the leader: the time of the last response from each member. This node's own entry is the
-    /// current time.
+    /// On the leader: the time of the last response from each member. This node's own entry holds
+    /// the current time.
     fn contacts(&self) -> BTreeMap<NodeId, MemberContact> {
         let progress = super::leader::member_progress(&self.inner.raft, &self.inner.progress).into_iter();
         let contact = |(id, (member, last_caught_up)): (NodeId, (MemberProgress, _))| {
@@ -282,12 +282,12 @@ impl Consensus {
             .collect())
     }
 
-    /// Returns the events of the last elections after the event with this id.
+    /// Returns the recent election events whose id is greater than `since`.
     pub(crate) fn election_events(&self, since: u64) -> Vec<RaftEvent> {
         self.inner.elections.since(since)
     }
 
-    /// Returns the terms of the last leaders, newest first.
+    /// Returns the recent terms that had a leader, newest first.
     pub(crate) fn election_terms(&self) -> Vec<RaftTerm> {
         self.inner.elections.terms()
     }

@@ -15,10 +15,10 @@ use runtime::{
 
 use super::{LeaderHint, terms::terms};
 
-/// The maximum number of events. A node without a majority adds several per second.
+/// The maximum number of retained events. A node without a majority adds several per second.
 const EVENTS_MAX: usize = 2_000;
 
-/// The maximum number of events in the span of an election.
+/// The maximum number of events attached to an election's trace span.
 const SPAN_EVENTS_MAX: usize = 100;
 
 /// The most recent events, as observed by this node.
@@ -41,7 +41,7 @@ impl ElectionLog {
         Self { node_id, state: Mutex::default() }
     }
 
-    /// Adds an event. `peer` is the other node that takes part.
+    /// Adds an event. `peer` is the other node involved.
     pub(super) fn record(
         &self,
         kind: RaftEventKind,
@@ -61,8 +61,8 @@ impl ElectionLog {
         });
     }
 
-    /// Adds the changes of the known leader. `leads`: this node was elected, but may not have
-    /// committed an entry yet.
+    /// Records a change of the known leader. `leads` is true if this node was elected, even if it
+    /// has not committed an entry yet.
     pub(super) fn record_leader(&self, before: &LeaderHint, now: &LeaderHint, leads: bool) {
         let is_newly_elected = {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -110,7 +110,7 @@ impl ElectionLog {
         state.events.iter().filter(|event| event.id > id).cloned().collect()
     }
 
-    /// Returns the terms of the last leaders, newest first.
+    /// Returns the recent terms that had a leader, newest first.
     pub(crate) fn terms(&self) -> Vec<RaftTerm> {
         terms(&self.state.lock().unwrap_or_else(PoisonError::into_inner).events)
     }

@@ -15,8 +15,8 @@ pub(crate) enum ProposeError {
     /// This node does not lead; nothing was proposed.
     #[error("this node is not the controller")]
     NotController(LeaderHint),
-    /// It was proposed, but the outcome is unknown: this node lost leadership, or no quorum
-    /// responded in time.
+    /// The command was proposed, but the outcome is unknown: this node lost leadership, or no
+    /// quorum responded in time.
     #[error("the outcome is unknown after {waited_ms} ms: the entry may or may not commit")]
     OutcomeUnknown { waited_ms: u64 },
     /// The command exceeds the maximum size of a log entry; nothing was proposed.
@@ -42,7 +42,7 @@ pub(crate) enum ReadError {
     /// The node is shutting down, or its Raft core has stopped.
     #[error("the node is shutting down")]
     ShuttingDown,
-    #[error("storage: {0}")]
+    #[error("cannot read from the database: {0}")]
     Storage(String),
 }
 
@@ -55,13 +55,13 @@ pub(crate) enum MembershipError {
     UnknownMember(NodeId),
     #[error("node {0} is already a member")]
     AlreadyMember(NodeId),
-    /// Ids are never reused: a node with an empty database could vote against entries that it has
-    /// acknowledged.
+    /// IDs are never reused, because a node with an empty database could vote for a candidate that
+    /// lacks entries it had acknowledged.
     #[error("node id {0} belonged to a former member and cannot be reused; give the node a new id")]
     IdUsed(NodeId),
     #[error("node {0} is the last voter and cannot be removed")]
     LastVoter(NodeId),
-    /// Only a voter that keeps up can lead.
+    /// Only a voter that is caught up can become the leader.
     #[error("node {id} cannot become the leader: {reason}")]
     CannotLead { id: NodeId, reason: String },
     #[error("another membership change is in progress")]

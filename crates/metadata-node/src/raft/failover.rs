@@ -1,8 +1,8 @@
 //! Early elections when the leader's process has ended.
 //!
-//! Normally, a follower waits for the leader's lease and then for an election timeout: half a
-//! second. But when a process dies, the operating system closes its connections within
-//! milliseconds. So each follower holds a connection to the leader
+//! Normally, a follower waits for the leader's lease to expire and then for an election timeout,
+//! about half a second in total. But when a process dies, the operating system closes its
+//! connections within milliseconds. So each follower holds a connection to the leader
 //! ([`metadata_client::PeerWatch`]). If it breaks and the leader's port refuses connections, or
 //! another process responds there, the follower ignores the lease of that leader and requests a
 //! pre-vote.
@@ -12,9 +12,10 @@
 //! keeps a working leader from being disturbed. Reads use ReadIndex instead, and the writes of a
 //! deposed leader fail without a quorum.
 //!
-//! If the leader is alive despite these signs, the worst result is one unnecessary election. It
-//! would need a majority that has also lost the leader. After a broken connection, a paused process
-//! or a network failure, the leader's port does not refuse connections, and nothing happens.
+//! If the leader is alive despite these signs, the worst result is one unnecessary election. Even
+//! that requires a majority to have lost the leader. A broken connection, a paused process or a
+//! network failure does not make the leader's port refuse connections, so none of them triggers an
+//! early election.
 
 use std::time::Duration;
 
@@ -100,8 +101,8 @@ async fn elect_early(consensus: &Consensus, hint: &LeaderHint, leader: &LeaderAd
     if !vote.committed || vote.leader_id.voted_for != leader.id || vote.leader_id.term != hint.term.0 {
         return;
     }
-    // The recipient is the leader whose process has ended, so on this node the request only ends
-    // the lease.
+    // The transfer target is the dead leader itself, so the request's only effect on this node is
+    // to end the lease.
     let end_lease = TransferLeaderRequest::<TypeConfig>::new(vote, leader.id, None);
     if raft.handle_transfer_leader(end_lease).await.is_err() {
         return;

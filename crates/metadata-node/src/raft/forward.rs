@@ -1,4 +1,4 @@
-//! Commands for the key-value store that this node forwards to the leader.
+//! Forwards key-value commands from this node to the leader.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use super::{Consensus, LeaderAddress, types::Member};
 use crate::kv::{ForwardedCommand, ForwardedResult};
 
 impl Consensus {
-    /// Sends a command to the leader once. The leader can receive it twice, so it must be
-    /// repeatable.
+    /// Sends a command to the leader without retrying. The leader may still receive it twice, so it
+    /// must be idempotent.
     pub(crate) async fn forward_key_value(
         &self,
         leader: &LeaderAddress,

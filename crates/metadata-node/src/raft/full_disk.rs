@@ -5,7 +5,7 @@
 //! leadership to a voter that can write. If there is none, it continues to lead, so that writes
 //! resume as soon as there is space.
 //!
-//! Nothing is lost: the store repeats its transaction until it succeeds, and acknowledges nothing
+//! Nothing is lost: the store retries its transaction until it succeeds, and acknowledges nothing
 //! before that.
 
 use std::{collections::BTreeSet, time::Duration};
@@ -21,7 +21,7 @@ const RETRY: Duration = Duration::from_secs(1);
 /// The timeout for asking the other voters whether they can write.
 const CARD_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Watches whether the disk is full until the node stops.
+/// Monitors whether the disk is full, until the node stops.
 pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
     let follow = async {
         let mut full = consensus.inner.store.watch_full();

@@ -1,4 +1,4 @@
-//! The leader that this node knows.
+//! The leader as known to this node.
 
 use std::sync::Arc;
 
@@ -13,16 +13,16 @@ pub(crate) struct LeaderAddress {
     pub(crate) url: Arc<str>,
 }
 
-/// The leader that this node knows. This is only a hint: a committed write or a ReadIndex proves
-/// leadership.
+/// The leader as known to this node. This is only a hint; only a committed write or a ReadIndex
+/// proves leadership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LeaderHint {
     /// `None` during an election, or if this node cannot reach a quorum.
     pub(crate) leader: Option<LeaderAddress>,
     /// The highest term that this node knows.
     pub(crate) term: Term,
-    /// This node leads, and its leadership is established: it has committed and applied an entry of
-    /// its own term. Its state therefore includes everything that was acknowledged before.
+    /// Whether this node is the established leader: it has committed and applied an entry of its
+    /// own term. Its state therefore includes everything that was acknowledged before.
     pub(crate) is_self: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The identity that this node shows to the other nodes.
+//! The identity that this node presents to the other nodes.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ struct Fields {
     cluster_id: ClusterId,
     node_id: NodeId,
     storage_id: Uuid,
-    /// The secret with which this process proves its requests to other members.
+    /// The secret with which this process authenticates its requests to other members.
     secret: ProcessSecret,
 }
 

@@ -29,19 +29,19 @@ pub(crate) enum RpcRefusal {
     /// The request is addressed to a different node.
     #[error(transparent)]
     Misdirected(#[from] MisdirectedRequest),
-    /// Its sender was removed from the quorum, and its id cannot become a member again.
+    /// The sender was removed from the quorum, and its id cannot become a member again.
     #[error("node {0} was removed from the quorum")]
     Removed(NodeId),
-    /// The database of its sender differs from the recorded one.
+    /// The sender's database differs from the recorded one.
     #[error(
         "node {id} uses database {found}, but the quorum has recorded {known}: the node has lost its votes \
          and acknowledged entries. Remove it, and add the node again under a new id"
     )]
     ForeignStorage {
         id: NodeId,
-        /// The recorded database.
+        /// The storage id that the quorum has recorded.
         known: Uuid,
-        /// The database in the request.
+        /// The storage id in the request.
         found: Uuid,
     },
     /// The process at the sender's address does not confirm the request.
@@ -63,11 +63,11 @@ pub(crate) enum RpcRefusal {
     /// This node is not admitted yet.
     #[error("this node has not been admitted to the quorum yet")]
     NotAdmitted,
-    /// Its content is invalid.
+    /// The request's content is invalid.
     #[error(transparent)]
     Malformed(#[from] WireError),
     /// The snapshot is damaged, or the transfer was interrupted.
-    #[error("snapshot: {0}")]
+    #[error("cannot receive the snapshot: {0}")]
     Snapshot(std::io::Error),
     /// The Raft core has stopped.
     #[error("this node is shutting down")]
@@ -85,7 +85,7 @@ impl Consensus {
         self.inner.admitted.borrow().then_some(self.inner.age.starts)
     }
 
-    /// Returns the card of this node, with which another node verifies its requests. See
+    /// Returns this node's card, which another node uses to verify requests from this node. See
     /// [`super::senders`].
     pub(crate) fn card(&self, header: &Header, request: &CardRequest) -> Result<NodeCard, RpcRefusal> {
         self.inner.identity.check(header)?;
@@ -141,7 +141,7 @@ impl Consensus {
         })
     }
 
-    /// AppendEntries.
+    /// Handles an AppendEntries RPC.
     pub(crate) async fn append_entries(
         &self,
         header: &Header,
@@ -172,7 +172,7 @@ impl Consensus {
         })
     }
 
-    /// RequestVote.
+    /// Handles a RequestVote RPC.
     pub(crate) async fn request_vote(
         &self,
         header: &Header,
@@ -187,7 +187,7 @@ impl Consensus {
         Ok(vote_response(&answer))
     }
 
-    /// Pre-Vote.
+    /// Handles a Pre-Vote RPC.
     pub(crate) async fn pre_vote(
         &self,
         header: &Header,
@@ -255,13 +255,13 @@ impl Consensus {
         Ok(SnapshotResponse { vote: answer.vote.into() })
     }
 
-    /// Checks whether a request that does not concern Raft itself comes from a member.
+    /// Checks that a non-Raft request comes from a quorum member.
     pub(crate) async fn verify_member(&self, header: &Header) -> Result<(), RpcRefusal> {
         self.inner.check_membership(header)?;
         self.inner.verify_sender(header).await
     }
 
-    /// ReadIndex: a follower requests it for its reader.
+    /// Handles a ReadIndex RPC, which a follower sends to serve a linearizable read.
     pub(crate) async fn read_index(&self, header: &Header) -> Result<ReadIndexResponse, RpcRefusal> {
         self.verify_member(header).await?;
         let read_index = self.local_read_index().await.map_err(|_| RpcRefusal::Stopped)?;
@@ -305,8 +305,8 @@ impl ConsensusInner {
 
     /// Checks whether the sender can be a member. An unknown node is accepted, because this node
     /// may not yet have the entry that added it, and would otherwise never receive it (Raft thesis
-    /// 4.1). A node that was removed by a committed entry is refused, and so is one with another
-    /// database.
+    /// 4.1). A node that was removed by a committed entry is refused, and so is one with a
+    /// different database.
     fn check_membership(&self, header: &Header) -> Result<(), RpcRefusal> {
         self.identity.check(header)?;
         if !*self.admitted.borrow() {

@@ -27,7 +27,8 @@ pub(super) struct LeaderWatcher {
     pub(super) raft_metrics: Arc<RaftMetrics>,
     pub(super) elections: Arc<ElectionLog>,
     pub(super) progress: Arc<ProgressTracker>,
-    /// A leader that has had no contact with a majority for longer than this does not count as one.
+    /// A leader that has had no contact with a majority for longer than this is no longer treated
+    /// as the leader.
     pub(super) quorum_timeout: Duration,
 }
 
@@ -103,7 +104,7 @@ async fn run(watcher: LeaderWatcher, hints: watch::Sender<LeaderHint>, stop: Sto
 }
 
 /// Returns the progress of each member that has responded to this leader, and the time in Unix
-/// milliseconds at which it last had the whole log.
+/// milliseconds at which the member was last caught up.
 pub(super) fn member_progress(
     raft: &openraft::Raft<TypeConfig, StateMachine>,
     progress: &ProgressTracker,
@@ -129,8 +130,9 @@ pub(super) fn member_progress(
 
 /// Returns how long this leader has had no contact with a majority (Check Quorum, Raft thesis 6.2).
 ///
-/// openraft lets such a leader keep its role. It must not act as the controller, because it
-/// receives no heartbeats and would fence live brokers. A sole voter is a majority on its own.
+/// openraft lets such a leader keep its role. But that leader must not act as the controller,
+/// because it receives no heartbeats and would fence live brokers. A sole voter is a majority on
+/// its own.
 pub(super) fn time_since_quorum_contact(raft: &openraft::Raft<TypeConfig, StateMachine>) -> Duration {
     let is_only_voter =
         raft.server_metrics().borrow_watched().membership_config.membership().voter_ids().nth(1).is_none();

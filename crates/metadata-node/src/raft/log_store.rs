@@ -35,7 +35,8 @@ use crate::store::{
 /// The maximum size of the entries in one AppendEntries. A single larger entry is sent alone:
 /// otherwise the follower would never catch up.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// The maximum size of the durable entries that are kept in memory for followers and for applying.
+/// The maximum size of the durable entries that are kept in memory for replication and for the
+/// state machine.
 const TAIL_BYTES_MAX: usize = 4 << 20;
 /// The maximum number of rows that are read from SQL at once.
 const READ_ROWS: usize = 256;
@@ -58,7 +59,7 @@ struct CachedLog {
     first: u64,
     last: Option<LogId>,
     tail: Tail<Entry>,
-    /// The number of the last append.
+    /// The sequence number of the last append.
     appends: u64,
 }
 
@@ -88,8 +89,8 @@ impl LogStore {
         abort_if_poisoned(self.cached.lock())
     }
 
-    /// Returns the entries of `from..to` in the log, from the front, up to `bytes_max` bytes.
-    /// Returns at least one entry if there is one.
+    /// Returns the leading entries of the range `from..to`, up to `bytes_max` bytes. Returns at
+    /// least one entry if there is one.
     async fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut next;
@@ -181,7 +182,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start, end, READ_BYTES_MAX).await
     }
 
-    /// Reads the entries in pieces, because the whole log may have to be applied after a restart.
+    /// Reads the entries in chunks, because the whole log may have to be applied after a restart.
     async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -299,9 +300,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             cached.tail.purge_to(log_id.index);
         }
-        // Do not wait: it would block openraft's core, and therefore heartbeats, while tens of
-        // thousands of rows are deleted. If the node crashes before that, the rows are still there,
-        // which does no harm.
+        // Do not wait for the purge: that would block openraft's core, and therefore heartbeats,
+        // while tens of thousands of rows are deleted. If the node crashes before that, the rows
+        // are still there, which does no harm.
         self.store.enqueue(WriteOp::Purge(position(log_id), Completion::new(drop))).await?;
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! Records of the members. The leader writes each member's database, the number of its starts (see
-//! [`super::admission`]) and its address from `services.json` into the membership.
+//! Member records. The leader records each member's storage id, start count (see
+//! [`super::admission`]) and `services.json` address in the membership.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -78,7 +78,7 @@ fn unrecorded(
             let url = consensus.inner.founders.get(id).unwrap_or(&recorded.url).clone();
             let (reported_id, reported_starts) = reported.get(id).copied().unzip();
             let storage_id = recorded.storage_id.or(reported_id);
-            // The count belongs to one database.
+            // A start count is valid only for the database that reported it.
             let starts = reported_starts.flatten().filter(|_| storage_id == reported_id);
             let known = Member { url, storage_id, starts: recorded.starts.max(starts) };
             (known != *recorded).then_some((*id, known))

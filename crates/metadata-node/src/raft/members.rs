@@ -1,4 +1,4 @@
-//! Changes of the membership: adding and removing nodes, and transferring leadership.
+//! Membership changes: adding and removing nodes, and transferring leadership.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,8 +28,8 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Consensus {
-    /// Adds a node: as a learner until it keeps up, then as a voter if `voter` is set. The node
-    /// must be running with an empty database and an id that was never used.
+    /// Adds a node: as a learner until it has caught up, then as a voter if `voter` is set. The
+    /// node must be running with an empty database and an id that was never used.
     pub(crate) async fn add_member(
         &self,
         id: NodeId,
@@ -81,8 +81,8 @@ impl Consensus {
         Ok(self.status())
     }
 
-    /// Transfers leadership to `to`, or to the voter with the most complete log, and waits until it
-    /// leads.
+    /// Transfers leadership to `to`, or to the voter with the most complete log, and waits until
+    /// that node has become the leader.
     pub(crate) async fn transfer_leader(&self, to: Option<NodeId>) -> Result<LeaderHint, MembershipError> {
         self.ensure_leader()?;
         let to = self.choose_successor(to)?;
@@ -101,8 +101,8 @@ impl Consensus {
         }
     }
 
-    /// Transfers leadership before a shutdown, if this node leads and another one can. Writes then
-    /// pause for milliseconds instead of an election timeout.
+    /// Transfers leadership before a shutdown, if this node is the leader and another can take
+    /// over. Writes then pause for milliseconds rather than a whole election timeout.
     pub(crate) async fn transfer_before_shutdown(&self) {
         if !self.leader().is_self {
             return;
@@ -157,7 +157,7 @@ impl Consensus {
         }
     }
 
-    /// Checks that a node that is to be added is new, and returns its member record.
+    /// Checks that the node being added is new, and returns its member record.
     async fn check_new_member(&self, id: NodeId, url: &str) -> Result<Member, MembershipError> {
         let used = self.inner.applied.read(|applied| applied.used_ids.contains(&id));
         if used {
@@ -235,7 +235,8 @@ impl Consensus {
         }
     }
 
-    /// Maps an error of openraft. `None`: the change was proposed, and its outcome is unknown.
+    /// Maps an openraft error. Returns `None` if the change was proposed but its outcome is
+    /// unknown.
     fn membership_error(&self, error: ClientWriteError<TypeConfig>) -> Option<MembershipError> {
         match error {
             ClientWriteError::ForwardToLeader(_) => {

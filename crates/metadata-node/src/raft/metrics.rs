@@ -14,8 +14,8 @@ use tokio::time::Instant;
 /// settings (`metrics.sample.window.ms`, `metrics.num.samples`).
 const WINDOW: Duration = Duration::from_secs(30);
 
-/// Counters since the process started, and the recent rates. The counters are relaxed, because each
-/// is read on its own.
+/// Counters since the process started, and the recent rates. The counters use relaxed ordering,
+/// because each is read independently.
 #[derive(Debug, Default)]
 pub(crate) struct RaftMetrics {
     proposals: AtomicU64,
@@ -47,7 +47,7 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Proposals with an outcome.
+    /// Proposals whose outcome is known.
     proposals: add_proposals, proposals;
     /// Proposals whose outcome is unknown.
     proposals_unknown: add_proposals_unknown, proposals_unknown;
@@ -124,7 +124,7 @@ impl ProposalSamples {
         let count = self.previous.count.saturating_add(self.current.count);
         let elapsed = self.previous.elapsed.saturating_add(self.current.elapsed);
         let previous = if self.has_previous { WINDOW } else { Duration::ZERO };
-        // At least one full window, because the first samples would otherwise give a huge rate.
+        // Divide by at least one full window. Otherwise, the first samples would yield a huge rate.
         let time = (previous + now.saturating_duration_since(self.since)).max(WINDOW);
         ProposalRates {
             per_second: f64::from(count) / time.as_secs_f64(),

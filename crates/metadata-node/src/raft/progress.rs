@@ -1,8 +1,8 @@
 //! The time at which each member was last caught up, for the REST API.
 //!
 //! Kafka's leader knows these times from the fetches of its followers (DescribeQuorum, KIP-836).
-//! Here the leader sends the entries, so it records the end of its log from time to time. A member
-//! that has all entries up to a recorded end was caught up at that time.
+//! Here the leader sends the entries, so it periodically records its last log index. A member that
+//! has all entries up to a recorded end was caught up at that time.
 
 use std::{
     collections::BTreeMap,
@@ -33,9 +33,9 @@ struct TrackedMember {
 }
 
 impl ProgressTracker {
-    /// Updates the members at the time `now_ms`, when the log ends at `last_index`. Returns the
-    /// time in Unix milliseconds at which each member last had the whole log. Members that never
-    /// had it are not included.
+    /// Updates all members as of `now_ms`, when the log ends at `last_index`. Returns when each
+    /// member was last caught up, in Unix milliseconds. Members that have never caught up are
+    /// omitted.
     pub(super) fn update(
         &self,
         now_ms: u64,

@@ -37,7 +37,7 @@ impl Drop for WaitingProposal<'_> {
 
 impl Consensus {
     /// Commits `proposal`, applies it and returns the decision. Waits for at most
-    /// [`Timings::wait_max`](super::config::Timings::wait_max), see
+    /// [`Timings::wait_max`](super::config::Timings::wait_max); see
     /// [`ProposeError::OutcomeUnknown`].
     pub(crate) async fn propose(&self, proposal: Proposal) -> Result<CommandResult, ProposeError> {
         let Some(mut span) = spans::start_rare("metadata change") else {
@@ -69,7 +69,7 @@ impl Consensus {
         let command = serialize(LogProposal::Metadata(proposal))?;
         let result = match inner.propose(command, started).await {
             Ok(Decision::Metadata(decided)) => Ok(decided),
-            // The decision always belongs to the proposal.
+            // Not expected: a metadata proposal always yields a metadata decision.
             Ok(Decision::KeyValue(_)) => Err(outcome_unknown(started)),
             Err(error) => Err(error),
         };
@@ -78,7 +78,7 @@ impl Consensus {
     }
 }
 
-/// Returns the type of a command as the Raft log contains it, such as `createTopic`.
+/// Returns a command's type as recorded in the Raft log, such as `createTopic`.
 fn command_type(command: &Command) -> String {
     let json = serde_json::to_value(command).unwrap_or_default();
     json.get("type").and_then(|it| it.as_str()).unwrap_or_default().to_owned()
@@ -136,7 +136,7 @@ impl ConsensusInner {
         }
     }
 
-    /// Converts the response of openraft to a write.
+    /// Classifies openraft's response to a write.
     pub(super) fn classify(
         &self,
         written: Result<Option<Decision>, ClientWriteError<TypeConfig>>,
@@ -150,9 +150,9 @@ impl ConsensusInner {
         attempt.unwrap_or_else(|| ProposeAttempt::Failed(outcome_unknown(started)))
     }
 
-    /// Returns the result of a write if the core has not responded.
+    /// Classifies a write to which the Raft core never responded.
     pub(super) fn classify_stop(&self, started: Instant) -> ProposeAttempt {
-        // A core that has stopped may have written, sent and committed the entry before.
+        // The core may have written, replicated and committed the entry before it stopped.
         let is_unknown = self.is_stopped();
         ProposeAttempt::Failed(if is_unknown { outcome_unknown(started) } else { ProposeError::ShuttingDown })
     }
@@ -166,7 +166,7 @@ impl ConsensusInner {
         }
     }
 
-    /// Maps an error of openraft. `None`: the entry was proposed, and its outcome is unknown.
+    /// Maps an openraft error. Returns `None` if the entry was proposed but its outcome is unknown.
     fn classify_write_error(&self, error: ClientWriteError<TypeConfig>) -> Option<ProposeAttempt> {
         match error {
             ClientWriteError::ForwardToLeader(forward) => {
@@ -178,12 +178,12 @@ impl ConsensusInner {
                 })
             }
             ClientWriteError::LogEntryDiscarded(_) => None,
-            // A plain write causes neither of them.
+            // A plain write causes neither of these errors.
             ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_) => None,
         }
     }
 
-    /// The known leader, but never this node, for a caller whose request this node refuses.
+    /// Returns the leader hint for a refused request. It never names this node.
     pub(super) fn other_leader(&self) -> LeaderHint {
         let hint = self.hint.borrow().clone();
         if hint.is(self.identity.node_id()) { self.no_leader() } else { hint }

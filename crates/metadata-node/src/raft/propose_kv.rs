@@ -25,15 +25,15 @@ pub(crate) struct KvWrite {
     pub(crate) result: ResultSender,
 }
 
-/// A [`KvWrite`] in the form of the log.
+/// A [`KvWrite`] serialized for the log.
 struct SerializedWrite {
     command: LogCommand,
     result: ResultSender,
 }
 
 impl Consensus {
-    /// Commits and applies commands for the key-value store in this order, and sends their results.
-    /// `crate::kv` limits the number of these commands, so that others never wait for long.
+    /// Commits and applies key-value commands in the given order, and sends their results.
+    /// `crate::kv` limits how many are in flight, so that metadata commands never wait long.
     pub(crate) async fn propose_kv(&self, writes: Vec<KvWrite>) {
         let inner = &*self.inner;
         let started = Instant::now();
@@ -68,8 +68,8 @@ fn send(to: ResultSender, result: Result<KvResult, ProposeError>) {
 }
 
 impl ConsensusInner {
-    /// Proposes commands once. Returns those that were not proposed, because no quorum has
-    /// confirmed this leader yet.
+    /// Makes one attempt to propose the commands. Returns those that could not be proposed because
+    /// no quorum has confirmed this leader yet.
     async fn attempt_all(
         &self,
         writes: Vec<SerializedWrite>,
@@ -82,7 +82,7 @@ impl ConsensusInner {
         }
         let commands: Vec<LogCommand> = writes.iter().map(|write| write.command.clone()).collect();
         let proposed = timeout_at(deadline, self.raft.client_write_many(commands)).await;
-        // `None`: the core has received none of them.
+        // `None` means that the core received none of the commands.
         let mut results = proposed.ok().and_then(Result::ok).map(|results| results.fuse());
         for write in writes {
             let next = match &mut results {
@@ -96,7 +96,7 @@ impl ConsensusInner {
             };
             let result = match attempt {
                 ProposeAttempt::Decided(Decision::KeyValue(decided)) => Ok(decided),
-                // The decision always belongs to the proposal.
+                // Not expected: a key-value proposal always yields a key-value decision.
                 ProposeAttempt::Decided(Decision::Metadata(_)) => Err(outcome_unknown(started)),
                 ProposeAttempt::Failed(error) => Err(error),
                 ProposeAttempt::TooEarly => {

@@ -31,7 +31,7 @@ impl Consensus {
             let hint = hints.borrow_and_update().clone();
             let read_index = tokio::select! {
                 read_index = inner.read_index(&hint, deadline) => read_index?,
-                // A leader that is paused or cut off does not respond. Ask its successor.
+                // A leader that is paused or cut off does not respond. Retry with its successor.
                 Ok(_) = hints.wait_for(|known| known.leader != hint.leader) => continue,
             };
             if let Some(read_index) = read_index {
@@ -70,7 +70,7 @@ impl ConsensusInner {
         }
     }
 
-    /// Gets a read index from the leader. `None`: no leader was confirmed.
+    /// Gets a read index from the leader. Returns `None` if no leader was confirmed.
     async fn read_index(&self, hint: &LeaderHint, deadline: Instant) -> Result<Option<u64>, ReadError> {
         let Some(leader) = &hint.leader else { return Ok(None) };
         if leader.id == self.identity.node_id() {

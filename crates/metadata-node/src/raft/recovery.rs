@@ -29,7 +29,8 @@ const TERM_STEP: u64 = 1_000_000;
 /// stay exact for thousands of recoveries.
 const INDEX_STEP: u64 = 1 << 40;
 
-/// The maximum id of the first node. All lower ids are stored as removed.
+/// The highest id that a recovered quorum's first node may have. All lower ids are recorded as
+/// removed.
 const ID_MAX: u64 = 65_536;
 
 /// The contents of the database of a stopped node.
@@ -41,7 +42,7 @@ pub struct StoredMetadata {
     pub keys: KeyValueStore,
     /// The highest term.
     pub term: u64,
-    /// The highest id of a node that was ever a member.
+    /// The highest node id that has ever been a member.
     pub last_node: Option<NodeId>,
 }
 
@@ -51,11 +52,11 @@ pub(crate) enum RecoveryError {
     /// The database cannot be used, for example because its node is still running.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The database failed.
+    /// A database operation failed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The snapshot or the log cannot be read or written.
-    #[error("metadata: {0}")]
+    #[error("cannot read or write the metadata: {0}")]
     Metadata(#[from] std::io::Error),
     /// The id of the first node is too high.
     #[error("node id {0} is too high: the first node of a recovered quorum can have an id up to {ID_MAX}")]
@@ -85,8 +86,8 @@ pub(crate) async fn read(
     Ok(StoredMetadata { state, keys: kv, term: opened.highest_term(), last_node: used_ids.last().copied() })
 }
 
-/// Creates the database of the first node of a new quorum. `url` is the address of its REST API,
-/// and `known_term` the highest known term of the previous quorum.
+/// Creates the database for a new quorum's first node. `url` is the node's REST API address, and
+/// `known_term` is the highest term known from the previous quorum.
 pub(crate) async fn create(
     database: String,
     node_id: NodeId,

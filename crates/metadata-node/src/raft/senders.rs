@@ -43,11 +43,11 @@ use super::{
 
 /// How often the digests of all members are refreshed.
 const REFRESH: Duration = Duration::from_secs(5);
-/// Timeout of one request for a card.
+/// The timeout for one card request.
 const CARD_TIMEOUT: Duration = Duration::from_millis(500);
 /// The minimum interval between two card requests that unknown proofs from one sender trigger.
 const CARD_PAUSE: Duration = Duration::from_millis(50);
-/// The minimum time between two rounds of requests about unknown senders.
+/// The minimum interval between rounds of address lookups for unknown senders.
 const REFERRAL_PAUSE: Duration = Duration::from_millis(200);
 /// How long a request with an unknown proof waits for the card of its sender.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(2);
@@ -56,7 +56,7 @@ const PROOF_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PublishedProof {
     Digest(SecretDigest),
-    /// The node has an older version.
+    /// The node runs an older release that publishes no digest.
     Nothing,
 }
 
@@ -69,13 +69,13 @@ impl PublishedProof {
     }
 }
 
-/// The known facts about one other node.
+/// Everything this node knows about one other node.
 #[derive(Debug, Default)]
 struct KnownSender {
     published: Mutex<Option<PublishedProof>>,
     /// The highest term in which the node requested this node's vote or was the leader.
     term: AtomicU64,
-    /// The time of the last request about the node. The lock is held during such a request.
+    /// When the node's card was last requested. The lock is held for the duration of the request.
     last_request: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -95,7 +95,7 @@ impl KnownSender {
     }
 }
 
-/// The addresses of nodes that this node does not know, as reported by known members.
+/// The addresses of unknown nodes, as reported by known members.
 #[derive(Debug, Default)]
 struct ReferredAddresses {
     last_request: Option<Instant>,
@@ -106,7 +106,7 @@ struct ReferredAddresses {
 #[derive(Debug, Default)]
 pub(super) struct Senders {
     known: Mutex<BTreeMap<NodeId, Arc<KnownSender>>>,
-    /// Nodes that have reported a new digest, so they have restarted.
+    /// Nodes that have reported a new digest, which indicates a restart.
     restarted: Mutex<BTreeSet<NodeId>>,
     has_restarted: Notify,
     referred: tokio::sync::Mutex<ReferredAddresses>,
@@ -121,7 +121,7 @@ impl Senders {
         Arc::clone(self.known.lock().unwrap_or_else(PoisonError::into_inner).entry(id).or_default())
     }
 
-    /// Records that `id` claims to publish this digest. [`run`] verifies a new one.
+    /// Records that `id` claims to publish this digest. If the digest is new, [`run`] verifies it.
     pub(super) fn record_digest(&self, id: NodeId, digest: Option<SecretDigest>) {
         let (Some(sender), Some(digest)) = (self.get(id), digest) else { return };
         if sender.published() != Some(PublishedProof::Digest(digest)) {
@@ -144,9 +144,11 @@ impl Senders {
         self.get(id).map_or(0, |sender| sender.term.load(Ordering::Relaxed))
     }
 
-    /// Records that `id` requested a vote or led in `term`. The node has stored that term.
+    /// Records that `id` requested a vote or led in `term`. This implies that `id` has stored that
+    /// term.
     pub(super) fn record_term(&self, id: NodeId, term: u64) {
-        // A forged term would prevent the node from starting again.
+        // Record terms only from verified senders, because a forged term would keep the named node
+        // from starting again.
         if let Some(sender) = self.get(id)
             && matches!(sender.published(), Some(PublishedProof::Digest(_)))
         {
@@ -193,7 +195,7 @@ impl ConsensusInner {
         if verified.unwrap_or(false) { Ok(()) } else { Err(RpcRefusal::UnverifiedSender(id)) }
     }
 
-    /// Requests the card at the address of `id`, and checks `proof` with it.
+    /// Fetches the card from the address of `id`, and checks `proof` against it.
     async fn verify_at_address(&self, id: NodeId, proof: Option<&ProcessSecret>) -> bool {
         let arrived = Instant::now();
         let mut addresses = self.addresses_of(id);
@@ -208,7 +210,7 @@ impl ConsensusInner {
         if sender.accepts(proof) {
             return true;
         }
-        // A response to a request that was sent after this proof arrived is conclusive.
+        // A card that was requested after this proof arrived is conclusive.
         match *last_request {
             Some(at) if at > arrived => return false,
             Some(at) => sleep_until(at + CARD_PAUSE).await,
@@ -219,8 +221,8 @@ impl ConsensusInner {
         sender.accepts(proof)
     }
 
-    /// Requests the card of a node at the first address that responds. `None`: none does, or the
-    /// node has an older version.
+    /// Fetches a node's card from the first address that responds. Returns `None` if no address
+    /// responds or the node runs an older release.
     async fn fetch_card_at(
         &self,
         id: NodeId,
@@ -274,7 +276,7 @@ impl ConsensusInner {
         configured.into_iter().chain(recorded).collect()
     }
 
-    /// Returns the address of a node that only another member knows.
+    /// Returns the address of a node that is known only to other members.
     async fn referred_address(&self, id: NodeId, arrived: Instant) -> Option<String> {
         let mut referred = self.senders.referred.lock().await;
         if referred.last_request.is_none_or(|at| at <= arrived) {

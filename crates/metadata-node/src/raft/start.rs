@@ -1,4 +1,4 @@
-//! Start of the Raft core and its tasks.
+//! Starts the Raft core and its tasks.
 
 use std::{
     collections::BTreeMap,
@@ -62,10 +62,10 @@ pub(crate) enum ConsensusError {
     )]
     Term { id: NodeId, term: u64 },
     /// The snapshot cannot be read.
-    #[error("snapshot: {0}")]
+    #[error("cannot load the snapshot: {0}")]
     State(#[from] io::Error),
     /// openraft cannot load the contents of the store.
-    #[error("raft: {0}")]
+    #[error("cannot start the Raft core: {0}")]
     Raft(String),
 }
 
@@ -85,14 +85,15 @@ async fn start_core(
     let started = openraft::Raft::new(id, config, peers, log, machine).await;
     let raft = started.map_err(|error| ConsensusError::Raft(error.to_string()))?;
     raft.runtime_config().elect(false);
-    // The metrics describe an empty node until the core has started, and other nodes must not take
-    // this one for new. The core publishes its metrics before it processes its first request.
+    // Wait for the core to start. Until then, the metrics describe an empty node, and other nodes
+    // could mistake this one for new. The core publishes its metrics before it processes its first
+    // request.
     raft.with_raft_state(|_| ()).await.map_err(|error| ConsensusError::Raft(error.to_string()))?;
     Ok(raft)
 }
 
 impl Consensus {
-    /// Starts the Raft core on an open store, and its tasks. The node participates only after
+    /// Starts the Raft core and its tasks on an open store. The node participates only after
     /// [`Self::admit`](Consensus::admit).
     pub(crate) async fn start(
         config: ConsensusConfig,
@@ -199,9 +200,9 @@ impl Consensus {
         });
     }
 
-    /// Waits until the Raft core stops unexpectedly, and returns the reason. It does not restart,
-    /// because a database error is final. The node must end then: without Raft it would still
-    /// respond to HTTP requests and look alive.
+    /// Waits until the Raft core stops unexpectedly, and returns the reason. The core is never
+    /// restarted, because database errors are fatal. The node must then exit: without Raft it would
+    /// still respond to HTTP requests and look alive.
     async fn core_stopped(&self) -> CoreStopped {
         let mut server = self.inner.raft.server_metrics();
         // This channel closes with the core. It changes rarely, unlike the channel that carries the

@@ -16,13 +16,13 @@ pub(crate) enum Role {
     Learner,
 }
 
-/// The Raft state of a node. Indexes without an entry are 0.
+/// The Raft state of a node. An index is 0 if no such entry exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RaftStatus {
     pub(crate) node_id: NodeId,
     pub(crate) role: Role,
     pub(crate) current_term: Term,
-    /// The known leader; this node if it leads.
+    /// The known leader; this node if it is the leader.
     pub(crate) leader_id: Option<NodeId>,
     /// The last index that this node knows to be committed.
     pub(crate) commit_index: u64,

@@ -10,7 +10,7 @@
 //!
 //! New terms are derived from multiples of [`STEP`], so all nodes choose the same one
 //! independently. They can differ only if terms were reset before while a node was away. In that
-//! case, the operator specifies the term.
+//! case, the operator must specify the term.
 
 use std::collections::BTreeSet;
 
@@ -23,9 +23,9 @@ use crate::store::{
 
 /// The highest term that elections can reach.
 const ELECTED_MAX: u64 = 1 << 50;
-/// The number of terms that renumbered log entries can have.
+/// The number of distinct terms available for renumbered log entries.
 const PERIOD: u64 = 1 << 40;
-/// The distance between the first terms of two resets.
+/// The distance between the base terms of consecutive resets.
 const STEP: u64 = 2 * PERIOD;
 /// The number of log rows that are read at once.
 const ROWS: usize = 1000;
@@ -33,7 +33,7 @@ const ROWS: usize = 1000;
 /// The result of a reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TermChange {
-    /// The previous term of the vote.
+    /// The vote's term before the reset.
     pub from: u64,
     /// The new term. It must be the same on all nodes.
     pub to: u64,
@@ -45,13 +45,13 @@ pub(crate) enum ResetError {
     /// The database cannot be used, for example because its node is still running.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The database failed.
+    /// A database operation failed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The snapshot cannot be read or written.
-    #[error("snapshot: {0}")]
+    #[error("cannot rewrite the snapshot: {0}")]
     Snapshot(#[from] std::io::Error),
-    /// The requested term does not fit this database.
+    /// The requested term is not valid for this database.
     #[error(
         "term {requested} cannot be used: this node's log requires a term of at least {least}. Run the \
          command with `--term {least}` on all nodes"
@@ -76,8 +76,8 @@ fn plan(
     let elected =
         stored.iter().chain([&vote]).copied().filter(|term| *term <= ELECTED_MAX).max().unwrap_or(0);
     let reset_to = |offset| TermRenumbering { above: ELECTED_MAX, offset, period: PERIOD };
-    // An earlier run has already written this vote. The term stays, so that the command can be
-    // repeated.
+    // An earlier run has already written this vote. Keep the term, so that the command is
+    // idempotent.
     let is_done = (STEP + PERIOD..=ELECTED_MAX).contains(&vote) && (vote - PERIOD).is_multiple_of(STEP);
     let is_done = is_done && stored.iter().all(|term| *term < vote);
     let least = if is_done { vote } else { (elected / STEP + 1) * STEP + PERIOD };
@@ -95,7 +95,7 @@ fn plan(
 }
 
 /// Resets the terms in the database of a stopped node. Set `requested` to the term of the other
-/// nodes if this node would choose another one.
+/// nodes if this node would choose a different term.
 pub(crate) async fn reset_term(
     database: String,
     cluster_id: ClusterId,

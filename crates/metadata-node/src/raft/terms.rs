@@ -1,8 +1,8 @@
-//! The terms of the last leaders, as seen by this node.
+//! The recent leader terms, as seen by this node.
 
 use http_api::raft::{RaftEvent, RaftEventKind, RaftTerm};
 
-/// Returns the terms that had a leader, newest first. `events` begin with the oldest one.
+/// Returns the terms that had a leader, newest first. `events` must be ordered oldest first.
 pub(super) fn terms<'a>(events: impl IntoIterator<Item = &'a RaftEvent>) -> Vec<RaftTerm> {
     let mut terms: Vec<RaftTerm> = Vec::new();
     let mut lost: Option<&RaftEvent> = None;

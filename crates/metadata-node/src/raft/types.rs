@@ -35,7 +35,7 @@ pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// A blank entry, a command or a membership.
 pub(crate) type EntryPayload = openraft::EntryPayload<LogCommand, NodeId, Member>;
-/// Voters and learners. It is joint during a change.
+/// Voters and learners. This is a joint configuration during a membership change.
 pub(crate) type Membership = openraft::Membership<NodeId, Member>;
 /// A membership with the log id of its entry.
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
@@ -46,39 +46,40 @@ pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Member {
-    /// The base URL of its REST API, without a trailing slash.
+    /// The base URL of the member's REST API, without a trailing slash.
     pub(crate) url: String,
-    /// The random id of its database, which never changes. A node that returns with
-    /// another database has lost its votes and acknowledged entries, and must not participate under
-    /// its old id. `None` until the leader has recorded it.
+    /// The random, immutable id of the member's database. A node that returns with a different
+    /// database has lost its votes and acknowledged entries, and must not participate under its old
+    /// id. `None` until the leader has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) storage_id: Option<Uuid>,
     /// The number of times that the node had opened that database when it last participated. A
-    /// lower count at a start means that the database is an older copy. `None` until the leader has
+    /// lower count at startup means that the database is an older copy. `None` until the leader has
     /// recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) starts: Option<u64>,
 }
 
 impl Member {
-    /// A member of which only the address is known.
+    /// Creates a member whose address is all that is known.
     pub(crate) fn at(url: impl Into<String>) -> Self {
         Self { url: url.into(), ..Self::default() }
     }
 }
 
-/// The contents of a command in the log. The log is shared; the states are separate.
+/// The contents of a command in the log. The metadata and the key-value store share one log but
+/// have separate states.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub(crate) enum LogProposal {
-    /// A command for the metadata.
+    /// A metadata command.
     Metadata(Proposal),
-    /// A command for the key-value store.
+    /// A key-value command.
     KeyValue(KvProposal),
 }
 
 impl LogProposal {
-    /// Parses a command. The field `kv` identifies commands for the key-value store.
+    /// Parses a command. The `kv` field marks key-value commands.
     fn parse(json: &str) -> Result<Self, serde_json::Error> {
         #[derive(Deserialize)]
         struct Kind {
@@ -100,9 +101,9 @@ impl LogProposal {
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// The result of a command for the metadata.
+    /// The result of a metadata command.
     Metadata(CommandResult),
-    /// The result of a command for the key-value store.
+    /// The result of a key-value command.
     KeyValue(KvResult),
 }
 
@@ -115,7 +116,7 @@ pub(crate) struct LogCommand {
 }
 
 impl LogCommand {
-    /// Serializes a proposal, on the leader.
+    /// Serializes a proposal. Only the leader calls this.
     pub(crate) fn new(proposal: LogProposal) -> Result<Self, serde_json::Error> {
         Ok(Self { json: to_raw_value(&proposal)?.into(), proposal: Some(Arc::new(proposal)) })
     }

@@ -18,8 +18,9 @@ use super::types::{Entry, LogCommand, LogId, Member, Membership, StoredMembershi
 /// must support both during a rolling upgrade.
 pub(crate) const WIRE_VERSION: u16 = 1;
 
-/// The sender and the recipient of a request. It is checked first: a request for another cluster or
-/// node must not reach Raft. Such requests come from copied configurations or reused ports.
+/// The sender and the recipient of a request. The header is checked first, because a request for
+/// another cluster or node must not reach Raft. Such requests come from copied configurations or
+/// reused ports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Header {
@@ -144,7 +145,7 @@ impl TryFrom<WireStoredMembership> for StoredMembership {
 /// A value is valid JSON, but has invalid contents.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WireError {
-    #[error("membership: {0}")]
+    #[error("invalid membership: {0}")]
     Membership(String),
     #[error("entry {index}: {reason}")]
     Entry { index: u64, reason: String },
@@ -235,8 +236,8 @@ pub(crate) enum AppendResponse {
 pub(crate) struct VoteRequest {
     pub(crate) vote: WireVote,
     pub(crate) last_log_id: Option<WireLogId>,
-    /// The leader itself requested this election (Raft thesis 4.2.3), so its lease does not prevent
-    /// it.
+    /// Whether the leader itself requested this election (Raft thesis 4.2.3), in which case voters
+    /// ignore its lease.
     #[serde(default)]
     pub(crate) leadership_transfer: bool,
 }
@@ -263,7 +264,7 @@ pub(crate) struct TransferLeader {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct TransferResponse {
-    /// Why the node refused. `None`: the election has started.
+    /// Why the node refused, or `None` if it has started an election.
     pub(crate) refused: Option<String>,
 }
 
@@ -285,7 +286,7 @@ pub(crate) struct SnapshotResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct ReadIndexResponse {
-    /// `None`: the node does not lead, or no quorum confirmed that it does.
+    /// `None` if the node is not the leader, or no quorum confirmed its leadership.
     pub(crate) read_index: Option<u64>,
 }
 
@@ -324,8 +325,8 @@ fn yes() -> bool {
     true
 }
 
-/// Facts about another node's database. They only increase, so a database that is behind them is an
-/// older copy.
+/// Facts about another node's database. The values only increase, so a database that is behind them
+/// is an older copy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DatabaseFacts {
@@ -349,17 +350,18 @@ pub(crate) struct Hello {
     pub(crate) cluster_id: ClusterId,
     pub(crate) node_id: NodeId,
     pub(crate) storage_id: Uuid,
-    /// Whether it has a log entry or a vote, which means that it belongs to a cluster.
+    /// Whether the node has a log entry or a vote, which means that it belongs to a cluster.
     pub(crate) initialized: bool,
-    /// Whether it participates and responds to Raft's RPCs.
+    /// Whether the node participates and responds to Raft's RPCs.
     #[serde(default)]
     pub(crate) admitted: bool,
-    /// Whether its log has only the first entry, so that the cluster has not had a leader yet.
+    /// Whether the node's log holds only the first entry, meaning that the cluster has not had a
+    /// leader yet.
     pub(crate) forming: bool,
-    /// The id of its database server, if known. Two voters on one server fail together.
+    /// The id of the node's database server, if known. Two voters on one server fail together.
     #[serde(default)]
     pub(crate) server_id: Option<u64>,
-    /// The nodes with which it would form a cluster.
+    /// The founders with which the node would form a cluster.
     pub(crate) founders: BTreeMap<NodeId, String>,
     /// The committed membership record of the requesting node.
     pub(crate) committed: MemberStatus,
@@ -367,7 +369,7 @@ pub(crate) struct Hello {
     pub(crate) in_log: Option<Uuid>,
 }
 
-/// The committed record of another node.
+/// Another node's status according to the committed membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "standing", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(crate) enum MemberStatus {

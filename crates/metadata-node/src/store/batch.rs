@@ -47,13 +47,13 @@ impl Drop for Completion {
     }
 }
 
-/// An operation of the writer.
+/// An operation for the writer to perform.
 pub(crate) enum WriteOp {
     Vote(VoteRecord, Completion),
     Append(Vec<LogRow>, Completion),
-    /// Deletes the entries after this one. `None`: all entries.
+    /// Deletes the entries after this position, or all entries if `None`.
     Truncate(Option<LogPosition>, Completion),
-    /// Deletes the entries up to this one.
+    /// Deletes the entries up to and including this position.
     Purge(LogPosition, Completion),
     /// Adds applied entries to the projection. No caller waits for this operation.
     Project(Vec<AppliedEntry>),
@@ -78,13 +78,13 @@ pub(crate) enum WriteOp {
     },
     /// Renumbers terms. The database is closed afterwards.
     ResetTerms(TermRenumbering, Completion),
-    /// Completes after all previous changes of the projection have been written.
+    /// Completes after all previous changes to the projection have been written.
     Flush(Completion),
     /// Ends the writer after all previous operations.
     Close(Completion),
 }
 
-/// The changes of the log and the vote in one transaction.
+/// The changes to the log and the vote within one transaction.
 #[derive(Default)]
 pub(super) struct LogEdit {
     vote: Option<VoteRecord>,

@@ -1,7 +1,7 @@
 //! Statements that are the same on both databases. They are written once and compiled for each
 //! database.
 //!
-//! Both databases use `$1` for parameters. Numbers are `BIGINT` or `INTEGER`; texts and JSON are
+//! Both databases use `$1` for parameters. Numbers are `BIGINT` or `INTEGER`; strings and JSON are
 //! read as `TEXT`.
 
 use super::{
@@ -24,12 +24,13 @@ pub(super) struct Migration {
 /// incompatible with earlier releases. Such a migration also updates `raft_node.schema_version`.
 pub(super) const SCHEMA_REQUIRED: i64 = 3;
 
-/// The tables that indicate which migrations have been applied to a database.
+/// Which marker tables exist. They indicate which migrations have been applied to a database.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ExistingTables {
     /// Whether `raft_node` exists. Otherwise, the database is empty.
     pub(super) node: bool,
-    /// Whether `schema_migration` exists. Otherwise, the schema version is the last migration.
+    /// Whether `schema_migration` exists. If it does not, the schema version is the number of the
+    /// last applied migration.
     pub(super) migration: bool,
 }
 
@@ -46,7 +47,7 @@ pub(super) struct NodeRow {
 pub(super) const SELECT_NODE: &str =
     "SELECT cluster_id, node_id, storage_id, schema_version, owner_epoch FROM raft_node";
 
-/// A single row, so that all values are from the same moment.
+/// Selects everything in a single row, so that the values are consistent with each other.
 pub(super) const SELECT_DURABLE_STATE: &str = "
 SELECT s.vote_term, s.vote_node, s.vote_committed, s.purged_idx, s.purged_term,
        (SELECT idx FROM raft_log ORDER BY idx DESC LIMIT 1),
@@ -72,8 +73,8 @@ FROM raft_snapshot WHERE complete = 1 ORDER BY id DESC LIMIT 1";
 
 pub(super) const SELECT_CHUNK: &str = "SELECT data FROM raft_snapshot_chunk WHERE id = $1 AND seq = $2";
 
-/// Begins a query of the history. An empty author or kind selects all events. `replace` finds a
-/// text in both databases, and has no wildcards.
+/// The common prefix of the history queries. An empty author or kind matches all events. Substrings
+/// are matched with `replace`, which works in both databases and has no wildcards.
 macro_rules! select_events {
     ($rest:literal) => {
         concat!(
@@ -87,7 +88,7 @@ macro_rules! select_events {
     };
 }
 
-/// The history has four queries, so that each of them can use an index.
+/// There are four history queries, so that each can use an index.
 pub(super) const SELECT_EVENTS_NEWEST: &str = select_events!("ORDER BY version DESC, seq DESC");
 pub(super) const SELECT_EVENTS_SINCE: &str = select_events!("AND version > $7 ORDER BY version, seq");
 pub(super) const SELECT_EVENTS_NEWEST_OF: &str =
@@ -353,7 +354,7 @@ macro_rules! common_sql {
             sqlx::query_scalar(sql::SELECT_SNAPSHOT_ID_MAX).fetch_one(connection).await.map_err(classify)
         }
 
-        /// Executes steps that affect one row or a range of rows.
+        /// Executes a step that affects one row or a range of rows.
         pub(super) async fn run_common(
             connection: &mut Connection,
             step: &Step,

@@ -46,7 +46,7 @@ pub struct StoreConfig {
     pub must_exist: bool,
     /// How long to wait at startup for an unreachable database.
     pub connect_timeout: Duration,
-    /// How long to try to restore a broken connection before the store fails.
+    /// How long to keep trying to restore a broken connection before the store fails.
     pub reconnect_timeout: Duration,
     /// How long a transaction may take before its connection counts as broken.
     pub commit_timeout: Duration,
@@ -88,7 +88,7 @@ pub(super) struct SqliteUrl {
 }
 
 impl DatabaseUrl {
-    /// Parses a URL. The text of an error contains no password.
+    /// Parses a URL. Error messages never contain the password.
     pub(super) fn parse(url: &str) -> Result<Self, OpenError> {
         let bad = |reason: String| OpenError::BadUrl { url: without_password(url), reason };
         if let Some(rest) = url.strip_prefix("sqlite:") {

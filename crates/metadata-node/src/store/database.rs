@@ -12,7 +12,7 @@ use super::{
     TermRenumbering, VoteRecord,
 };
 
-/// The connection that writes.
+/// The write connection to a database.
 ///
 /// The steps between `begin` and `commit` take effect together or not at all. After `commit` or
 /// `run_alone` has returned `Ok`, they are on disk. After an error they have not taken effect,
@@ -32,8 +32,8 @@ pub(super) trait Database: Send + 'static {
     /// Makes the transaction durable.
     fn commit(&mut self) -> impl Future<Output = Result<(), DatabaseError>> + Send;
 
-    /// Undoes the transaction. Errors are ignored, because the connection is not used again after
-    /// them.
+    /// Rolls back the transaction. Errors are ignored, because the connection is not reused after
+    /// one.
     fn rollback(&mut self) -> impl Future<Output = ()> + Send;
 
     /// Executes a single-step transaction. Implementations can override this with a faster version.
@@ -50,13 +50,13 @@ pub(super) trait Database: Send + 'static {
     fn durable_state(&mut self) -> impl Future<Output = Result<DurableState, DatabaseError>> + Send;
 
     /// Restores the connection after [`DatabaseError::Lost`], and takes ownership again. On return,
-    /// the transaction of the old connection has ended.
+    /// the old connection's transaction has ended.
     fn reconnect(&mut self) -> impl Future<Output = Result<(), DatabaseError>> + Send;
 
-    /// Performs maintenance between transactions. `idle`: no operations are waiting.
+    /// Performs maintenance between transactions. `idle` is true if no operations are waiting.
     fn maintain(&mut self, idle: bool) -> impl Future<Output = Result<(), DatabaseError>> + Send;
 
-    /// After [`DatabaseError::Full`]: whether there is enough space to write again. A database that
+    /// Whether there is enough space to write again after [`DatabaseError::Full`]. A database that
     /// cannot tell returns true, and the next transaction finds out.
     fn has_space(&self) -> impl Future<Output = bool> + Send {
         std::future::ready(true)
@@ -77,7 +77,7 @@ pub(super) trait Reader: Send + Sync + 'static {
         query: &'a HistoryQuery,
     ) -> BoxFuture<'a, Result<Vec<HistoryEntry>, DatabaseError>>;
 
-    /// Returns the complete snapshot.
+    /// Returns the head of the current complete snapshot, if any.
     fn snapshot(&self) -> BoxFuture<'_, Result<Option<SnapshotHead>, DatabaseError>>;
 
     /// Returns one chunk of a snapshot.
@@ -108,7 +108,7 @@ pub(super) enum DatabaseError {
 }
 
 impl DatabaseError {
-    /// Converts the error for the rest of the node.
+    /// Converts the error into the type that the rest of the node sees.
     pub(super) fn into_store_error(self, backend: Backend) -> StoreError {
         match self {
             Self::Full(reason) => StoreError::Full { backend, reason },
@@ -119,7 +119,7 @@ impl DatabaseError {
     }
 }
 
-/// Converts an error that occurred while the database was opened.
+/// Converts an error that occurred while opening the database.
 pub(super) fn open_error(url: &str, error: DatabaseError) -> OpenError {
     let url = url.to_owned();
     match error {
@@ -129,7 +129,7 @@ pub(super) fn open_error(url: &str, error: DatabaseError) -> OpenError {
     }
 }
 
-/// The durable state. It shows whether a transaction has taken effect.
+/// The durable state, used to determine whether a transaction has taken effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct DurableState {
     pub(super) vote: Option<VoteRecord>,
@@ -146,12 +146,12 @@ pub(super) struct DurableState {
 pub(super) enum Step {
     /// Stores the vote.
     Vote(VoteRecord),
-    /// Deletes the entries after this index. `None`: all entries.
+    /// Deletes the entries after this index, or all entries if `None`.
     TruncateLog(Option<u64>),
     /// Renumbers forged terms.
     ResetTerms(TermRenumbering),
     AppendLog(Vec<LogRow>),
-    /// Deletes the entries up to this one, and stores its position.
+    /// Deletes the entries up to and including this position, and records it as purged.
     PurgeLog(LogPosition),
     /// Creates a snapshot that is not visible yet.
     StageSnapshot {
@@ -262,7 +262,7 @@ pub(super) fn json_column(
         .map_err(|error| DatabaseError::Damaged(format!("{column} is not valid JSON: {error}")))
 }
 
-/// Converts an index, a term or an id for a column.
+/// Converts an index, a term or an id to a column value.
 ///
 /// # Errors
 /// Fails above 2^63 - 1, which no log reaches.
@@ -271,7 +271,7 @@ pub(super) fn to_column(number: u64) -> Result<i64, DatabaseError> {
         .map_err(|_| DatabaseError::Other(format!("{number} is too large; the maximum is {}", i64::MAX)))
 }
 
-/// Converts a column into an index, a term or an id.
+/// Converts a column value to an index, a term or an id.
 pub(super) fn from_column(number: i64, column: impl std::fmt::Display) -> Result<u64, DatabaseError> {
     u64::try_from(number)
         .map_err(|_| DatabaseError::Damaged(format!("{column} is {number}; it must not be negative")))

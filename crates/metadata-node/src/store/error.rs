@@ -1,4 +1,4 @@
-//! Errors of opening a database, and of an open one.
+//! Errors from opening or using a database.
 
 use common::{ClusterId, NodeId};
 
@@ -62,7 +62,7 @@ pub enum OpenError {
         /// This node.
         expected: NodeId,
     },
-    /// A newer version wrote the database.
+    /// A newer release wrote the database.
     #[error(
         "database `{url}` has schema version {found}; this version supports at most {known}: \
          start the version that wrote the database, or a newer one"
@@ -72,10 +72,10 @@ pub enum OpenError {
         url: String,
         /// The schema version of the database.
         found: i64,
-        /// The newest schema version that this version supports.
+        /// The newest schema version that this release supports.
         known: i64,
     },
-    /// With this setting, commits that were reported as durable can be lost.
+    /// The database has a setting under which acknowledged commits can be lost.
     #[error(
         "database `{url}`: {setting} is `{found}`, which can lose acknowledged commits; it must be {expected}"
     )]
@@ -89,12 +89,12 @@ pub enum OpenError {
         /// The safe values.
         expected: &'static str,
     },
-    /// Another process uses the database.
+    /// Another process is using the database.
     #[error("database `{url}` is already in use by {holder}: two processes must not share a Raft log")]
     InUse {
         /// The URL, without its password.
         url: String,
-        /// The process that uses it, if known.
+        /// The process that is using the database, if known.
         holder: String,
     },
     /// The database has invalid contents.
@@ -122,7 +122,7 @@ pub enum OpenError {
         /// The error returned by the database or the operating system.
         reason: String,
     },
-    /// Any other error of the database.
+    /// Any other database error.
     #[error("database `{url}`: {reason}")]
     Database {
         /// The URL, without its password.
@@ -132,9 +132,9 @@ pub enum OpenError {
     },
 }
 
-/// An error of an open database. After the first one, the writer stops: nothing is acknowledged,
-/// and the node must exit and restart from the durable state. A full disk does not stop the writer,
-/// which waits for space.
+/// An error from an open database. After the first error, the writer stops: nothing is
+/// acknowledged, and the node must exit and restart from the durable state. A full disk does not
+/// stop the writer, which waits for space.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// The disk is full.
@@ -171,7 +171,7 @@ pub enum StoreError {
         /// The row, and what is wrong with it.
         reason: String,
     },
-    /// Any other error of the database.
+    /// Any other database error.
     #[error("{}: {reason}", backend.name())]
     Database {
         /// The kind of the database.

@@ -1,4 +1,4 @@
-//! [`Store`]: the interface of the storage for the rest of the node.
+//! [`Store`]: the storage interface for the rest of the node.
 
 use std::{
     pin::Pin,
@@ -43,12 +43,12 @@ pub(super) struct StoreInner {
     pub(super) snapshot_id: AtomicI64,
 }
 
-/// The contents of a database when it was opened.
+/// The contents of a database at the time it was opened.
 #[derive(Debug, Clone)]
 pub struct OpenedDatabase {
     /// SQLite or Postgres.
     pub backend: Backend,
-    /// The random id of the database, which never changes. A node that returns with another one
+    /// The random id of the database, which never changes. A node that returns with a different id
     /// has lost its log and its vote.
     pub storage_id: Uuid,
     /// Whether the database was just created.
@@ -71,7 +71,7 @@ pub struct OpenedDatabase {
 }
 
 impl OpenedDatabase {
-    /// Returns the highest term of the vote and the log.
+    /// Returns the highest term found in the vote or the log.
     pub fn highest_term(&self) -> u64 {
         let vote = self.vote.map_or(0, |vote| vote.term);
         [self.purged, self.last_log, self.projected]
@@ -86,7 +86,7 @@ impl OpenedDatabase {
     }
 }
 
-/// The task that writes. The node must exit if this task fails.
+/// The writer task. The node must exit if this task fails.
 pub struct StoreWriter {
     run: Pin<Box<dyn Future<Output = Result<(), StoreError>> + Send>>,
 }
@@ -113,7 +113,8 @@ pub(super) struct DatabaseParts<D> {
 }
 
 impl Store {
-    /// Opens, migrates and locks a database. Waits at most [`StoreConfig::connect_timeout`] for it.
+    /// Opens, migrates and locks a database. Waits at most [`StoreConfig::connect_timeout`] for the
+    /// database to become available.
     pub async fn open(
         mut config: StoreConfig,
         observer: Arc<dyn StoreObserver>,
@@ -203,8 +204,8 @@ impl Store {
         self.inner.backend
     }
 
-    /// Appends entries after the last one. They are durable on return. Raft does not wait for that,
-    /// see `raft::log_store`.
+    /// Appends entries after the last one. They are durable on return. Raft itself does not wait
+    /// for durability; see `raft::log_store`.
     pub async fn append(&self, rows: Vec<LogRow>) -> Result<(), StoreError> {
         self.execute(|done| WriteOp::Append(rows, done)).await
     }
@@ -279,7 +280,7 @@ impl Store {
 
     /// Queues an operation. The operations of one caller keep their order.
     pub(crate) async fn enqueue(&self, op: WriteOp) -> Result<(), StoreError> {
-        // Count the operation first, so that the counter never drops below zero.
+        // Increment before sending, so that the counter never drops below zero.
         self.inner.gauges.queued.fetch_add(1, Ordering::Relaxed);
         if self.inner.queue.send(op).await.is_err() {
             self.inner.gauges.queued.fetch_sub(1, Ordering::Relaxed);

@@ -19,7 +19,7 @@ use super::{
     database::{BrokerRow, EventRow, PartitionRow, Step, TopicRow},
 };
 
-/// The whole metadata. It replaces the projection when a snapshot is installed.
+/// A complete image of the metadata. It replaces the projection when a snapshot is installed.
 #[derive(Debug, Clone, Default)]
 pub struct ProjectionImage {
     /// All topics.
@@ -49,14 +49,14 @@ impl ProjectionImage {
     }
 }
 
-/// The pending change of a row in `topics`.
+/// The pending change to a row in `topics`.
 #[derive(Debug)]
 enum TopicEdit {
     Put(TopicRow),
     Configs(String),
 }
 
-/// The pending change of a row in `brokers`.
+/// The pending change to a row in `brokers`.
 #[derive(Debug)]
 enum BrokerEdit {
     Put(BrokerRow),
@@ -206,7 +206,8 @@ impl PendingProjection {
             Event::BrokerRemoved { broker_id } => {
                 self.brokers.insert(i64::from(broker_id.0), BrokerEdit::Drop);
             }
-            // These events have no tables. They are in `metadata_events` and in the REST API.
+            // These events have no dedicated tables. They appear only in `metadata_events` and in
+            // the REST API.
             Event::BrokerConfigsChanged { .. }
             | Event::GroupConfigsChanged { .. }
             | Event::AclsChanged { .. }
@@ -322,8 +323,8 @@ fn event_row(change: &Change) -> Result<EventRow, StoreError> {
     })
 }
 
-/// Returns the JSON without secrets. Users read this table, and the Raft log contains the complete
-/// commands.
+/// Returns the JSON without secrets. Users can read this table; the complete commands remain in the
+/// Raft log.
 fn public_json(value: &impl Serialize) -> serde_json::Result<String> {
     let json = serde_json::to_string(value)?;
     if !json.contains(access::secret::SECRET_KEY) {
@@ -394,8 +395,8 @@ fn id_list(brokers: &[BrokerId]) -> String {
     list
 }
 
-/// Replaces NUL characters, which Postgres does not support in strings. Such a name must not bring
-/// down all nodes.
+/// Replaces NUL characters, which Postgres does not support in strings. Otherwise, a name that
+/// contains one would bring down all nodes.
 fn text(value: &str) -> String {
     value.replace('\0', "\u{fffd}")
 }

@@ -7,8 +7,8 @@ use metadata_core::Change;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-/// The term and the index of a log entry. If two logs have the same position, all previous entries
-/// are also the same (Log Matching in Raft).
+/// The term and the index of a log entry. If two logs contain an entry at the same position, they
+/// are identical up to that entry (Log Matching in Raft).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
     /// The term of the leader that wrote the entry.
@@ -37,7 +37,7 @@ pub struct VoteRecord {
 /// The kind of a log entry. The names are persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
-    /// An entry without payload: the first one of a new leader.
+    /// An entry without a payload, written first by each new leader.
     Blank,
     /// A [`metadata_core::Proposal`].
     Command,
@@ -105,9 +105,9 @@ pub struct SnapshotRecord {
 /// Selects metadata events. By default, the newest come first.
 #[derive(Debug, Clone, Default)]
 pub struct HistoryQuery {
-    /// Return only events of this topic.
+    /// Return only events about this topic.
     pub topic: Option<String>,
-    /// Return only events of this broker.
+    /// Return only events about this broker.
     pub broker: Option<BrokerId>,
     /// Return only events whose author contains this text.
     pub author: Option<String>,
@@ -117,7 +117,8 @@ pub struct HistoryQuery {
     pub from_ms: Option<u64>,
     /// Return only events before this time, in Unix milliseconds.
     pub to_ms: Option<u64>,
-    /// Return only events after this version, oldest first, so that a reader can continue.
+    /// Return only events after this version, oldest first, so that a reader can resume where it
+    /// left off.
     pub since: Option<MetadataVersion>,
     /// Return only events before this version.
     pub before: Option<MetadataVersion>,
@@ -130,7 +131,7 @@ pub struct HistoryQuery {
 pub struct HistoryEntry {
     /// The Raft index of the command.
     pub version: MetadataVersion,
-    /// The position among the events of the command, from 0.
+    /// The event's zero-based position within its command.
     pub seq: u32,
     /// The time of the proposal on the leader's wall clock, in Unix milliseconds.
     pub time_ms: u64,
@@ -148,8 +149,8 @@ pub struct HistoryEntry {
     pub after: Option<Box<RawValue>>,
 }
 
-/// Renumbers each term above `above` to `offset` plus the term modulo `period`. Only for stopped
-/// nodes, see `raft::term_reset`.
+/// Renumbers each term above `above` to `offset` plus the term modulo `period`. Use this only on
+/// stopped nodes; see `raft::term_reset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TermRenumbering {
     /// Terms up to this one do not change.
@@ -161,7 +162,7 @@ pub struct TermRenumbering {
 }
 
 impl TermRenumbering {
-    /// Returns the new number of a term.
+    /// Returns the renumbered term.
     pub fn apply(&self, term: u64) -> u64 {
         if term > self.above { self.offset + term % self.period } else { term }
     }

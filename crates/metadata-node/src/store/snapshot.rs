@@ -24,8 +24,9 @@ impl Store {
     }
 
     /// Stores a snapshot from the leader in place of the previous one, and replaces the projection
-    /// with `image` in the same transaction. A projection that is already newer stays, as after a
-    /// restart. The snapshot is durable on return. The log does not change; openraft purges it.
+    /// with `image` in the same transaction. The projection is kept if it is already newer, as can
+    /// happen after a restart. The snapshot is durable on return. The log does not change; openraft
+    /// purges it.
     pub async fn install_snapshot(
         &self,
         record: SnapshotRecord,

@@ -1,4 +1,4 @@
-//! The end of the log in memory. It contains all entries that are not durable yet, and the last
+//! The in-memory tail of the log. It contains all entries that are not durable yet, and the last
 //! durable ones up to a size limit. Replication and apply are usually close to the end, so they
 //! need no SQL.
 
@@ -61,7 +61,7 @@ impl<E: Clone> Tail<E> {
         }
     }
 
-    /// Drops the entries after `index`. `None`: all entries.
+    /// Drops the entries after `index`, or all entries if `index` is `None`.
     pub(crate) fn truncate_after(&mut self, index: Option<u64>) {
         while let Some(last) = self.last()
             && index.is_none_or(|index| last > index)

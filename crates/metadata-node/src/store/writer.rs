@@ -5,10 +5,10 @@
 //!
 //! If a connection breaks during a commit, its outcome is unknown. The writer then reconnects,
 //! checks that the database still belongs to this node, and compares the durable state with the
-//! expected one. It continues if the transaction took effect, repeats it if not, and fails if
+//! expected one. It continues if the transaction took effect, retries it if not, and fails if
 //! neither state matches.
 //!
-//! If the disk is full, the writer repeats the transaction until there is space. Nothing is
+//! If the disk is full, the writer retries the transaction until there is space. Nothing is
 //! acknowledged before that.
 
 use std::{
@@ -139,8 +139,8 @@ impl<D: Database> Writer<D> {
         }
     }
 
-    /// Waits for the next transaction. `None`: all stores were dropped, and nothing is left to
-    /// write.
+    /// Waits for the next batch. Returns `None` once all stores have been dropped and nothing is
+    /// left to write.
     async fn next_batch(&mut self, idle: &mut bool) -> Result<Option<Batch>, StoreError> {
         let mut batch = Batch::default();
         loop {
@@ -266,8 +266,8 @@ impl<D: Database> Writer<D> {
         if let Some((id, last)) = snapshot {
             let index = |at: Option<LogPosition>| at.map(|at| at.index);
             if index(last) < index(snapshot_last) {
-                // A newer snapshot was stored in the meantime. It stays, because the log before it
-                // may be purged.
+                // A newer snapshot was stored in the meantime. Keep it, because the log before it
+                // may already have been purged.
                 steps.push(Step::DropSnapshot(id));
             } else {
                 steps.push(Step::CompleteSnapshot(id));
@@ -326,13 +326,13 @@ impl<D: Database> Writer<D> {
                 Err(_) => format!("no response within {time_limit:?}"),
             };
             if began.elapsed() > time_limit.saturating_add(self.parts.config.reconnect_timeout) {
-                // Reconnecting succeeds, but the connection keeps breaking.
+                // Give up: reconnecting succeeds, but the connection keeps breaking.
                 return Err(StoreError::Lost { backend, waited_ms: began.elapsed().as_millis(), reason });
             }
             let found = self.reconnect(reason).await?;
             if found == self.parts.durable {
-                // The transaction did not take effect. If it does not change the durable state, it
-                // can be repeated.
+                // The transaction did not take effect, or it does not change the durable state.
+                // Either way, it is safe to retry.
                 continue;
             }
             if found == after {
@@ -354,8 +354,8 @@ impl<D: Database> Writer<D> {
         Ok(())
     }
 
-    /// Waits until there is space. The database has refused the whole transaction, so nothing of it
-    /// is durable and it can be repeated. A failed fsync is a different error, and it is final.
+    /// Waits until there is space. The database has refused the whole transaction, so none of it is
+    /// durable and it can be retried. A failed fsync is a different, fatal error.
     async fn wait_for_space(&mut self, reason: String) {
         let backend = self.parts.database.backend();
         if self.parts.full.borrow().is_none() {

@@ -45,8 +45,8 @@ pub(crate) async fn key_snapshot(State(api): State<Arc<Api>>) -> ApiResult<Respo
 
 /// Raise the revision of the key-value store
 ///
-/// Later changes have higher revisions than the given one. Clients that follow changes read all
-/// keys again. A lower revision than the current one has no effect.
+/// Subsequent changes get revisions above the given one, and clients that follow changes must read
+/// all keys again. A revision below the current one has no effect.
 #[utoipa::path(
     post, operation_id = "raiseKeyRevision", path = paths::KEY_REVISION, tag = "key-value store",
     request_body = KeyRevision,

@@ -18,8 +18,8 @@ use crate::http::{
 
 /// Perform several operations
 ///
-/// All of them take effect at one revision, or none. If a condition does not hold, the operations
-/// of `else` are performed; without any, the response is 409.
+/// The operations take effect atomically, at a single revision. If a condition does not hold, the
+/// `else` operations run instead; if there are none, the response is 409.
 #[utoipa::path(
     post, operation_id = "changeKeys", path = paths::KV_BATCH, tag = "key-value store",
     request_body = BatchRequest,

@@ -18,12 +18,12 @@ use crate::{
     kv::{ReadRequirements, StateError},
 };
 
-/// The pause after a change that is irrelevant to a client. Thousands of clients can wait while the
-/// store changes thousands of times in a second.
+/// The pause after a change that is irrelevant to the client. It limits wake-ups when thousands of
+/// clients wait on a store that changes thousands of times per second.
 pub(super) const QUIET_PAUSE: Duration = Duration::from_millis(10);
 
-/// A page of keys or changes ends once its values reach this size, in bytes. Each client has its
-/// own copy, and the threads that serialize it also run Raft.
+/// A page of keys or changes ends once its values reach this size, in bytes. Pages are kept small
+/// because each client gets its own copy, serialized on the threads that also run Raft.
 pub(super) const PAGE_BYTES: usize = 1024 * 1024;
 
 /// The state that a client needs to follow changes. A node that is cut off from the quorum receives
@@ -33,8 +33,8 @@ pub(super) const RECENT_STATE: ReadRequirements =
 
 /// Get recent changes
 ///
-/// Returns the changes after `since`, and waits for the first one. If `reset` is true, changes are
-/// missing.
+/// Returns the changes after `since`, waiting for one if there are none yet. If `reset` is true,
+/// some changes have been discarded.
 #[utoipa::path(
     get, operation_id = "listKeyChanges", path = paths::KV_CHANGES, tag = "key-value store",
     params(ChangesQuery), responses((status = 200, body = ChangeList), ReadProblems)
@@ -76,7 +76,8 @@ pub(crate) async fn changes(
     }
 }
 
-/// Returns the first changes after `since`, without splitting a revision. `None`: some are missing.
+/// Returns the first changes after `since`, without splitting a revision. Returns `None` if some of
+/// them have been evicted.
 pub(super) fn next_page(client: &KvClient, since: Revision, prefix: &str) -> Option<RecentChanges> {
     let mut page = client.kv().read(|kv, history| history.since(since, kv.revision(), prefix, PAGE_MAX)).0?;
     let mut bytes = 0;

@@ -103,7 +103,7 @@ impl KvClient {
     pub(super) async fn change(&self, command: KvCommand) -> ApiResult<(KvOutcome, Revision)> {
         command.check().map_err(Problem::from)?;
         let proposal = KvProposal {
-            // The controller sets it.
+            // The controller fills in the time.
             time_ms: 0,
             author: self.author.to_string(),
             principal: self.principal(),

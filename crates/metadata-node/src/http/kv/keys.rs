@@ -33,13 +33,13 @@ use crate::{
     kv::{ReadRequirements, Turn},
 };
 
-/// How often a queued request checks whether an earlier attempt has already acquired the key. That
-/// change can reach the node after the retry does.
+/// How often a queued request checks whether an earlier attempt has already acquired the key. The
+/// earlier attempt's write can reach this node later than the retry.
 const REPETITION_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Get a key
 ///
-/// `staleMs` is an upper bound for the age of the response. With `afterRevision` and `maxWaitMs`,
+/// `staleMs` is an upper bound on the age of the response. With `afterRevision` and `maxWaitMs`,
 /// the request waits for a change.
 #[utoipa::path(
     get, operation_id = "getKey", path = paths::KV_KEY, tag = "key-value store",
@@ -94,7 +94,7 @@ pub(crate) async fn get(
     }
 }
 
-/// Whether a key has changed after a revision. True if that is not known.
+/// Whether a key has changed after a revision. Returns true if this cannot be determined.
 fn has_changed(kv: &KeyValueStore, history: &KeyHistory, key: &Key, after: Revision) -> bool {
     match kv.get(key.as_str()) {
         Some(entry) => entry.revision > after,
@@ -161,8 +161,8 @@ pub(crate) async fn put(
     }
 }
 
-/// Waits until all earlier requests for the key have ended. `None`: an earlier attempt of this
-/// request has created the key, but its response was lost.
+/// Waits until all earlier requests for the key have ended. Returns `None` if an earlier attempt of
+/// this request has created the key, but its response was lost.
 async fn wait_for_turn(client: &KvClient, key: &Key, deadline: Instant) -> ApiResult<Option<Turn>> {
     let mut turn = pin!(client.kv().wait_for_turn(key));
     loop {
@@ -178,7 +178,8 @@ async fn wait_for_turn(client: &KvClient, key: &Key, deadline: Instant) -> ApiRe
     }
 }
 
-/// Waits until the key does not exist on this node, or was created by this request.
+/// Waits until the key is absent from this node's state, or turns out to have been created by this
+/// request.
 async fn wait_until_missing(client: &KvClient, key: &Key, deadline: Instant) -> ApiResult<()> {
     let mut revisions = client.kv().watch_revision();
     let mut pause = Duration::ZERO;
@@ -204,7 +205,7 @@ fn mismatch(client: &KvClient, key: &Key) -> ProblemResponse {
 /// Add to a number
 ///
 /// The addition is atomic. With an `Idempotency-Key`, it takes effect once, even if the request is
-/// repeated at another node.
+/// retried on another node.
 #[utoipa::path(
     post, operation_id = "addToKey", path = paths::KV_KEY, tag = "key-value store",
     params(("key" = String, Path, description = "The key. It can contain slashes")),
@@ -302,7 +303,7 @@ async fn visible_keys(
         if visible.len() > limit {
             return visible;
         }
-        // The user may see only a few of a million keys.
+        // Yield, because the scan may cover a million keys of which the user can see only a few.
         tokio::task::yield_now().await;
     }
 }

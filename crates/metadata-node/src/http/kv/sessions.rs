@@ -20,8 +20,8 @@ use crate::http::{
 
 /// Start a session
 ///
-/// Keys can name the session. They are deleted when it ends. It ends if it is not renewed for
-/// `ttlMs`.
+/// Keys can be attached to the session and are deleted when it ends. The session ends if it is not
+/// renewed within `ttlMs`.
 #[utoipa::path(
     post, operation_id = "startSession", path = paths::KV_SESSIONS, tag = "key-value store",
     request_body = StartSessionRequest,
@@ -43,7 +43,7 @@ pub(crate) async fn start_session(
 
 /// Renew a session
 ///
-/// Its time starts again. Renewals are not stored, so they are cheap.
+/// Restarts the session's time to live. Renewals are not persisted, so they are cheap.
 #[utoipa::path(
     post, operation_id = "renewSession", path = paths::KV_SESSION, tag = "key-value store",
     params(("session" = SessionId, Path)),
@@ -62,7 +62,7 @@ pub(crate) async fn renew_session(
 
 /// End a session
 ///
-/// Its keys are deleted at the same revision.
+/// The session's keys are deleted atomically with it.
 #[utoipa::path(
     delete, operation_id = "endSession", path = paths::KV_SESSION, tag = "key-value store",
     params(("session" = SessionId, Path)),

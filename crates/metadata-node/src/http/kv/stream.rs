@@ -53,9 +53,9 @@ const LEAVING: &str = "event: leaving\ndata: {}\n\n";
 
 /// Follow changes
 ///
-/// Server-sent events. The data of each event is a change, and the id is its revision. The event
-/// `reset` means that changes are missing: all keys follow, and then the event `complete`. A client
-/// must delete all other keys.
+/// Streams server-sent events. Each event's data is a change, and its id is the revision. A `reset`
+/// event means that changes were missed: it is followed by all current keys and then a `complete`
+/// event. The client must then discard any keys that it did not receive.
 #[utoipa::path(
     get, operation_id = "streamKeys", path = paths::KV_STREAM, tag = "key-value store",
     params(KvStreamQuery,
@@ -125,8 +125,8 @@ impl KeyEvents {
     ) -> ApiResult<Self> {
         let mut position = last_event.or(query.since);
         if let Some(revision) = position {
-            // The client may have received this revision from a node that is ahead. If it never
-            // appears, it belongs to another history.
+            // The client may have received this revision from a node that is ahead. If this node
+            // never reaches it, it comes from a different history.
             let deadline = Instant::now() + client.kv().consensus().wait_max();
             if client.kv().wait_for_revision(revision, deadline).await.is_err() {
                 // A node that is cut off would replace the client's keys with older ones.
@@ -145,7 +145,8 @@ impl KeyEvents {
 
     /// Returns the next bytes to send, and the rest of the stream unless it ends.
     async fn next(mut self) -> (Bytes, Option<Self>) {
-        // Changes of other keys must not postpone this: they make the client's position outdated.
+        // Changes to other keys must not postpone the keep-alive, because they make the client's
+        // position stale.
         let keep_alive_at = Instant::now() + KEEP_ALIVE;
         loop {
             if !self.client.permissions().are_current() {
@@ -195,7 +196,7 @@ impl KeyEvents {
         (format!("id: {position}\n\n").into(), Some(self))
     }
 
-    /// Begins to send all keys. The empty id makes a client that disconnects start again.
+    /// Starts sending all keys. The empty event id makes the client start over if it disconnects.
     fn start_reset(&mut self) -> String {
         let revision = self.client.kv().read(|kv, _| kv.revision()).0;
         self.reset = Some(Reset { revision, after: String::new() });

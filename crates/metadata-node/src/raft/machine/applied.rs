@@ -21,7 +21,7 @@ use tokio::sync::watch;
 
 use crate::raft::types::{LogId, StoredMembership};
 
-/// The maximum number of changes of keys that a node keeps for clients that watch them.
+/// The maximum number of key changes that a node retains for watching clients.
 const KEY_CHANGES_MAX: usize = 100_000;
 /// The maximum size of these changes in memory, in bytes (estimated).
 const KEY_CHANGES_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -53,7 +53,7 @@ impl AppliedState {
     }
 
     /// A hash of the metadata and the key-value store. Nodes that have applied the same entries
-    /// have the same one.
+    /// have the same digest.
     pub(crate) fn digest(&self) -> u64 {
         self.state.digest().wrapping_add(self.kv.digest())
     }
@@ -76,7 +76,7 @@ pub(crate) struct RecentHistory {
     pub(super) keys: KeyHistory,
 }
 
-/// The applied state behind a lock. Channels notify of changes.
+/// The applied state behind a lock. Watch channels signal changes.
 pub(crate) struct StateHandle {
     applied: RwLock<(AppliedState, RecentHistory)>,
     /// The feature level of the cluster. Each request to the key-value store checks it, and would
@@ -144,7 +144,8 @@ impl StateHandle {
         result
     }
 
-    /// Replaces the state with the state of a snapshot. The changes in between are unknown.
+    /// Replaces the state with a snapshot's state. The change history is reset, because the
+    /// intervening changes are unknown.
     pub(super) fn replace(&self, applied: AppliedState) {
         self.update(|current, history| {
             history.metadata.reset(applied.state.version());

@@ -73,7 +73,7 @@ impl StateMachine {
         })
     }
 
-    /// Returns the size of the log since the last snapshot, which changes with each entry.
+    /// Returns the shared counter of log bytes written since the last snapshot.
     pub(crate) fn log_bytes(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.log_bytes)
     }
@@ -97,7 +97,8 @@ impl StateMachine {
                 history.metadata.push(&changes);
                 history.keys.push(key_changes);
                 if applied.kv.revision() > revision {
-                    // The revision was raised. The skipped ones belong to another cluster.
+                    // The revision was raised. The skipped revisions belong to another cluster, so
+                    // the history starts over.
                     history.keys.reset(applied.kv.revision());
                 }
                 projected.push(AppliedEntry { position: position(entry.log_id), changes });
@@ -129,8 +130,8 @@ struct EntryEffect {
     unclean_elections: u64,
 }
 
-/// Applies one entry. An unreadable command stops the node: skipping it would make this node differ
-/// from the others.
+/// Applies one entry. An unreadable command stops the node: skipping it would make this node's
+/// state diverge from the others.
 fn apply_entry(applied: &mut AppliedState, log_id: LogId, payload: EntryPayload) -> io::Result<EntryEffect> {
     let index = log_id.index;
     let effect = match payload {
@@ -160,7 +161,7 @@ fn apply_entry(applied: &mut AppliedState, log_id: LogId, payload: EntryPayload)
     Ok(effect)
 }
 
-/// Applies a command for the metadata.
+/// Applies a metadata command.
 fn apply_command(state: &mut State, index: u64, proposal: &Proposal) -> io::Result<EntryEffect> {
     let done = state.apply(MetadataVersion(index), proposal);
     if !state.is_supported() {
@@ -184,8 +185,8 @@ fn payload_bytes(payload: &EntryPayload) -> u64 {
     }
 }
 
-/// Returns the state in the database of a stopped node after all of its entries, whether they were
-/// committed or not.
+/// Rebuilds the state from a stopped node's database by applying all of its entries, committed or
+/// not.
 pub(crate) async fn replay(store: &Store, cluster_id: ClusterId) -> io::Result<AppliedState> {
     let mut applied = match store.snapshot().await? {
         None => AppliedState::empty(State::new(cluster_id)),
@@ -205,7 +206,7 @@ pub(crate) async fn replay(store: &Store, cluster_id: ClusterId) -> io::Result<A
     }
 }
 
-/// Converts a log id for the store.
+/// Converts a log id to the store's representation.
 pub(crate) fn position(log_id: LogId) -> LogPosition {
     LogPosition { term: log_id.committed_leader_id().term, index: log_id.index }
 }

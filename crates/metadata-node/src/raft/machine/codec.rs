@@ -36,7 +36,8 @@ use crate::{
 const FORMAT: u16 = 1;
 /// zstd's fastest regular level. It compresses these records 7:1 at 400 MB/s.
 const LEVEL: i32 = 1;
-/// The maximum length of a line. A topic with the maximum number of partitions needs a tenth of it.
+/// The maximum length of a line. A topic with the maximum number of partitions takes a tenth of
+/// this.
 const LINE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 #[derive(Serialize, Deserialize)]
@@ -46,7 +47,7 @@ struct HeadLine {
     last_log_id: Option<WireLogId>,
     membership: WireStoredMembership,
     used_ids: BTreeSet<NodeId>,
-    /// Older versions do not know this field, and have no key-value store.
+    /// Absent in snapshots from older releases, which have no key-value store.
     #[serde(default, skip_serializing_if = "is_zero")]
     kv_records: usize,
 }
@@ -71,7 +72,7 @@ pub(super) struct Head {
     kv_records: usize,
 }
 
-/// Describes a snapshot for the store.
+/// Builds the store's descriptor for a snapshot.
 pub(super) fn record(applied: &AppliedState) -> io::Result<SnapshotRecord> {
     let membership = WireStoredMembership::from(&applied.membership);
     Ok(SnapshotRecord {
@@ -82,7 +83,7 @@ pub(super) fn record(applied: &AppliedState) -> io::Result<SnapshotRecord> {
     })
 }
 
-/// Writes lines and their hash.
+/// Writes lines and hashes them.
 struct LineWriter<W: Write> {
     out: W,
     hash: Sha256,
@@ -125,7 +126,8 @@ pub(super) fn encode(applied: &AppliedState) -> io::Result<Bytes> {
     Ok(Bytes::from(lines.out.finish()?))
 }
 
-/// Reads and hashes lines. It reads one line ahead, because only the last line is the trailer.
+/// Reads and hashes lines. It reads one line ahead, so that it can recognize the last line as the
+/// trailer.
 struct LineReader<R: BufRead> {
     input: R,
     hash: Sha256,
@@ -149,7 +151,7 @@ impl<R: BufRead> LineReader<R> {
         Ok(line)
     }
 
-    /// Returns the next line. `None`: only the trailer is left.
+    /// Returns the next line, or `None` if only the trailer is left.
     fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
         let next = self.read_line()?;
         if next.is_empty() {
@@ -179,7 +181,7 @@ impl<R: BufRead> LineReader<R> {
         })
     }
 
-    /// Returns the next record. `None`: only the trailer is left.
+    /// Returns the next record, or `None` if only the trailer is left.
     fn next_record<T>(&mut self, parse: fn(&[u8]) -> serde_json::Result<T>) -> Option<io::Result<T>> {
         let line = self.next_line().transpose()?;
         self.records += 1;

@@ -15,9 +15,10 @@ use runtime::StopSignal;
 use super::{StateHandle, StateMachine};
 use crate::raft::types::TypeConfig;
 
-/// A snapshot is worthwhile once the log written since the last one is this many times its size.
+/// A snapshot is worthwhile once the log written since the last one is this many times the
+/// snapshot's size.
 const LOG_FACTOR: u64 = 4;
-/// The size of a record of the key-value store in a snapshot, without its key and value.
+/// The size of a key-value record in a snapshot, excluding its key and value.
 const RECORD_BYTES: u64 = 200;
 /// The minimum amount of log between two size-triggered snapshots, in bytes.
 const LOG_BYTES_MIN: u64 = 64 * 1024 * 1024;
@@ -29,12 +30,14 @@ fn snapshot_bytes(kv: &KeyValueStore) -> u64 {
     kv.bytes() as u64 + kv.record_count() as u64 * RECORD_BYTES
 }
 
-/// Whether the log is large enough for a snapshot. Always true without a key-value store.
+/// Whether the log has grown enough to justify a snapshot. Always true if the key-value store is
+/// empty.
 pub(super) fn is_snapshot_worthwhile(kv: &KeyValueStore, log_bytes: &AtomicU64) -> bool {
     log_bytes.load(Ordering::Relaxed) >= LOG_FACTOR * snapshot_bytes(kv)
 }
 
-/// Takes a snapshot when the log since the last one is too large, even if it has few entries.
+/// Takes a snapshot when the log written since the previous snapshot is too large, even if it has
+/// few entries.
 pub(crate) async fn limit_log_size(
     raft: openraft::Raft<TypeConfig, StateMachine>,
     applied: Arc<StateHandle>,

@@ -28,7 +28,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 /// The maximum compressed size of a received snapshot: about 10 million partitions.
 const SNAPSHOT_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// A compressed snapshot. A received one also has its decoded state.
+/// A compressed snapshot. One that was received from a peer also carries its decoded state.
 #[derive(Debug)]
 pub(crate) struct SnapshotData {
     bytes: Bytes,
@@ -41,7 +41,8 @@ impl SnapshotData {
         Self { bytes, decoded: None }
     }
 
-    /// Receives a snapshot from a peer, checks it, and decodes it next to the current state.
+    /// Receives a snapshot from a peer, checks it, and decodes it without touching the current
+    /// state.
     pub(crate) async fn receive<S, E>(mut body: S, cluster_id: ClusterId) -> io::Result<(SnapshotMeta, Self)>
     where
         S: Stream<Item = Result<Bytes, E>> + Unpin,
@@ -63,7 +64,7 @@ impl SnapshotData {
         Ok((meta, Self { bytes, decoded: Some(Box::new(applied)) }))
     }
 
-    /// Returns the bytes as a request body. Each attempt to send needs its own.
+    /// Returns the bytes as a request body. Each send attempt needs a fresh body.
     pub(crate) fn body(&self) -> Body {
         let mut rest = self.bytes.clone();
         let chunks = std::iter::from_fn(move || {
@@ -88,7 +89,8 @@ pub(super) async fn decode_off_thread(bytes: Bytes, cluster_id: ClusterId) -> io
     blocking::run(move || decode(&bytes, &cluster_id)).await
 }
 
-/// Rewrites the terms in the stored snapshot, if there is one and if that changes it.
+/// Rewrites the terms in the stored snapshot. Does nothing if no snapshot exists or no term
+/// changes.
 pub(crate) async fn rewrite_terms(
     store: &Store,
     cluster_id: ClusterId,

@@ -25,7 +25,7 @@ const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 pub(crate) struct Endpoint {
     host_name: String,
     port: u16,
-    /// The header `Host`.
+    /// The value of the `Host` header.
     host: HeaderValue,
 }
 
@@ -152,7 +152,7 @@ impl Connection {
         tokio::select! {
             biased;
             answer = &mut exchange => answer,
-            // The response may have arrived together with the end of the connection.
+            // The response may have arrived just as the connection closed.
             ended = &mut self.driver => {
                 let closed = match ended {
                     Ok(()) => PeerError::Broken("closed by the peer".to_owned()),

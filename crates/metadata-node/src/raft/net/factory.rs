@@ -1,5 +1,5 @@
-//! Clients of the other nodes. openraft requests new clients for each election, so idle connections
-//! are kept for reuse.
+//! Clients for the other nodes. openraft requests new clients for each election, so idle
+//! connections are kept for reuse.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -22,7 +22,7 @@ use crate::raft::{
 };
 
 /// The maximum number of idle connections per peer. Replication, heartbeats and votes need three,
-/// and each command for the key-value store that this node forwards needs one.
+/// and each forwarded key-value command needs one.
 const IDLE_MAX: usize = 64;
 
 /// The database of a peer, from its latest response. The membership may not have recorded it yet.
@@ -34,7 +34,7 @@ pub(crate) struct PeerReport {
     pub(crate) starts: Option<u64>,
 }
 
-/// Creates clients of other nodes. Cheap to clone; clones share the idle connections.
+/// Creates clients for other nodes. Cheap to clone; clones share the idle connections.
 #[derive(Clone)]
 pub(crate) struct Peers {
     context: Arc<PeerContext>,
@@ -50,11 +50,11 @@ pub(super) struct PeerContext {
     /// be outdated after a move. Requests and responses carry the identity, so an outdated address
     /// does no harm.
     founders: BTreeMap<NodeId, String>,
-    /// Limits the terms in responses.
+    /// Bounds the terms accepted in responses.
     pub(super) known_term: Arc<KnownTerm>,
-    /// Contains the recorded database of each member.
+    /// Used to look up each member's recorded database.
     pub(super) applied: Arc<StateHandle>,
-    /// Contains the votes that this node has requested.
+    /// Records the votes that this node requests.
     pub(super) elections: Arc<ElectionLog>,
     idle: Mutex<HashMap<String, Vec<Connection>>>,
     /// The peers whose last request failed.
@@ -93,7 +93,7 @@ impl Peers {
         self.client_at(id, member)
     }
 
-    /// Creates a client of the node at the address in `member`, regardless of `services.json`.
+    /// Creates a client for the node at the address in `member`, regardless of `services.json`.
     pub(crate) fn client_at(&self, id: NodeId, member: Member) -> PeerClient {
         PeerClient::new(Arc::clone(&self.context), id, member)
     }
@@ -105,8 +105,8 @@ impl PeerContext {
         self.applied.read(|applied| applied.membership.get_node(&id)?.storage_id)
     }
 
-    /// Logs once when a peer is lost and once when it responds again. openraft would log it with
-    /// every heartbeat.
+    /// Logs once when a peer becomes unreachable and once when it responds again. openraft would
+    /// log the failure on every heartbeat.
     pub(super) fn record_reachability(&self, id: NodeId, outcome: Result<(), &PeerError>) {
         let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
         match outcome {

@@ -11,14 +11,15 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::raft::types::TypeConfig;
 
-/// The maximum time for which a commit index waits for entries.
+/// How long a commit-only request is held back in case new entries follow.
 const DELAY_MAX: Duration = Duration::from_millis(3);
 
 /// Delays requests without entries, and omits them if another request follows.
 ///
 /// After each commit, openraft sends the new commit index to the followers. A client that writes
-/// continuously sends its next command at the same time. The entry would then wait for the response
-/// to that request, although it carries the same commit index.
+/// continuously sends its next command at the same time. Without this delay, the new entry would
+/// wait for the response to the commit-only request, even though its own request carries the same
+/// commit index.
 pub(super) fn combine<S>(requests: S) -> BoxStream<'static, AppendEntriesRequest<TypeConfig>>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,

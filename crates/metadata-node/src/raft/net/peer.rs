@@ -51,22 +51,23 @@ pub(crate) mod path {
     pub(crate) const KEY_VALUE: &str = "/api/v1/raft/key-value";
 }
 
-/// The paths of requests that change nothing. They carry no proof, because the recipient's address
-/// can be arbitrary: it comes from an operator's request to add a member.
+/// The paths of read-only requests. They carry no proof, because the recipient's address is
+/// untrusted: it can come from an operator's request to add a member.
 const WITHOUT_PROOF: [&str; 2] = [path::HELLO, path::CARD];
 
-/// This header contains the storage id of the responding node's database.
+/// Carries the responding node's storage id.
 pub(crate) const STORAGE_ID_HEADER: HeaderName = HeaderName::from_static("x-raft-storage-id");
-/// This header proves that a request comes from the process at its sender's address, see
+/// Carries the proof that a request comes from the process at its sender's address; see
 /// [`crate::raft::senders`].
 pub(crate) const PROOF_HEADER: HeaderName = HeaderName::from_static("x-raft-proof");
-/// This header contains the number of times that the responding node has opened its database. It is
-/// absent until the node participates.
+/// Carries the number of times that the responding node has opened its database. Absent until the
+/// node participates.
 pub(crate) const STARTS_HEADER: HeaderName = HeaderName::from_static("x-raft-starts");
-/// This header contains the [`Request`] of a snapshot transfer, because its body is the snapshot.
+/// Carries the [`Request`] during a snapshot transfer, since the HTTP body holds the snapshot
+/// itself.
 pub(crate) const REQUEST_HEADER: HeaderName = HeaderName::from_static("x-raft-request");
 
-/// A client of one node with at most one connection, which it opens on demand.
+/// A client for one node. It holds at most one connection, opened on demand.
 pub(crate) struct PeerClient {
     context: Arc<PeerContext>,
     id: NodeId,
@@ -99,12 +100,12 @@ impl PeerClient {
         self.connection.get_mut().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Requests the state of the node, see [`wire::Hello`].
+    /// Requests the node's state; see [`wire::Hello`].
     pub(crate) async fn hello(&mut self, timeout: Duration) -> Result<wire::Hello, PeerError> {
         self.post(path::HELLO, &(), timeout).await
     }
 
-    /// Requests the card of the node. `None`: the node has an older version without cards.
+    /// Requests the node's card. Returns `None` if the node runs an older release without cards.
     pub(crate) async fn card(&mut self, timeout: Duration) -> Result<Option<wire::NodeCard>, PeerError> {
         let request =
             wire::CardRequest { proof_digest: Some(self.context.identity.proof_digest_for(self.id)) };
@@ -133,7 +134,7 @@ impl PeerClient {
         self.post(path::READ_INDEX, &(), timeout).await
     }
 
-    /// Sends a command for the key-value store to the leader. The command is repeatable.
+    /// Sends a key-value command to the leader. The command must be idempotent.
     pub(crate) async fn key_value(
         &mut self,
         command: &ForwardedCommand,
@@ -174,8 +175,8 @@ impl PeerClient {
         Ok(serde_json::from_slice(&answer?)?)
     }
 
-    /// Sends a request. The peer may have closed an idle connection in the meantime, so a broken
-    /// one is replaced once. All RPCs can be repeated.
+    /// Sends a request. The peer may have closed an idle connection in the meantime, so the request
+    /// is retried once on a new connection. All RPCs are idempotent.
     async fn exchange(
         &mut self,
         path: &'static str,

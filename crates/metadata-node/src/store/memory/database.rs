@@ -18,7 +18,7 @@ use crate::store::{
     handle::DatabaseParts,
 };
 
-/// A database in memory. Clones share its contents, which remain when a process closes it.
+/// A database in memory. Clones share its contents, which survive when a process closes it.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryDatabase {
     contents: Arc<Mutex<Contents>>,
@@ -130,7 +130,7 @@ impl MemoryDatabase {
     }
 }
 
-/// The connection that writes. Dropping it closes the database.
+/// The write connection. Dropping it closes the database.
 pub(in crate::store) struct MemoryConnection {
     database: MemoryDatabase,
     owner_epoch: i64,
@@ -144,7 +144,7 @@ pub(in crate::store) struct MemoryConnection {
 struct Transaction {
     /// The rows as the transaction sees them.
     tables: Tables,
-    /// The steps that led to them.
+    /// The steps executed so far.
     steps: Vec<Step>,
 }
 

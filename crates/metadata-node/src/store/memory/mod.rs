@@ -1,4 +1,4 @@
-//! A database in memory, for simulations and for tests that do not test disks. Like the other
+//! A database in memory, for simulations and for tests that do not exercise disks. Like the other
 //! databases, it outlives the processes that open it, and a crash loses only what was not
 //! committed.
 //!

@@ -19,7 +19,7 @@ pub(super) struct Tables {
     projected: Option<LogPosition>,
     log: Arc<BTreeMap<u64, LogRow>>,
     snapshots: Arc<BTreeMap<i64, StoredSnapshot>>,
-    /// By version and position.
+    /// Keyed by version and position within the version.
     events: Arc<BTreeMap<(i64, i64), EventRow>>,
 }
 

@@ -1,4 +1,4 @@
-//! [`PostgresDatabase`]: the writing connection to a Postgres database.
+//! [`PostgresDatabase`]: the write connection to a Postgres database.
 //!
 //! Rows are sent as one array per column (`UNNEST`), so the text and the plan of a statement do not
 //! depend on the number of rows. Each transaction reads `owner_epoch`. A process that takes over
@@ -63,11 +63,11 @@ SELECT version, seq, time_ms, author, request_id, kind, subject, before::json, a
 FROM UNNEST($1::bigint[], $2::bigint[], $3::bigint[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[],
     $9::text[]) AS rows (version, seq, time_ms, author, request_id, kind, subject, before, after)";
 
-/// The maximum number of rows per statement. The bound values are in memory twice while they are
-/// sent.
+/// The maximum number of rows per statement. Bound values are held in memory twice while they are
+/// being sent.
 const PIECE: usize = 4096;
 
-/// The writing connection to a Postgres database.
+/// The write connection to a Postgres database.
 pub(in crate::store) struct PostgresDatabase {
     pub(super) session: Session,
     /// `None` while disconnected.
@@ -156,7 +156,7 @@ impl Database for PostgresDatabase {
         }
     }
 
-    /// An append checks the owner in its only statement.
+    /// Runs an append as a single statement that also checks ownership.
     async fn run_alone(&mut self, step: &Step) -> Result<u64, DatabaseError> {
         if let Step::AppendLog(rows) = step
             && rows.len() <= PIECE
@@ -174,7 +174,7 @@ impl Database for PostgresDatabase {
     }
 
     async fn reconnect(&mut self) -> Result<(), DatabaseError> {
-        // Nothing is read from the old connection any more.
+        // Drop the old connection first; nothing more is read from it.
         self.connection = None;
         self.connection = Some(self.session.reconnect().await?);
         Ok(())

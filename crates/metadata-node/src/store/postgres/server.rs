@@ -18,8 +18,8 @@ pub enum PostgresServerError {
         /// The error returned by the server.
         source: sqlx::Error,
     },
-    /// A database cannot be created or dropped.
-    #[error("database {name}: {source}")]
+    /// A database could not be created or dropped.
+    #[error("cannot create or drop database {name}: {source}")]
     Database {
         /// The name of the database.
         name: String,
@@ -30,8 +30,8 @@ pub enum PostgresServerError {
 
 /// A server on which this process may create databases.
 ///
-/// The futures are boxed, so that the Postgres client is compiled in this crate and not in the
-/// program.
+/// The futures are boxed, so that the Postgres client is compiled in this crate rather than in the
+/// calling binary.
 #[derive(Debug)]
 pub struct PostgresServer {
     options: PgConnectOptions,
@@ -67,7 +67,7 @@ impl PostgresServer {
                     .await
                     .map_err(fail)?;
                 if exists.is_none() {
-                    // A name cannot be a query parameter.
+                    // Identifiers cannot be bound as query parameters.
                     let statement = AssertSqlSafe(format!("CREATE DATABASE \"{name}\""));
                     sqlx::query(statement).execute(&mut connection).await.map_err(fail)?;
                     created.push(name);

@@ -36,12 +36,12 @@ pub(in crate::store) const MIGRATIONS: &[Migration] = &[
     },
 ];
 
-/// How long the server may take to notice that the previous process has ended.
+/// How long to wait for the server to notice that the previous process has ended.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between attempts to connect or to get the lock.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Settings that can lose reported commits or damage pages, with their safe values.
+/// Settings that can lose acknowledged commits or damage pages, with their safe values.
 const SAFE_SETTINGS: [(&str, &str, &[&str], &str); 3] = [
     ("fsync", "SHOW fsync", &["on"], "on"),
     ("full_page_writes", "SHOW full_page_writes", &["on"], "on"),
@@ -151,8 +151,8 @@ pub(in crate::store) async fn open(
     };
     sqlx::raw_sql("BEGIN").execute(&mut connection).await.map_err(failed)?;
     if tables.node {
-        // Each transaction of a previous owner has read this table, so it has ended when this lock
-        // is granted. Later transactions read the new epoch.
+        // Every transaction of a previous owner reads this table, so any such transaction has ended
+        // by the time this lock is granted. Later transactions read the new epoch.
         let lock =
             sqlx::raw_sql("SET LOCAL lock_timeout = '5s'; LOCK TABLE raft_node IN ACCESS EXCLUSIVE MODE");
         lock.execute(&mut connection).await.map_err(failed)?;
@@ -194,7 +194,7 @@ async fn table_exists(connection: &mut PgConnection, name: &str) -> Result<bool,
     sqlx::query_scalar(query).bind(name).fetch_one(connection).await
 }
 
-/// Waits for a server that is starting or unreachable. All other errors are final.
+/// Waits for a server that is starting or unreachable. All other errors are fatal.
 async fn first_connection(
     connect_options: &PgConnectOptions,
     url: &str,
@@ -240,7 +240,7 @@ async fn lock_holder(connection: &mut PgConnection) -> Result<Option<String>, Da
     sqlx::query_scalar(LOCK_HOLDER).fetch_optional(connection).await.map_err(classify)
 }
 
-/// The name, the value and the safe values of a setting.
+/// A setting's name, current value and safe values.
 type UnsafeSetting = (&'static str, String, &'static str);
 
 async fn unsafe_setting(connection: &mut PgConnection) -> Result<Option<UnsafeSetting>, sqlx::Error> {

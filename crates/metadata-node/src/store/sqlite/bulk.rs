@@ -17,8 +17,8 @@ const LARGE: usize = 128;
 pub(super) struct Insert {
     head: &'static str,
     columns: usize,
-    /// Up to this number of rows, a statement has exactly as many rows as needed. SQLite keeps a
-    /// prepared statement for each number.
+    /// Up to this many rows are inserted with a statement of exactly the required size. SQLite
+    /// keeps one prepared statement per size.
     exact: usize,
 }
 
@@ -28,7 +28,7 @@ impl Insert {
         self.next_size(rows) == rows
     }
 
-    /// Returns the size of the next statement if this number of rows is left.
+    /// Returns the number of rows in the next statement when `rows` rows remain.
     fn next_size(&self, rows: usize) -> usize {
         [LARGE, self.exact].into_iter().find(|size| rows >= *size).unwrap_or(rows)
     }

@@ -1,4 +1,4 @@
-//! [`SqliteDatabase`]: the writing connection to a SQLite file.
+//! [`SqliteDatabase`]: the write connection to a SQLite file.
 
 use std::{fs::File, path::PathBuf};
 
@@ -16,25 +16,25 @@ use crate::store::{
     database::{Database, DatabaseError, DurableState, Step, to_column},
 };
 
-/// While operations are waiting, the WAL is copied into the database after this many bytes.
-/// SQLite's automatic checkpoints would run in the middle of commits.
+/// While operations are waiting, a checkpoint runs once the WAL reaches this many bytes. SQLite's
+/// automatic checkpoints are disabled, because they would run in the middle of commits.
 const CHECKPOINT_BUSY_BYTES: usize = 16 << 20;
-/// The same limit while no operations are waiting.
+/// The checkpoint threshold while no operations are waiting.
 const CHECKPOINT_IDLE_BYTES: usize = 256 << 10;
-/// The size of a commit in the WAL without its payload. All changed pages are written completely.
+/// The size of a commit in the WAL without its payload. Each changed page is written in full.
 const COMMIT_BYTES: usize = 3 * 4096;
 
 /// The minimum free space at which a full disk counts as usable again. With less, the node would
 /// rejoin for only a few entries and trigger an election each time.
 const SPACE_BYTES_MIN: usize = 1 << 20;
 
-/// The writing connection to a SQLite file.
+/// The write connection to a SQLite file.
 pub(in crate::store) struct SqliteDatabase {
     pub(super) connection: SqliteConnection,
     pub(super) bulk: Bulk,
-    /// The value in `raft_node` since this process took ownership of the file.
+    /// The epoch that this process wrote to `raft_node` when it took ownership of the file.
     pub(super) owner_epoch: i64,
-    /// The estimated size of the WAL after the last checkpoint.
+    /// The estimated number of bytes written to the WAL since the last checkpoint.
     pub(super) wal_bytes: usize,
     pub(super) wal_space: WalSpace,
     pub(super) schedule: CheckpointSchedule,
@@ -55,7 +55,7 @@ pub(in crate::store) struct SqliteDatabase {
 pub(super) struct CheckpointSchedule {
     /// The number of bytes by which the first checkpoint after an idle period is delayed.
     delay_bytes: usize,
-    /// The limit while operations are waiting.
+    /// The checkpoint threshold while operations are waiting.
     busy_bytes: usize,
 }
 
@@ -70,7 +70,7 @@ impl CheckpointSchedule {
         Self { delay_bytes, busy_bytes: CHECKPOINT_BUSY_BYTES + delay_bytes }
     }
 
-    /// Whether a checkpoint begins now. `idle`: no operations are waiting.
+    /// Whether a checkpoint begins now. `idle` is true if no operations are waiting.
     fn is_due(&mut self, wal_bytes: usize, idle: bool) -> bool {
         if idle {
             self.busy_bytes = CHECKPOINT_BUSY_BYTES + self.delay_bytes;

@@ -46,7 +46,8 @@ pub(in crate::store) const MIGRATIONS: &[Migration] = &[
 /// The first version without the WAL-reset bug (<https://sqlite.org/wal.html>), which can lose
 /// committed pages.
 const SQLITE_VERSION_MIN: (u32, u32, u32) = (3, 51, 3);
-/// Files up to this size are checked completely at start. They are read at several hundred MB/s.
+/// Files up to this size get a full integrity check at startup. The check reads several hundred
+/// MB/s.
 const CHECKED_BYTES_MAX: u64 = 256 << 20;
 
 /// Opens and locks the file. Creates it if it does not exist.
@@ -134,9 +135,9 @@ fn connect_options(path: &Path) -> SqliteConnectOptions {
         .journal_mode(SqliteJournalMode::Wal)
         .busy_timeout(Duration::from_secs(10))
         .foreign_keys(false)
-        // With a mapped file, a failing disk would cause a SIGBUS.
+        // Disable mmap, because a failing disk would cause a SIGBUS with a mapped file.
         .pragma("mmap_size", "0")
-        // The writer starts checkpoints at suitable times.
+        // Disable automatic checkpoints; the writer schedules them itself.
         .pragma("wal_autocheckpoint", "0")
         .pragma("cache_size", "-4096")
         // `bulk` uses up to 260 statements.
@@ -157,8 +158,8 @@ fn synchronous(value: &str, url: &str) -> Result<SqliteSynchronous, OpenError> {
     }
 }
 
-/// Creates missing directories durably, and resolves links. Otherwise two names of one file would
-/// have two locks.
+/// Creates missing directories durably, and resolves symbolic links. Otherwise, two paths to the
+/// same file would use different locks.
 fn prepare_path(path: &Path) -> std::io::Result<PathBuf> {
     let path = std::path::absolute(path)?;
     let name = path.file_name().ok_or_else(|| std::io::Error::other("the path does not name a file"))?;
@@ -173,12 +174,13 @@ fn prepare_path(path: &Path) -> std::io::Result<PathBuf> {
     if path.exists() { path.canonicalize() } else { Ok(directory.canonicalize()?.join(name)) }
 }
 
-/// How long the process that holds the lock may take to release it.
+/// How long to wait for another process to release the lock.
 const LOCK_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(500);
 /// The pause between two attempts to get the lock.
 const LOCK_RETRY: std::time::Duration = std::time::Duration::from_millis(10);
 
-/// Takes the lock against other processes. The operating system releases it when this process ends.
+/// Takes the lock that excludes other processes. The operating system releases it when this process
+/// ends.
 async fn lock_file(path: &Path, url: &str, config: &StoreConfig) -> Result<File, OpenError> {
     let mut lock_path = path.as_os_str().to_owned();
     lock_path.push(".lock");

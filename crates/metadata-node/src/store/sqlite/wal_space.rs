@@ -14,7 +14,7 @@ use std::{
 };
 
 /// The number of bytes that are appended at once. The next commit syncs them. The WAL of a node
-/// with little load stays below this size, and is not extended.
+/// under light load stays below this size, and is not extended.
 const STEP_BYTES: usize = 1 << 20;
 /// The file is checked again after the estimated size of the WAL has grown by this many bytes.
 const CHECK_BYTES: usize = 128 << 10;
@@ -44,7 +44,7 @@ impl WalSpace {
         }
         self.check_at = wal_bytes + CHECK_BYTES;
         let (path, known) = (self.path.clone(), self.length);
-        // After a failure, SQLite extends the file itself, and reports a full or broken disk.
+        // If this fails, SQLite extends the file itself and reports a full or broken disk.
         if let Ok(length) = runtime::blocking::run(move || extend(&path, known)).await {
             self.length = length;
         }
