@@ -9,8 +9,9 @@ use crate::{AppliedCommand, Change, Proposal, Rejection, State, state::Remembere
 impl State {
     /// Applies the command at Raft index `index`.
     ///
-    /// A repeated request id of the same user changes nothing. The caller gets the stored result if
-    /// the command is the same, and [`Rejection::IdempotencyKeyReused`] otherwise.
+    /// Repeating a request id that the same user has already used changes nothing. The caller gets
+    /// the stored result if the command is identical, and [`Rejection::IdempotencyKeyReused`]
+    /// otherwise.
     pub fn apply(&mut self, index: MetadataVersion, proposal: &Proposal) -> AppliedCommand {
         let request = proposal.request_id.map(|id| (id, proposal.command.fingerprint()));
         if let Some((request_id, fingerprint)) = request

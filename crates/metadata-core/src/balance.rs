@@ -1,4 +1,4 @@
-//! Plans moves of replicas between brokers: to empty a broker, or to balance all of them.
+//! Plans replica moves between brokers, either to drain a broker or to balance the cluster.
 //!
 //! A plan starts from the assignment that results from all moves in progress. A new plan therefore
 //! continues where an interrupted one stopped.
@@ -29,7 +29,8 @@ const AVERAGE_LOAD: i128 = 1 << 32;
 /// Data is not copied to reduce a difference in bytes that is smaller than this.
 const BYTES_TOLERANCE: i128 = AVERAGE_LOAD / 10;
 
-/// Automatic balancing starts if it reduces the difference between two brokers by at least this.
+/// Automatic balancing starts only if it would reduce the largest difference between brokers by at
+/// least this much.
 const WORTHWHILE_DIFFERENCE: i128 = AVERAGE_LOAD / 4;
 
 /// If brokers hold less data than this on average, the planner mainly balances replica counts.
@@ -85,9 +86,9 @@ pub struct PlannedMove {
     pub from: Vec<BrokerId>,
     /// The replicas after the move, with the preferred leader first.
     pub replicas: Vec<BrokerId>,
-    /// The number of bytes to copy, for all new replicas.
+    /// The total number of bytes to copy to the new replicas.
     pub bytes: u64,
-    /// The reason for the first change of this partition.
+    /// The reason for the first planned change to this partition.
     pub reason: MoveReason,
 }
 
@@ -135,8 +136,8 @@ pub enum DrainError {
     },
 }
 
-/// Plans moves after which `broker_id` has no replicas. The largest partitions come first, because
-/// they are the hardest to place.
+/// Plans the moves that take all replicas off `broker_id`. The largest partitions come first,
+/// because they are the hardest to place.
 ///
 /// # Errors
 /// Returns an error if a replica fits on no other broker.
@@ -185,7 +186,7 @@ pub fn rebalance_if_unequal(brokers: &[BrokerCapacity], partitions: &[PartitionS
     planner.into_moves()
 }
 
-/// The load of a broker. [`AVERAGE_LOAD`] is the average of each field.
+/// A broker's load. Each field is scaled so that the cluster average is [`AVERAGE_LOAD`].
 #[derive(Debug, Clone, Copy, Default)]
 struct Load {
     replicas: i128,
@@ -198,7 +199,7 @@ impl Load {
     }
 }
 
-/// The replicas of each broker as pairs of load in bytes and partition index, the smallest first.
+/// Each broker's replicas as (byte load, partition index) pairs, smallest first.
 type ReplicasBySize = BTreeMap<BrokerId, BTreeSet<(i128, usize)>>;
 
 /// A broker during planning.
@@ -218,7 +219,7 @@ impl PlannedBroker<'_> {
     }
 }
 
-/// The cluster after the moves that are planned so far.
+/// The state of the cluster after the moves planned so far.
 #[derive(Debug)]
 struct Planner<'a> {
     brokers: BTreeMap<BrokerId, PlannedBroker<'a>>,
@@ -325,8 +326,8 @@ impl<'a> Planner<'a> {
         self.brokers.get(&to).is_some_and(has_space) && !self.replicas(index).contains(&to)
     }
 
-    /// Returns the best broker for the replica on `from`: on a rack without another replica if
-    /// possible, and with the lowest load.
+    /// Returns the best destination for the replica on `from`: the least loaded broker, preferring
+    /// racks that hold no other replica of the partition.
     fn destination(&self, index: usize, from: BrokerId) -> Option<BrokerId> {
         let candidates = self.brokers.keys().copied().filter(|to| self.can_hold(index, *to));
         candidates.min_by_key(|to| (self.shares_rack(index, from, *to), self.load(*to).total(), *to))
@@ -358,7 +359,7 @@ impl<'a> Planner<'a> {
     /// Moves replicas that share a rack to racks that have none.
     fn spread_over_racks(&mut self) {
         for index in 0..self.partitions.len() {
-            // The preferred leader is not changed, if possible.
+            // Iterate in reverse, so that the preferred leader moves only as a last resort.
             for from in self.replicas(index).to_vec().into_iter().rev() {
                 if !self.is_live(from) || !self.shares_rack(index, from, from) {
                     continue;
@@ -384,8 +385,8 @@ impl<'a> Planner<'a> {
         while self.move_useful_replicas(&mut by_size) {}
     }
 
-    /// Moves replicas from brokers with a high load to those with a low one, until no useful move
-    /// was found for any unbalanced pair. Returns whether a replica was moved.
+    /// Moves replicas from heavily loaded brokers to lightly loaded ones, until no unbalanced pair
+    /// has a useful move left. Returns whether any replica moved.
     fn move_useful_replicas(&mut self, by_size: &mut ReplicasBySize) -> bool {
         let mut has_moved = false;
         let mut exhausted = BTreeSet::new();
@@ -403,8 +404,8 @@ impl<'a> Planner<'a> {
         has_moved
     }
 
-    /// Returns two brokers of which the first has more replicas or more bytes. The second has the
-    /// lowest possible total load.
+    /// Returns a pair of brokers where the first has more replicas or more bytes than the second.
+    /// The second has the lowest possible total load.
     fn unbalanced_pair(&self, exhausted: &BTreeSet<(BrokerId, BrokerId)>) -> Option<(BrokerId, BrokerId)> {
         let by_load: Vec<(BrokerId, Load)> =
             self.live_by_load().into_iter().map(|id| (id, self.load(id))).collect();
@@ -421,8 +422,8 @@ impl<'a> Planner<'a> {
         None
     }
 
-    /// Half of the amount by which the move of a replica reduces the sum of the squared loads,
-    /// minus the cost of the copy. A move is useful if this is positive.
+    /// Half the reduction in the sum of squared loads from moving a replica, minus the cost of
+    /// copying it. A move is useful if this is positive.
     fn benefit(&self, replica_bytes: i128, from: Load, to: Load) -> i128 {
         self.replica_load * (from.replicas - to.replicas - self.replica_load)
             + replica_bytes * (from.bytes - to.bytes - replica_bytes - BYTES_TOLERANCE)
@@ -461,8 +462,8 @@ impl<'a> Planner<'a> {
         other.filter(|other| topic_gain(other) > topic_gain(most_useful)).or(Some(most_useful)).copied()
     }
 
-    /// Changes the order of replicas, so that each live broker is the preferred leader of about the
-    /// same number of partitions, in total and of each topic. This copies no data.
+    /// Reorders replicas so that each live broker is the preferred leader for about the same number
+    /// of partitions, both overall and per topic. This copies no data.
     fn balance_leaders(&mut self) {
         let mut leaders = PreferredLeaders {
             partitions: self.live_by_load().into_iter().map(|id| (id, BTreeSet::new())).collect(),
@@ -480,8 +481,8 @@ impl<'a> Planner<'a> {
         while self.move_leaders(&mut leaders) || self.exchange_leaders(&mut leaders) {}
     }
 
-    /// Moves preferred leaders until no possible move was found for any unequal pair of brokers.
-    /// Returns whether a leader was moved.
+    /// Moves preferred leaders until no unequal pair of brokers has a possible move left. Returns
+    /// whether any leader moved.
     fn move_leaders(&mut self, leaders: &mut PreferredLeaders) -> bool {
         let mut has_moved = false;
         let mut exhausted = BTreeSet::new();
@@ -579,7 +580,7 @@ impl<'a> Planner<'a> {
 /// The preferred leaders of all partitions.
 #[derive(Debug)]
 struct PreferredLeaders {
-    /// The partitions of each live broker.
+    /// The partitions for which each live broker is the preferred leader.
     partitions: BTreeMap<BrokerId, BTreeSet<usize>>,
     /// The number of partitions of each topic that each broker leads.
     topics: TopicCounts,
@@ -590,7 +591,8 @@ impl PreferredLeaders {
         self.partitions.get(&broker).into_iter().flatten().copied()
     }
 
-    /// Returns a broker that leads at least two partitions more than another one.
+    /// Returns a pair of brokers where the first leads at least two more partitions than the
+    /// second.
     fn unequal_pair(&self, exhausted: &BTreeSet<(BrokerId, BrokerId)>) -> Option<(BrokerId, BrokerId)> {
         let mut by_count: Vec<(usize, BrokerId)> =
             self.partitions.iter().map(|(id, it)| (it.len(), *id)).collect();

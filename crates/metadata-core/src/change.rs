@@ -14,9 +14,9 @@ use crate::{Command, CommandOutcome, DeletedTopic, Event, Rejection, RequestId};
 pub struct Change {
     /// The Raft index of the command.
     pub version: MetadataVersion,
-    /// The position among the events of the command, from 0.
+    /// The event's zero-based position within its command.
     pub seq: u32,
-    /// The wall clock of the controller, in ms since 1970.
+    /// The controller's wall-clock time, in Unix milliseconds.
     pub time_ms: u64,
     /// The author of the command.
     pub author: Arc<str>,
@@ -41,7 +41,7 @@ pub enum PreviousValue {
     Topic(Arc<Topic>),
     /// A deleted topic that was restored or purged.
     DeletedTopic(DeletedTopic),
-    /// All settings of a topic, a group or brokers.
+    /// All settings of a topic, a group, a broker or the cluster.
     Configs(BTreeMap<String, String>),
     /// The credentials of a user.
     User(Arc<User>),
@@ -99,7 +99,7 @@ impl AppliedCommand {
     }
 }
 
-/// Counts the unclean elections in one event. `wiped` is the broker that has just lost data or
+/// Counts the unclean elections in one event. `wiped` is the broker that has just lost its data or
 /// reported a loss.
 fn unclean_elections(change: &Change, wiped: Option<BrokerId>) -> usize {
     let (Event::PartitionsChanged { partitions, .. }, PreviousValue::Partitions(before)) =

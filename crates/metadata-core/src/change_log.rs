@@ -16,8 +16,7 @@ pub struct ChangeLog {
     /// The events in order: all events after `floor`, and none that a reader at `floor` already
     /// has.
     entries: VecDeque<Entry>,
-    /// The version of the newest event that was removed, or of the state with which the log
-    /// started.
+    /// The version of the newest evicted event, or the version at which the log started.
     floor: MetadataVersion,
     /// The sum of the entries' sizes.
     bytes: usize,
@@ -34,8 +33,8 @@ struct Entry {
 }
 
 impl ChangeLog {
-    /// Creates an empty log for a state at `version`, with a maximum number of events and of
-    /// (estimated) bytes.
+    /// Creates an empty log for a state at `version`, bounded by event count and estimated size in
+    /// bytes.
     pub fn new(version: MetadataVersion, events_max: usize, bytes_max: usize) -> Self {
         Self { entries: VecDeque::new(), floor: version, bytes: 0, events_max, bytes_max }
     }
@@ -65,8 +64,8 @@ impl ChangeLog {
         }
     }
 
-    /// Returns the events after `version`, in order. `None` if some of them were removed, so that
-    /// the reader needs a full image.
+    /// Returns the events after `version`, in order. Returns `None` if some have been evicted, in
+    /// which case the reader needs a full image.
     pub fn since(&self, version: MetadataVersion) -> Option<Vec<(MetadataVersion, Arc<Event>)>> {
         if version < self.floor {
             return None;

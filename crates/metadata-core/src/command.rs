@@ -31,7 +31,7 @@ use crate::digest::DigestWriter;
 pub const FEATURE_LEVEL_INITIAL: u16 = 1;
 
 /// The highest feature level that this build can apply. Decisions must never depend on it, because
-/// nodes of other builds make the same decisions.
+/// nodes running other builds must make the same decisions.
 pub const FEATURE_LEVEL_MAX: u16 = 5;
 
 /// From this feature level on, groups have their own settings, and brokers have settings that limit
@@ -63,7 +63,7 @@ pub const LISTENERS_LEVEL: u16 = 4;
 pub const TRANSACTIONS_LEVEL: u16 = 4;
 
 /// From this feature level on, proposals name the user who sent the request, and an idempotency key
-/// belongs to its user.
+/// belongs to the user who sent it.
 pub const PRINCIPALS_LEVEL: u16 = 4;
 
 /// From this feature level on, deleted topics can be restored, and topics can be protected.
@@ -72,13 +72,13 @@ pub const TOPIC_RESTORE_LEVEL: u16 = 5;
 /// From this feature level on, brokers have settings for automatic balancing.
 pub const AUTO_BALANCE_LEVEL: u16 = 5;
 
-/// From this feature level on, there are ACLs, users and quotas.
+/// From this feature level on, ACLs, users and quotas are supported.
 pub const ACCESS_CONTROL_LEVEL: u16 = 4;
 
-/// From this feature level on, there are share groups, which have settings and an internal topic.
+/// From this feature level on, share groups are supported, with their settings and internal topic.
 pub const SHARE_GROUPS_LEVEL: u16 = 5;
 
-/// From this feature level on, there are job queues, which have an internal topic.
+/// From this feature level on, job queues are supported, with their internal topic.
 pub const JOBS_LEVEL: u16 = 5;
 
 /// From this feature level on, topics can use tiered storage.
@@ -102,13 +102,14 @@ pub type RequestId = Uuid;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Proposal {
-    /// The wall clock of the controller, in ms since 1970. Used for display and expiry, never for
-    /// safety.
+    /// The controller's wall-clock time, in Unix milliseconds. Used for display and expiry, never
+    /// for safety.
     pub time_ms: u64,
     /// The author of the command in human-readable form, for example
     /// `User:alice at 10.0.0.7 via broker 101`, `broker:101` or `controller:1`.
     pub author: String,
-    /// The user who sent the request, since [`PRINCIPALS_LEVEL`]. `None`: a broker or controller.
+    /// The user who sent the request, since [`PRINCIPALS_LEVEL`]. `None` if a broker or the
+    /// controller sent it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<PrincipalName>,
     /// The client's idempotency key, if it sent one. Each user has its own keys.
@@ -164,7 +165,7 @@ pub enum Command {
     },
     /// Changes broker settings.
     AlterBrokerConfigs {
-        /// The broker id. `None`: all brokers.
+        /// The broker id, or `None` for the cluster-wide settings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         broker_id: Option<BrokerId>,
         /// The settings to change. `None` removes a setting.
@@ -182,7 +183,7 @@ pub enum Command {
     DeleteTopic {
         /// The topic name.
         topic_name: TopicName,
-        /// The wall clock of the controller, in ms since 1970. The topic can be restored for
+        /// The controller's wall-clock time, in Unix milliseconds. The topic can be restored for
         /// `deletion.retention.ms` after this time. If `None`, its records are deleted immediately.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         time_ms: Option<u64>,
@@ -225,13 +226,13 @@ pub enum Command {
         /// broker has lost its data. `None`: unknown.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         directory_id: Option<DirectoryId>,
-        /// The key that authenticates later requests of this broker. `None`: a broker of an earlier
-        /// release, or a script.
+        /// The key that authenticates later requests of this broker. `None` for scripts and for
+        /// brokers running an earlier release.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         public_key: Option<BrokerPublicKey>,
-        /// The stamps of the data directory since the last one that the controllers confirmed,
-        /// oldest first. If the last stamp of the previous incarnation is missing, the directory is
-        /// an older copy. Empty: unknown.
+        /// The data directory's stamps, oldest first, starting from the last one that the
+        /// controllers confirmed. If the previous incarnation's last stamp is missing, the
+        /// directory is an older copy. Empty if the stamps are unknown.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         directory_stamps: Vec<DirectoryStamp>,
         /// Whether the controller considers the previous incarnation dead, based on its heartbeats.
@@ -260,7 +261,8 @@ pub enum Command {
     /// Fences brokers that are silent or dead. They become OFFLINE and leave every ISR, and their
     /// partitions get new leaders.
     FenceBrokers {
-        /// The brokers, with the epoch that expired. Later registrations are not fenced.
+        /// The brokers, each with the epoch whose session ended. Later registrations are not
+        /// fenced.
         brokers: Vec<(BrokerId, BrokerEpoch)>,
     },
     /// Marks an OFFLINE broker as ONLINE, because it sends heartbeats again with the same epoch.
@@ -270,8 +272,8 @@ pub enum Command {
         /// The broker epoch.
         broker_epoch: BrokerEpoch,
     },
-    /// Prepares a broker for its shutdown: it becomes DRAINING, and other brokers take over its
-    /// leaderships.
+    /// Prepares a broker for its shutdown: it becomes DRAINING, and other brokers take over the
+    /// partitions that it leads.
     DrainBroker {
         /// The broker id.
         broker_id: BrokerId,
@@ -284,7 +286,7 @@ pub enum Command {
         broker_id: BrokerId,
     },
     /// Changes ISRs at the request of a partition leader. Each change is a compare-and-set and
-    /// succeeds or fails on its own (KIP-497).
+    /// succeeds or fails independently (KIP-497).
     AlterIsr {
         /// The broker that sends the request.
         broker_id: BrokerId,
@@ -293,18 +295,18 @@ pub enum Command {
         /// The changes.
         changes: Vec<IsrChange>,
     },
-    /// Moves leadership back to the preferred leaders that are in sync and ONLINE.
+    /// Moves leadership back to the preferred replicas that are in sync and ONLINE.
     ElectPreferredLeaders {
-        /// The partitions. Empty: all.
+        /// The partitions, or all partitions if empty.
         partitions: Vec<(TopicName, PartitionId)>,
     },
     /// Elects an ONLINE replica for partitions without a leader, even if it lacks acknowledged
     /// records.
     ElectUncleanLeaders {
-        /// The partitions. Empty: all.
+        /// The partitions, or all partitions if empty.
         partitions: Vec<(TopicName, PartitionId)>,
     },
-    /// Moves replicas or cancels moves. Each one succeeds or fails on its own (KIP-455).
+    /// Moves replicas or cancels moves. Each move succeeds or fails independently (KIP-455).
     ReassignPartitions {
         /// The moves.
         moves: Vec<ReplicaMove>,
@@ -325,11 +327,11 @@ pub enum Command {
     RaiseLeaderEpochs {
         /// The topic name.
         topic_name: TopicName,
-        /// The new leader epoch of all partitions that have a lower one.
+        /// The new leader epoch for every partition whose epoch is lower.
         leader_epoch: LeaderEpoch,
     },
-    /// Replaces the pointer to the records of a partition in object storage, at the request of
-    /// its leader. This is a compare-and-set.
+    /// Replaces a partition's object storage pointer at its leader's request. This is a
+    /// compare-and-set.
     PublishTier {
         /// The broker that sends the request.
         broker_id: BrokerId,
@@ -407,7 +409,7 @@ impl Command {
         }
     }
 
-    /// A hash that shows whether two commands request the same change. It is the same on every
+    /// A hash used to detect whether two commands request the same change. It is the same on every
     /// build, and ignores values that the controller generates for each attempt.
     pub(crate) fn fingerprint(&self) -> u64 {
         let mut request = self.clone();
@@ -449,9 +451,10 @@ impl Command {
     }
 }
 
-/// A change of the credentials or the roles of a user.
+/// A change to a user's credentials or roles.
 ///
-/// The SQL views remove the secrets at `$.command.change`. A secret elsewhere needs a new view.
+/// The SQL views redact secrets at `$.command.change`. Storing a secret anywhere else requires a
+/// new view.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub enum UserChange {
@@ -459,8 +462,8 @@ pub enum UserChange {
     SetPassword {
         /// The keys that were derived from the password, for each mechanism.
         credentials: Vec<ScramCredential>,
-        /// The secret for logins of unknown users, generated by the controller. Only the first one
-        /// of the cluster is used.
+        /// The secret for logins of unknown users, generated by the controller. The cluster keeps
+        /// only the first secret that it receives.
         #[serde(default)]
         secret: DecoyKey,
     },
@@ -481,7 +484,7 @@ pub enum UserChange {
         /// The name of the token.
         token_name: String,
     },
-    /// Gives the user a role.
+    /// Grants a role to the user.
     AddRole {
         /// The role.
         role: RoleName,
@@ -501,7 +504,8 @@ pub enum UserChange {
 pub struct IsrChange {
     /// The topic name.
     pub topic_name: TopicName,
-    /// The topic id. A topic that is deleted and created again starts with the same epochs.
+    /// The topic id. It is required because a deleted and recreated topic starts over with the same
+    /// epochs.
     pub topic_id: TopicId,
     /// The partition id.
     pub partition: PartitionId,
@@ -509,14 +513,14 @@ pub struct IsrChange {
     pub leader_epoch: LeaderEpoch,
     /// The last partition epoch that the leader knows.
     pub partition_epoch: PartitionEpoch,
-    /// The new ISR, with the broker epochs that the leader knows (KIP-903). Empty since
-    /// [`DIRECTORY_STAMPS_LEVEL`]: the broker lacks committed records and leaves the ISR, even as
-    /// the last member.
+    /// The new ISR, with the broker epochs that the leader knows (KIP-903). Since
+    /// [`DIRECTORY_STAMPS_LEVEL`], an empty list means that the broker lacks committed records and
+    /// leaves the ISR, even as the last member.
     pub new_isr: Vec<IsrMember>,
 }
 
-/// A new pointer to the records of a partition in object storage. It is applied only if the
-/// topic id, the leader epoch and the previous pointer still match.
+/// A new object storage pointer for a partition. It is applied only if the topic id, the leader
+/// epoch and the previous pointer still match.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TierChange {

@@ -16,7 +16,7 @@ pub struct Difference {
     pub path: String,
     /// The earlier value. `null` if it did not exist.
     pub before: Value,
-    /// The later value. `null` if it does not exist any more.
+    /// The later value. `null` if it no longer exists.
     pub after: Value,
 }
 
@@ -68,7 +68,7 @@ fn count_values(value: &Value) -> usize {
 struct RecordKey {
     subject: String,
     path: &'static str,
-    /// Distinguishes records with the same path. Such records are compared as a whole.
+    /// Distinguishes records that share a path. Each such record is compared as a whole.
     member: Option<String>,
 }
 
@@ -100,7 +100,7 @@ impl State {
     }
 }
 
-/// Returns the key of a record. `None`: its changes are not shown.
+/// Returns a record's key, or `None` if changes to the record are not reported.
 fn key_of(record: &Record) -> serde_json::Result<Option<RecordKey>> {
     let cluster = || "cluster".to_owned();
     let (subject, path, member) = match record {
@@ -160,8 +160,8 @@ fn compare_records(
     Ok(())
 }
 
-/// Adds the differences between two values of an object. Lists without objects, such as the ids of
-/// replicas, are compared as a whole.
+/// Adds the differences between two values of an object. Lists without objects, such as replica
+/// ids, are compared as a whole.
 fn compare(subject: &str, path: &str, before: &Value, after: &Value, differences: &mut Differences) {
     let inner = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
     match (before, after) {

@@ -1,6 +1,6 @@
-//! Hashes that are the same on every build and machine, unlike those of [`std::hash`]. They compare
-//! the states of nodes and detect repeated requests. They protect against bugs and bit rot, not
-//! against attackers.
+//! Hashes that are the same on every build and machine, unlike those of [`std::hash`]. They are
+//! used to compare node states and to detect repeated requests. They protect against bugs and bit
+//! rot, not against attackers.
 
 use std::io;
 
@@ -111,13 +111,13 @@ pub(crate) fn topic(topic: &Topic) -> u64 {
 /// The hash of a partition.
 pub(crate) fn partition(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_restoration(topic_id, partition);
-    // Older builds do not support restored topics.
+    // Hash this field only if it is set, to match older builds without restored topics.
     partition.restored_in.map_or(digest, |epoch| Digest::new(12).word(digest).int(epoch.0).finish())
 }
 
 fn partition_without_restoration(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_tier(topic_id, partition);
-    // Older builds do not support tiers.
+    // Hash the tier only if there is one, to match older builds without tiers.
     let Some(tier) = partition.tier.as_deref() else { return digest };
     let (upper, lower) = tier.manifest.as_u64_pair();
     Digest::new(10)
@@ -159,13 +159,13 @@ fn partition_without_tier(topic_id: TopicId, partition: &Partition) -> u64 {
 /// The hash of a broker.
 pub(crate) fn broker(broker: &Broker) -> u64 {
     let digest = broker_without_storage(broker);
-    // Older builds do not support object stores.
+    // Hash this flag only if it is set, to match older builds without object stores.
     if broker.remote_storage { Digest::new(11).word(digest).finish() } else { digest }
 }
 
 fn broker_without_storage(broker: &Broker) -> u64 {
     let digest = broker_without_listeners(broker);
-    // Older builds do not support listeners.
+    // Hash the listeners only if there are any, to match older builds without listeners.
     if broker.listeners.is_empty() {
         return digest;
     }
@@ -195,8 +195,8 @@ fn broker_without_listeners(broker: &Broker) -> u64 {
         .word(rack.is_some().into())
         .bytes(rack.unwrap_or_default().as_bytes())
         .word(status);
-    // Nodes of the previous release do not support stamps, and no broker has one while such nodes
-    // exist.
+    // Hash the stamp only if there is one. The previous release does not support stamps, and no
+    // broker has one while such nodes exist.
     let hash = broker.directory_stamp.map_or(hash, |stamp| hash.bytes(stamp.0.as_bytes()));
     let (directory, lost) = (broker.directory_id, broker.disk_lost_at);
     if directory.is_none() && lost.is_none() && broker.public_key.is_none() {

@@ -3,9 +3,9 @@
 //!
 //! Only replicas with all acknowledged records can be elected: members of the ISR, and eligible
 //! replicas, which left the ISR when it was too small for the high watermark to advance (KIP-966).
-//! The last members stay in the ISR when their brokers stop, so that it remains known which
-//! replicas can lead. Any other replica is elected only uncleanly, if the topic's settings or an
-//! operator allow it.
+//! The last members stay in the ISR when their brokers stop, so that the metadata still records
+//! which replicas can lead. Any other replica is elected only uncleanly, if the topic's settings or
+//! an operator allow it.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub(crate) struct ElectionCandidates<'a> {
 }
 
 impl ElectionRules {
-    /// The rules of a topic.
+    /// Returns the election rules for a topic.
     pub(crate) fn of(state: &State, topic: &Topic) -> Self {
         Self::new(&topic.configs, state.broker_configs.cluster_wide())
     }
@@ -93,8 +93,8 @@ pub(crate) fn update_leadership(
     with_leader_and_isr(partition, rules, leader, isr)
 }
 
-/// Makes the preferred leader the leader. Returns `None` if it already is, or is not in sync and
-/// ONLINE.
+/// Moves leadership to the preferred replica. Returns `None` if that replica already leads, is out
+/// of sync, or is not ONLINE.
 pub(crate) fn elect_preferred_leader(
     partition: &Partition,
     rules: ElectionRules,
@@ -161,8 +161,8 @@ pub(crate) fn with_leader_and_isr(
     finish_change(partition, rules, Partition { leader, isr, eligible_leader_replicas, ..partition.clone() })
 }
 
-/// Returns the eligible replicas for a new ISR: while the high watermark cannot advance, all
-/// current members of the ISR and eligible replicas that are not in the new ISR.
+/// Returns the eligible replicas for a new ISR. While the ISR is too small for the high watermark
+/// to advance, these are the current ISR members and eligible replicas that are not in the new ISR.
 pub(crate) fn eligible_replicas(
     partition: &Partition,
     rules: ElectionRules,

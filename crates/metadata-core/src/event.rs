@@ -1,9 +1,9 @@
-//! The changes of the metadata.
+//! Metadata change events.
 //!
 //! An event contains the state *after* the change. Applying it requires nothing else, and applying
-//! it twice has the same effect as once. Events are stored as history and sent to brokers. The
-//! rules of [`crate::command`] for tags and fields also apply here. `fixtures/events/` contains one
-//! golden file per event.
+//! it twice has the same effect as applying it once. Events are stored as history and sent to
+//! brokers. The rules of [`crate::command`] for tags and fields also apply here. `fixtures/events/`
+//! contains one golden file per event.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -56,7 +56,7 @@ pub enum Event {
         topic_name: TopicName,
         /// The topic id.
         topic_id: TopicId,
-        /// The changed partitions after the change.
+        /// The new state of each changed partition.
         partitions: Vec<Partition>,
     },
     /// A topic was deleted. Brokers delete data only after they receive this event.
@@ -66,15 +66,15 @@ pub enum Event {
         topic_name: TopicName,
         /// The topic id.
         topic_id: TopicId,
-        /// The time until which the topic can be restored, in ms since 1970. Brokers keep its data
-        /// until it is purged. `None`: it cannot be restored.
+        /// The time until which the topic can be restored, in Unix milliseconds, or `None` if it
+        /// cannot be restored. Brokers keep its data until it is purged.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         restorable_until_ms: Option<u64>,
     },
     /// A deleted topic can no longer be restored. Brokers delete its data.
     #[serde(rename_all = "camelCase")]
     TopicPurged {
-        /// The name of the topic when it was deleted. Another topic may have it now.
+        /// The topic's name when it was deleted. Another topic may have that name now.
         topic_name: TopicName,
         /// The topic id.
         topic_id: TopicId,
@@ -98,10 +98,10 @@ pub enum Event {
     /// Broker settings changed.
     #[serde(rename_all = "camelCase")]
     BrokerConfigsChanged {
-        /// The broker id. `None`: all brokers.
+        /// The broker id, or `None` for the cluster-wide settings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         broker_id: Option<BrokerId>,
-        /// All settings of this broker, or of all brokers, after the change.
+        /// The complete per-broker or cluster-wide settings after the change.
         configs: BTreeMap<String, String>,
     },
     /// The settings of a group changed.
@@ -127,7 +127,7 @@ pub enum Event {
     UserChanged {
         /// The user.
         name: PrincipalName,
-        /// All credentials of the user after the change. Without credentials, the user was deleted.
+        /// All credentials of the user after the change. If none are left, the user was deleted.
         #[schema(value_type = Object)]
         user: User,
     },

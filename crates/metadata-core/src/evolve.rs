@@ -142,7 +142,7 @@ impl State {
         let before = topic.partitions.len();
         let mut delta = Delta::default();
         for partition in added {
-            // A partition that already exists was added when this event was applied before.
+            // Skip partitions that already exist, because this event may have been applied before.
             if position(partition.id) == Some(topic.partitions.len()) {
                 delta.add(id, partition);
                 topic.partitions.push(partition.clone());

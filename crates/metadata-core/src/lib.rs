@@ -3,13 +3,13 @@
 //! The controller proposes a [`Command`], Raft commits it, and each node then *applies* it:
 //! [`State::apply`] first decides (`decide(state, command) -> events`) and then evolves
 //! (`evolve(state, event)`). Both functions depend only on their arguments. The controller
-//! therefore stores the time, new ids and random seeds in the command (see [`Proposal`]). A command
-//! that is not possible is rejected when it is applied, and the caller gets a [`Rejection`].
+//! therefore stores the time, new ids and random seeds in the command (see [`Proposal`]). An
+//! invalid command is rejected when it is applied, and the caller gets a [`Rejection`].
 //!
 //! The events, in order, are the metadata change stream that brokers follow. `metadataVersion` is
 //! the Raft index of the last command that produced an event.
 //!
-//! The same log contains the commands of the key-value store for users, see [`kv`].
+//! The same log also carries the commands of the user-facing key-value store; see [`kv`].
 
 mod apply;
 pub mod balance;

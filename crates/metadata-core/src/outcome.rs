@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum CommandOutcome {
-    /// The topic after its creation or change.
+    /// The topic after it was created or altered.
     Topic {
         /// The topic.
         topic: Arc<Topic>,
@@ -31,7 +31,7 @@ pub enum CommandOutcome {
         /// Whether the command changed anything.
         changed: bool,
     },
-    /// One result per ISR change, in the order of the request.
+    /// One result per ISR change, in request order.
     IsrChanges {
         /// The partition after the change, or the rejection.
         results: Vec<PartitionResult>,
@@ -40,11 +40,11 @@ pub enum CommandOutcome {
     Elections {
         /// The number of partitions with a new leader.
         elected: usize,
-        /// One result per requested partition, in the order of the request.
+        /// One result per requested partition, in request order.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         results: Vec<ElectionResult>,
     },
-    /// One result per move, in the order of the request.
+    /// One result per move, in request order.
     Reassignments {
         /// The partition after the change, or the rejection.
         results: Vec<PartitionResult>,
@@ -58,7 +58,7 @@ pub enum CommandOutcome {
     },
 }
 
-/// The result of a change of one partition.
+/// The result of a change to one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionResult {
@@ -90,15 +90,15 @@ pub struct ElectionResult {
 pub enum Election {
     /// The partition has a new leader.
     Elected,
-    /// The partition already has the requested leader, or any leader if that is enough (Kafka's
-    /// `ELECTION_NOT_NEEDED`).
+    /// The partition is already led by its preferred replica or, for an unclean election, has a
+    /// leader (Kafka's `ELECTION_NOT_NEEDED`).
     NotNeeded,
     /// No replica can be elected (`PREFERRED_LEADER_NOT_AVAILABLE`,
     /// `ELIGIBLE_LEADERS_NOT_AVAILABLE`).
     NotAvailable,
 }
 
-/// The reason why a command was rejected. The text contains the object, the value and the limit.
+/// The reason why a command was rejected. The message names the object, the value and the limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[serde(tag = "code", rename_all = "SCREAMING_SNAKE_CASE", rename_all_fields = "camelCase")]
 pub enum Rejection {
@@ -108,7 +108,7 @@ pub enum Rejection {
         /// A description of the error.
         detail: String,
     },
-    /// The number of partitions is out of range or below the current one.
+    /// The number of partitions is out of range or lower than the current count.
     #[error("{detail}")]
     InvalidPartitions {
         /// A description of the error.
@@ -120,7 +120,7 @@ pub enum Rejection {
         /// A description of the error.
         detail: String,
     },
-    /// The replica assignment is not possible.
+    /// The replica assignment is invalid.
     #[error("{detail}")]
     InvalidAssignment {
         /// A description of the error.
@@ -191,7 +191,7 @@ pub enum Rejection {
         /// The epoch of the other process.
         broker_epoch: BrokerEpoch,
     },
-    /// The registration of the sender was replaced.
+    /// The sender's registration has been superseded.
     #[error("broker {broker_id}: epoch {given} is not the current epoch {current}")]
     StaleBrokerEpoch {
         /// The broker id.
@@ -219,23 +219,24 @@ pub enum Rejection {
     /// topic with the same name.
     #[error("{detail}")]
     FencedLeaderEpoch {
-        /// A description with the partition and the epochs.
+        /// A description that names the partition and the epochs.
         detail: String,
     },
     /// The partition has changed since the sender last read it.
     #[error("{detail}")]
     InvalidUpdateVersion {
-        /// A description with the partition and the epochs.
+        /// A description that names the partition and the epochs.
         detail: String,
     },
-    /// The new ISR is invalid: it does not contain the leader, or contains a broker twice or
-    /// without a replica.
+    /// The new ISR is invalid: it omits the leader, lists a broker twice, or includes a broker that
+    /// has no replica.
     #[error("{detail}")]
     InvalidIsr {
         /// A description of the error.
         detail: String,
     },
-    /// A member of the new ISR is fenced, draining or of another incarnation (KIP-841, KIP-903).
+    /// A member of the new ISR is fenced, is draining, or belongs to a different incarnation
+    /// (KIP-841, KIP-903).
     #[error("{detail}")]
     IneligibleReplica {
         /// Describes the replica and the reason.
@@ -264,13 +265,13 @@ pub enum Rejection {
     /// The user does not exist, or does not have this password or token.
     #[error("{detail}")]
     UnknownCredential {
-        /// A description with the user.
+        /// A description that names the user.
         detail: String,
     },
     /// The user already has a token with this name.
     #[error("{detail}")]
     TokenAlreadyExists {
-        /// A description with the user and the token.
+        /// A description that names the user and the token.
         detail: String,
     },
     /// The quota is invalid.
@@ -288,7 +289,7 @@ pub enum Rejection {
     /// The idempotency key was already used for another request.
     #[error("idempotency key {request_id} was already used for another request; use a new key")]
     IdempotencyKeyReused {
-        /// The key.
+        /// The idempotency key.
         request_id: uuid::Uuid,
     },
     /// The change would exceed a limit of the cluster.
@@ -296,14 +297,14 @@ pub enum Rejection {
     LimitExceeded {
         /// The limited quantity.
         what: String,
-        /// The value after the change.
+        /// The quantity that the change would result in.
         value: u64,
         /// The maximum.
         bound: u64,
     },
 }
 
-/// The result of a command with the metadata version after it.
+/// A command's result, with the metadata version after the command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CommandResult {

@@ -76,14 +76,14 @@ pub fn place(candidates: &[Candidate<'_>], request: PlacementRequest) -> Vec<Vec
 #[derive(Debug, Clone, Copy)]
 struct Slot {
     broker_id: BrokerId,
-    /// The number of its rack. If racks are not used, each broker has its own.
+    /// The index of the broker's rack. If racks are not used, each broker counts as its own rack.
     rack: usize,
     is_live: bool,
 }
 
 /// The brokers in the order in which leaders rotate.
 struct Ring {
-    /// Not empty.
+    /// Never empty.
     brokers: Vec<Slot>,
     /// The number of positions by which the followers' distance grows with each round. With racks,
     /// it is the number of racks, so that whole racks are skipped.
@@ -106,7 +106,7 @@ impl Ring {
             let brokers = all.into_iter().enumerate().map(|(rack, broker)| slot(broker, rack)).collect();
             return Self { stride: 1, brokers };
         }
-        // Take one broker of each rack, then the next one of each, until no broker is left.
+        // Take one broker from each rack, then a second from each, and so on until none is left.
         let racks: Vec<_> = by_rack.into_values().collect();
         let longest = racks.iter().map(Vec::len).max().unwrap_or(0);
         let brokers = (0..longest)
@@ -118,14 +118,14 @@ impl Ring {
         Self { brokers, stride: racks.len() }
     }
 
-    /// Returns the broker at position `leader`, then followers at growing distances from it that
-    /// begin at `shift`.
+    /// Returns the broker at position `leader`, followed by its followers at increasing ring
+    /// distances, starting at `shift`.
     ///
     /// Brokers on racks without a replica come first. Among those, live brokers are preferred to
     /// absent ones.
     fn replicas(&self, leader: usize, shift: usize, replication_factor: usize) -> Vec<BrokerId> {
         let size = self.brokers.len();
-        // The distances 1 to size - 1, each once, so that every other broker is considered.
+        // Visit each distance from 1 to size - 1 once, so that all other brokers are considered.
         let distances = (0..size.saturating_sub(1)).map(|k| 1 + (shift * self.stride + k) % (size - 1));
         let others = distances.filter_map(|distance| self.brokers.get((leader + distance) % size));
         let order: Vec<Slot> = self.brokers.get(leader).into_iter().chain(others).copied().collect();

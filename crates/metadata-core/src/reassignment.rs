@@ -11,8 +11,8 @@ use crate::election::{ElectionRules, eligible_replicas, finish_change};
 
 /// Starts a move to `target`. Returns `None` if nothing changes.
 ///
-/// A current move is replaced. Replicas that only the current move adds are removed, even if they
-/// are in sync.
+/// A move in progress is replaced. Replicas added only by that move are removed, even if they are
+/// in sync.
 ///
 /// # Errors
 /// Fails if no in-sync replica would remain.
@@ -93,8 +93,8 @@ pub(crate) fn complete(partition: &mut Partition, rules: ElectionRules) {
     *partition = settled;
 }
 
-/// Selects a new leader if the current one is not in the ISR any more. While a partition has a
-/// leader, all members of its ISR are ONLINE.
+/// Selects a new leader if the current one is no longer in the ISR. While a partition has a leader,
+/// all members of its ISR are ONLINE.
 fn select_leader_from_isr(partition: &mut Partition) {
     if partition.leader.is_some_and(|leader| !partition.isr.contains(&leader)) {
         partition.leader = partition.isr.first().copied();

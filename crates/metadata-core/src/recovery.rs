@@ -29,17 +29,17 @@ const VERSION_STEP: u64 = 1 << 40;
 /// The margin added to a partition's highest known epochs.
 const EPOCH_STEP: i32 = 100_000;
 
-/// A log on the disk of a broker.
+/// A log on a broker's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredLog {
     /// Name of the topic.
     pub topic_name: TopicName,
-    /// Id of the topic.
+    /// ID of the topic.
     pub topic_id: TopicId,
     /// Partition id.
     pub partition: PartitionId,
-    /// Leader epoch of the last record. `null` if the log has never had one.
+    /// Leader epoch of the last record. `null` if the log has never contained a record.
     pub last_epoch: Option<LeaderEpoch>,
     /// Offset after the last record.
     pub log_end: Offset,
@@ -48,7 +48,8 @@ pub struct StoredLog {
 }
 
 impl StoredLog {
-    /// Orders the replicas of a partition. The highest one has all committed records.
+    /// The sort key for a partition's replicas. The replica with the highest key has all committed
+    /// records.
     fn progress(&self) -> (Option<LeaderEpoch>, Offset, Option<LeaderEpoch>) {
         (self.last_epoch, self.log_end, self.leads_in)
     }
@@ -80,12 +81,12 @@ pub struct RecoveredMetadata {
     pub silent_brokers: BTreeMap<BrokerId, usize>,
     /// The partitions without a log on any known disk.
     pub missing_logs: Vec<(TopicName, PartitionId)>,
-    /// The topics that have logs, but are not in the metadata. Their logs stay on the disks.
+    /// The topics that have logs but are missing from the metadata. Their logs are left on disk.
     pub unknown_topics: BTreeSet<(TopicName, TopicId)>,
 }
 
 impl State {
-    /// Creates the state from the records of a copy. The copy may lack the secrets of users.
+    /// Creates the state from the records of a metadata copy. The copy may lack users' secrets.
     /// Passwords and tokens without secrets are omitted.
     ///
     /// # Errors
@@ -110,7 +111,7 @@ impl State {
 
     /// Prepares a copy of the metadata for a new quorum. `seen` is the highest version that a
     /// broker has seen, and `brokers` are those that responded. `first_producer_id` is random,
-    /// because the last one that was used is unknown.
+    /// because the last producer id used is unknown.
     ///
     /// The replica with the most recent log becomes the only member of each ISR, and leads when its
     /// broker registers. The others follow it. No replica is removed from a partition.
@@ -161,7 +162,7 @@ impl State {
     }
 
     /// Replaces the registrations of all brokers. Each process has to register again, and is not
-    /// compared with an earlier one, which may be newer than the copy.
+    /// compared with its previous registration, because the copy's record of it may be outdated.
     fn expect_brokers(&mut self, version: MetadataVersion, responded: &[BrokerLogs]) {
         let known: Vec<Broker> = self.brokers().cloned().collect();
         let new = responded.iter().filter(|broker| self.broker(broker.broker_id).is_none());
@@ -221,7 +222,8 @@ fn with_new_partitions(topic: &Topic, logs: &LogsByPartition<'_>) -> Vec<Partiti
     partitions
 }
 
-/// Selects the replica that will lead. Without any log, the replicas of the copy can lead.
+/// Selects the replica that will lead. If no log was found, the replicas recorded in the copy
+/// remain candidates.
 fn recover_partition(partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> Partition {
     let known_epochs = logs.iter().flat_map(|(_, log)| [log.last_epoch, log.leads_in]).flatten();
     let leader_epoch = known_epochs.fold(partition.leader_epoch, LeaderEpoch::max);
@@ -232,8 +234,8 @@ fn recover_partition(partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> P
         reassignment: None,
         ..partition
     };
-    // Brokers delete replicas that the metadata assigns to others, and the copy may predate a
-    // reassignment.
+    // Keep every broker that has a log as a replica: the copy may predate a reassignment, and
+    // brokers delete replicas that are not assigned to them.
     for (broker, _) in logs {
         if !recovered.replicas.contains(broker) {
             recovered.replicas.push(*broker);

@@ -1,10 +1,10 @@
 //! [`RequestTable`]: the results of applied requests, by idempotency key.
 //!
-//! They are part of the replicated state, because a retry that reaches another controller must get
-//! the same result. Their removal depends only on the applied commands. An entry is removed when
-//! there are too many entries, when the results are too large, or when it is too old according to
-//! the wall clock of the controllers. That clock can jump, but [`RequestTable::now_ms`] never goes
-//! back.
+//! The results are part of the replicated state, because a retry that reaches another controller
+//! must get the same result. Their removal depends only on the applied commands. An entry is
+//! removed when there are too many entries, when the results are too large, or when it is too old
+//! according to the wall clock of the controllers. That clock can jump, but
+//! [`RequestTable::now_ms`] never goes back.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) trait AppliedRequest: Clone + PartialEq {
 
     fn key(&self) -> RequestKey;
 
-    /// The time at which it was applied, on the wall clock of the controllers.
+    /// When the request was applied, according to the controller's wall clock.
     fn time_ms(&self) -> u64;
 
     fn set_time_ms(&mut self, time_ms: u64);
@@ -99,7 +99,7 @@ impl<R: AppliedRequest> RequestTable<R> {
         }
     }
 
-    /// Whether the indexes match the entries, which are within the limits.
+    /// Whether the indexes match the entries, and the entries are within the limits.
     pub(crate) fn indexes_hold(&self) -> bool {
         let mut rebuilt = Self::default();
         self.iter().for_each(|entry| rebuilt.remember(entry.clone()));

@@ -44,8 +44,8 @@ impl PreviousValue {
 }
 
 impl State {
-    /// Undoes the latest event. `before` is the value that it replaced, and `version` the version
-    /// before it.
+    /// Undoes the latest event. `before` is the value that the event replaced, and `version` is the
+    /// preceding version.
     ///
     /// The result is only suitable for reading: the idempotency keys of requests and the settings
     /// of removed brokers are not restored.

@@ -13,8 +13,8 @@ use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus};
 
 use crate::State;
 
-/// A broker that was reported as expired is reported again after this fraction of a session, unless
-/// it was fenced or sent a heartbeat.
+/// How many times per session timeout an expired broker is reported, until it is fenced or sends a
+/// heartbeat.
 const REPEATS_PER_SESSION: u32 = 4;
 
 /// The last heartbeats of brokers and the deadlines of their sessions.
@@ -29,7 +29,7 @@ pub struct BrokerSessions {
 #[derive(Debug, Clone, Copy)]
 struct Session {
     epoch: BrokerEpoch,
-    /// The time of the last heartbeat, or of the start of a session without one.
+    /// The time of the last heartbeat, or the session's start time if there has been none.
     at: Duration,
     /// The next time at which the broker is reported as expired.
     deadline: Duration,
@@ -57,8 +57,8 @@ impl BrokerSessions {
         }
     }
 
-    /// Restarts the session of a broker after a heartbeat or registration. The caller has checked
-    /// the epoch.
+    /// Restarts the session of a broker after a heartbeat or registration. The caller must have
+    /// checked the epoch.
     pub fn heartbeat(&mut self, now: Duration, broker: BrokerId, epoch: BrokerEpoch) {
         let deadline = now + self.session_timeout;
         self.set(broker, Session { epoch, at: now, deadline });
@@ -77,8 +77,8 @@ impl BrokerSessions {
     /// Returns the brokers to fence, with the epoch of their sessions.
     ///
     /// First updates the sessions from `state`: new live brokers get a full session, and others are
-    /// removed. A broker is returned again a quarter of a session later unless it was fenced or
-    /// sent a heartbeat, so that a lost proposal does no harm.
+    /// removed. A broker is returned again a quarter of the session timeout later unless it was
+    /// fenced or sent a heartbeat, so that a lost proposal does no harm.
     pub fn expired(&mut self, now: Duration, state: &State) -> Vec<(BrokerId, BrokerEpoch)> {
         self.sync_with_state(now, state);
         let due: Vec<_> = self.deadlines.range(..=(now, BrokerId(i32::MAX))).map(|(_, id)| *id).collect();

@@ -54,7 +54,7 @@ pub enum Record {
         quotas: usize,
         /// The number of topic records.
         topics: usize,
-        /// The number of records of deleted topics.
+        /// The number of deleted-topic records.
         #[serde(default, skip_serializing_if = "is_zero")]
         deleted_topics: usize,
         /// The number of request records.
@@ -69,7 +69,7 @@ pub enum Record {
     },
     /// Broker settings.
     BrokerConfigs {
-        /// The broker id. `None`: all brokers.
+        /// The broker id, or `None` for the cluster-wide settings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         broker_id: Option<BrokerId>,
         /// The settings by name.
@@ -120,14 +120,14 @@ pub enum Record {
     Request {
         /// The idempotency key.
         request_id: RequestId,
-        /// The user to whom the key belongs.
+        /// The user who owns the idempotency key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         principal: Option<PrincipalName>,
-        /// The time at which it was applied, on the wall clock of the controller, in ms since 1970.
+        /// When the request was applied, in Unix milliseconds on the controller's wall clock.
         time_ms: u64,
-        /// The fingerprint of its command.
+        /// The command's fingerprint.
         fingerprint: u64,
-        /// Its result.
+        /// The request's result.
         result: Result<CommandOutcome, Rejection>,
     },
 }
@@ -145,7 +145,8 @@ impl Record {
     }
 }
 
-/// Older builds do not support these counts and never write such records.
+/// Used to omit zero counts, because older builds do not recognize these fields and never write
+/// such records.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 fn is_zero(count: &usize) -> bool {
     *count == 0
@@ -171,7 +172,7 @@ pub enum SnapshotError<E> {
         /// The format version in the header.
         found: u16,
     },
-    /// The number of records differs from the header.
+    /// The number of records differs from the count in the header.
     #[error("snapshot has {found} {what}, but its header says {expected}")]
     Count {
         /// The kind of records.
@@ -181,7 +182,7 @@ pub enum SnapshotError<E> {
         /// The actual number.
         found: usize,
     },
-    /// The digest of the state differs from the header.
+    /// The restored state's digest differs from the one in the header.
     #[error("snapshot digest is {found:016x}, but its header says {expected:016x}")]
     Digest {
         /// The digest in the header.
@@ -198,7 +199,7 @@ impl State {
     /// Returns the state as records: a header, then brokers, settings, ACLs, users, quotas, topics,
     /// deleted topics and remembered requests.
     ///
-    /// Large values are shared and not copied. To write a snapshot in the background, clone the
+    /// Large values are shared rather than copied. To write a snapshot in the background, clone the
     /// state first.
     pub fn records(&self) -> impl Iterator<Item = Record> {
         let header = Record::Header {

@@ -6,10 +6,10 @@ use common::{BrokerId, TopicName};
 
 use super::PartitionSize;
 
-/// The number of replicas, or of leaders, that each broker has of each topic.
+/// The number of replicas, or of leaders, per topic and broker.
 #[derive(Debug)]
 pub(super) struct TopicCounts {
-    /// The position in `counts` for the topic of each partition.
+    /// For each partition, the index of its topic in `counts`.
     topics: Vec<usize>,
     counts: Vec<BTreeMap<BrokerId, i64>>,
 }
@@ -26,7 +26,7 @@ impl TopicCounts {
         Self { topics, counts: vec![BTreeMap::new(); positions.len()] }
     }
 
-    /// Changes the count of the partition's topic on a broker.
+    /// Adjusts a broker's count for the partition's topic.
     pub(super) fn add(&mut self, partition: usize, broker: BrokerId, change: i64) {
         let Some(topic) = self.topics.get(partition) else { return };
         if let Some(counts) = self.counts.get_mut(*topic) {

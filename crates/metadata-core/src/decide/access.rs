@@ -37,7 +37,8 @@ pub(super) fn alter_acls(state: &State, added: &[AclBinding], removed: &[AclBind
     done(is_changed.then_some(Event::AclsChanged { added, removed }).into_iter().collect())
 }
 
-/// Changes a user's password, tokens or roles. The user is created with the first of these.
+/// Changes a user's password, tokens or roles. The user is created implicitly when the first of
+/// these is added.
 pub(super) fn alter_user(state: &State, name: &PrincipalName, change: &UserChange) -> Decision {
     let users = state.access().users();
     let before = users.get(name).cloned().unwrap_or_default();

@@ -22,7 +22,7 @@ use crate::{
     election::ElectionRules,
 };
 
-/// Changes the settings of one broker, or of all.
+/// Changes one broker's settings, or the cluster-wide settings.
 pub(super) fn configure(
     state: &State,
     broker_id: Option<BrokerId>,

@@ -1,4 +1,4 @@
-//! Commands for brokers: registration and changes of their status.
+//! Commands for brokers: registration and status changes.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ pub(super) fn register(state: &State, index: MetadataVersion, command: &Command)
     replace(state, broker, directory_stamps, *previous_is_gone)
 }
 
-/// Registers `broker` in place of the current process with its id.
+/// Registers `broker`, replacing the process that currently holds its id.
 fn replace(state: &State, broker: Broker, stamps: &[DirectoryStamp], previous_is_gone: bool) -> Decision {
     validate(&broker)?;
     check_limit("stamps of a data directory", stamps.len(), DIRECTORY_STAMPS_MAX)?;
@@ -108,8 +108,7 @@ fn replace(state: &State, broker: Broker, stamps: &[DirectoryStamp], previous_is
     registration_decision(Broker { disk_lost_at, ..broker }, partitions)
 }
 
-/// Whether the stamps belong to a copy of the data directory that is older than the last known
-/// stamp.
+/// Whether the stamps come from a copy of the data directory that predates the last known stamp.
 ///
 /// Processes of the previous release send no stamps. In that case an older copy cannot be detected,
 /// either in this registration or in the next one.
@@ -259,8 +258,8 @@ pub(super) fn drain(state: &State, broker_id: BrokerId, broker_epoch: BrokerEpoc
     change_status(state, leaving, BrokerStatus::Draining)
 }
 
-/// Changes the status of ONLINE brokers. They lose all leaderships and leave the ISRs that have
-/// other members.
+/// Changes the status of ONLINE brokers. They stop leading all partitions and leave the ISRs that
+/// have other members.
 fn change_status<'a>(
     state: &'a State,
     leaving: impl IntoIterator<Item = &'a Broker>,

@@ -1,4 +1,4 @@
-//! Commands for deleted topics, and the protection of topics from deletion.
+//! Commands for deleting, restoring and purging topics, and deletion protection.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -128,8 +128,8 @@ fn purged(topic: &Topic) -> Event {
     Event::TopicPurged { topic_name: topic.topic_name.clone(), topic_id: topic.topic_id }
 }
 
-/// Rejects setting changes that would delete records of a protected topic. The same change may
-/// remove the protection.
+/// Rejects setting changes that would delete records of a protected topic. They are allowed if the
+/// same change also removes the protection.
 pub(super) fn check_retention(
     state: &State,
     topic: &Topic,
@@ -157,7 +157,7 @@ pub(super) fn check_retention(
     Err(Rejection::InvalidConfig { name: name.to_owned(), detail })
 }
 
-/// Compares two limits, where `None` is unlimited.
+/// Whether `after` is a lower limit than `before`, where `None` means unlimited.
 fn is_shorter<T: PartialOrd>(before: Option<T>, after: Option<T>) -> bool {
     match (before, after) {
         (Some(before), Some(after)) => after < before,
@@ -166,7 +166,7 @@ fn is_shorter<T: PartialOrd>(before: Option<T>, after: Option<T>) -> bool {
     }
 }
 
-/// Returns the settings of a topic with the defaults for all brokers.
+/// Returns a topic's settings merged over the cluster-wide defaults.
 fn effective_config(state: &State, configs: &BTreeMap<String, String>) -> TopicConfig {
     let mut effective = topic_defaults(&[state.broker_configs().cluster_wide()]);
     effective.extend(configs.iter().map(|(name, value)| (name.clone(), value.clone())));

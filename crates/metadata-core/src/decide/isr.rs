@@ -19,7 +19,7 @@ use crate::{
     outcome::PartitionResult,
 };
 
-/// Applies each change or rejects it.
+/// Applies or rejects each change independently.
 pub(super) fn alter(state: &State, sender: BrokerId, epoch: BrokerEpoch, changes: &[IsrChange]) -> Decision {
     let broker = state.current_broker(sender, epoch)?;
     check_limit("ISR changes in one request", changes.len(), ISR_CHANGES_PER_COMMAND_MAX)?;
@@ -33,7 +33,7 @@ pub(super) fn alter(state: &State, sender: BrokerId, epoch: BrokerEpoch, changes
     let mut events = changed.into_events();
     let has_withdrawal = changes.iter().any(|change| change.new_isr.is_empty());
     if has_withdrawal && !events.is_empty() && broker.disk_lost_at != Some(epoch) {
-        // If an operator has to elect a leader uncleanly, another replica should be preferred.
+        // Record the loss, so that an unclean election prefers another replica.
         let broker = Broker { disk_lost_at: Some(epoch), ..broker.clone() };
         events.push(Event::BrokerRegistered { broker });
     }
@@ -99,8 +99,8 @@ fn remove_incomplete_replica(
     Some(election::update_leadership(&without, rules, candidates(state, &is_online)).unwrap_or(without))
 }
 
-/// Raises the leader epoch for a follower that requests an empty ISR. Without it, the leader could
-/// add the follower to the ISR because of fetches from before its log was emptied.
+/// Raises the leader epoch for a follower that requests an empty ISR. Otherwise, the leader could
+/// add the follower to the ISR based on fetches from before its log was emptied.
 fn start_leader_epoch(
     state: &State,
     current: &Partition,

@@ -1,7 +1,7 @@
-//! The decisions about commands: whether a command is valid, and which events it produces.
+//! Command decisions: whether a command is valid, and which events it produces.
 //!
 //! There is one file per group of commands. Decisions depend only on the state and the command, and
-//! do not change the state. The events do, when they are applied.
+//! do not change the state. Only applying the resulting events changes it.
 
 mod access;
 mod broker_configs;
@@ -102,7 +102,8 @@ impl State {
     }
 }
 
-/// The brokers of the state, where `is_online` determines which of them are ONLINE.
+/// Returns the state's brokers as election candidates. `is_online` determines which of them are
+/// ONLINE.
 fn candidates<'a>(state: &'a State, is_online: &'a dyn Fn(BrokerId) -> bool) -> ElectionCandidates<'a> {
     ElectionCandidates { brokers: &state.brokers, is_online }
 }

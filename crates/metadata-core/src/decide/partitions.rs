@@ -58,7 +58,8 @@ fn changed(topic: &Topic, partitions: Vec<Partition>) -> Option<Event> {
     }
 }
 
-/// Moves leadership back to the preferred leaders of the requested partitions, or of all.
+/// Moves leadership back to the preferred replicas for the requested partitions, or for all
+/// partitions if none are given.
 pub(super) fn elect_preferred(state: &State, requested: &[(TopicName, PartitionId)]) -> Decision {
     let is_online = |id| state.brokers.is_online(id);
     let candidates = candidates(state, &is_online);
@@ -69,7 +70,8 @@ pub(super) fn elect_preferred(state: &State, requested: &[(TopicName, PartitionI
     })
 }
 
-/// Elects any ONLINE replica for partitions without a leader: the requested ones, or all.
+/// Elects any ONLINE replica for the requested leaderless partitions, or for all of them if none
+/// are given.
 pub(super) fn elect_uncleanly(state: &State, requested: &[(TopicName, PartitionId)]) -> Decision {
     let is_online = |id| state.brokers.is_online(id);
     let candidates = candidates(state, &is_online);

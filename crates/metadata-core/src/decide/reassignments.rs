@@ -16,7 +16,7 @@ use crate::{
     reassignment::{self, NoInSyncReplica, settled},
 };
 
-/// Starts or cancels each move, or rejects it.
+/// Starts, cancels or rejects each move independently.
 pub(super) fn reassign(state: &State, moves: &[ReplicaMove]) -> Decision {
     check_limit("reassignments in one request", moves.len(), REASSIGNMENTS_PER_COMMAND_MAX)?;
     let mut changed = Changes::default();
@@ -58,7 +58,7 @@ fn reassign_one(
     Ok(partition)
 }
 
-/// Checks that the target consists of different registered brokers. An absent broker gets the data
+/// Checks that the target consists of distinct registered brokers. An absent broker gets the data
 /// when it returns. Below [`ABSENT_BROKERS_LEVEL`], new replicas must be on ONLINE brokers.
 fn check_target(
     state: &State,

@@ -1,8 +1,8 @@
-//! Pointers to the records of partitions in object storage.
+//! Pointers to partitions' records in object storage.
 //!
 //! Only the current leader can change the pointer of a partition, and only if it knows the current
-//! one. Objects of a former leader that are not published can therefore be deleted: no later
-//! pointer refers to them.
+//! pointer. A former leader's unpublished objects can therefore be deleted: no later pointer refers
+//! to them.
 
 use common::{BrokerEpoch, BrokerId, Offset, Partition, TierPointer};
 
@@ -49,8 +49,8 @@ pub(super) fn publish(state: &State, sender: BrokerId, epoch: BrokerEpoch, chang
     done(vec![Event::PartitionsChanged { topic_name, topic_id, partitions: vec![after] }])
 }
 
-/// Whether deleted records stay deleted and no published record is lost. A pointer without objects
-/// starts the tier over.
+/// Whether `next` keeps deleted records deleted and loses no published record. A pointer without
+/// objects starts the tier over.
 fn is_successor(current: Option<&TierPointer>, next: &TierPointer) -> bool {
     let current = current.filter(|_| next.has_objects());
     let (start, end) = current.map_or((Offset(0), next.start), |current| (current.start, current.end));

@@ -128,7 +128,8 @@ pub(super) fn alter(
     let rules = ElectionRules::new(&altered.configs, state.broker_configs().cluster_wide());
     let partitions = new_partitions(state, topic, growth, rules)?;
     if !partitions.is_empty() {
-        // The number of partitions determines the partition of a queue, also during a restoration.
+        // The partition count determines which partition holds each job queue, so it must not
+        // change, even during a restore.
         check_not_internal(state, name, "altered")?;
         altered.partitions.extend_from_slice(&partitions);
         events.push(Event::PartitionsAdded { topic_name, topic_id, partitions });
@@ -215,8 +216,8 @@ fn check_configs(state: &State, configs: &BTreeMap<String, String>) -> Result<()
     check_supported_values(state, configs, topic_config::setting)
 }
 
-/// Rejects settings of tiered storage while there may be nodes that do not support it. Returns the
-/// same error as these nodes, which accept only the defaults.
+/// Rejects tiered storage settings while some nodes may not support them. Returns the same error as
+/// those nodes, which accept only the defaults.
 fn check_tier_configs(state: &State, configs: &BTreeMap<String, String>) -> Result<(), Rejection> {
     if state.feature_level() >= TIERED_STORAGE_LEVEL {
         return Ok(());
@@ -252,8 +253,8 @@ fn check_remote_storage(
     })
 }
 
-/// Checks that all live brokers have an object store. Otherwise, returns the value that the
-/// setting must have, and the reason.
+/// Checks that all live brokers have an object store. If one does not, the error states the value
+/// that the setting must have, and why.
 pub(super) fn expect_remote_storage(state: &State) -> Result<(), String> {
     let mut live = state.brokers().filter(|broker| broker.status != BrokerStatus::Offline);
     let Some(broker) = live.find(|broker| !broker.remote_storage) else { return Ok(()) };
@@ -264,7 +265,7 @@ pub(super) fn expect_remote_storage(state: &State) -> Result<(), String> {
     ))
 }
 
-/// Refuses changes of internal topics, except of `__jobs` while it is restored from a backup.
+/// Rejects changes to internal topics, except to `__jobs` while it is being restored from a backup.
 pub(super) fn check_alterable(state: &State, topic: &Topic) -> Result<(), Rejection> {
     if topic.topic_name.as_str() == JOBS_TOPIC && topic_config::is_read_only(&topic.configs) {
         return Ok(());
@@ -286,7 +287,8 @@ pub(super) fn check_not_internal(state: &State, name: &TopicName, action: &str) 
     Ok(())
 }
 
-/// Checks that the name is free and does not collide with another name. No topic may have the id.
+/// Checks that the name and the id are unused, and that the name does not collide with another
+/// topic's.
 pub(super) fn check_name(state: &State, name: &TopicName, id: TopicId) -> Result<(), Rejection> {
     let same = state.topic(name.as_str()).or_else(|| state.topic_by_id(id));
     if let Some(same) = same {
@@ -437,8 +439,8 @@ fn check_replicas(
 /// Creates new partitions.
 ///
 /// All replicas are empty, so each of them has every acknowledged record. Replicas on absent
-/// brokers are therefore removed from the ISR like former members: they stay eligible while the ISR
-/// is too small for acknowledged writes. The first replica on an ONLINE broker becomes the leader.
+/// brokers are therefore treated as former ISR members: they stay eligible while the ISR is too
+/// small for acknowledged writes. The first replica on an ONLINE broker becomes the leader.
 fn partitions_from(
     state: &State,
     rules: ElectionRules,

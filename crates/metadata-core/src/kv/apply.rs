@@ -13,14 +13,14 @@ use super::{
     store::size,
 };
 
-/// A change of a key, for clients that watch it.
+/// A change to a key, as reported to watching clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyChange {
     /// The revision of the change.
     pub revision: Revision,
     /// The key.
     pub key: Key,
-    /// The entry after the change. `None`: the key was deleted.
+    /// The entry after the change, or `None` if the key was deleted.
     pub entry: Option<Arc<KeyEntry>>,
 }
 
@@ -29,7 +29,7 @@ pub struct KeyChange {
 pub struct AppliedKvCommand {
     /// The result for the client.
     pub result: KvResult,
-    /// The changed keys, at most one change for each.
+    /// The changes, at most one per key.
     pub changes: Vec<KeyChange>,
 }
 
@@ -53,8 +53,8 @@ impl Decision {
         !self.keys.is_empty() || self.started.is_some() || !self.ended.is_empty() || self.skipped > 0
     }
 
-    /// Whether the request must be remembered. A deletion of a missing key has no effect, but a
-    /// delayed copy of it would delete a value that was written after the response.
+    /// Whether the request must be remembered. Deleting a missing key has no effect, but a delayed
+    /// duplicate of the request would delete a value that was written after the response.
     fn must_be_remembered(&self) -> bool {
         match &self.outcome {
             _ if self.has_effect() => true,
@@ -69,9 +69,9 @@ impl Decision {
 impl KeyValueStore {
     /// Applies the command at Raft index `index`.
     ///
-    /// A repeated request id of the same user changes nothing if the first request had an effect
-    /// or deleted a missing key. The caller gets the stored result if the command is the same, and
-    /// [`KvRejection::IdempotencyKeyReused`] otherwise.
+    /// Repeating a request id that the same user has already used changes nothing, provided that
+    /// the first request had an effect or deleted a missing key. The caller gets the stored result
+    /// if the command is identical, and [`KvRejection::IdempotencyKeyReused`] otherwise.
     pub fn apply(&mut self, index: Revision, proposal: &KvProposal) -> AppliedKvCommand {
         let index = self.revision_at(index.0);
         let principal = proposal.principal.as_ref();
@@ -161,7 +161,7 @@ impl KeyValueStore {
                 KvOutcome::Otherwise { key: key.clone(), revision, results }
             }
         };
-        // Another node may have to forward the result.
+        // Limit the result's size, because another node may have to forward it.
         at_most("bytes of all values that a batch reads", outcome.bytes(), BATCH_BYTES_MAX)?;
         Ok(Decision { keys: draft.keys, ..Decision::new(outcome) })
     }
@@ -215,7 +215,7 @@ impl KeyValueStore {
     }
 }
 
-/// The effects of the operations of a batch so far.
+/// The accumulated effects of a batch's operations so far.
 struct Draft<'a> {
     store: &'a KeyValueStore,
     index: Revision,
@@ -318,7 +318,7 @@ fn full(what: &str, value: usize, bound: usize) -> KvRejection {
     KvRejection::StoreFull { what: what.to_owned(), value: value as u64, bound: bound as u64 }
 }
 
-/// Converts a limit or a number of items for a message.
+/// Converts a limit or a count to `i64` for an error message.
 pub(super) fn signed(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

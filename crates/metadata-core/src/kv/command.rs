@@ -1,4 +1,4 @@
-//! The commands of the key-value store, in the form of the Raft log.
+//! Key-value commands, as stored in the Raft log.
 //!
 //! The rules of [`crate::command`] apply here, too: the log stores the JSON form forever, and a
 //! command contains all values that are random or time-dependent.
@@ -21,12 +21,12 @@ use crate::{RequestId, digest::DigestWriter};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KvProposal {
-    /// The wall clock of the controller, in ms since 1970. Used for display and expiry, never for
-    /// safety.
+    /// The controller's wall-clock time, in Unix milliseconds. Used for display and expiry, never
+    /// for safety.
     pub time_ms: u64,
     /// The author of the command, in human-readable form.
     pub author: String,
-    /// The user who sent the request. `None`: the controller.
+    /// The user who sent the request, or `None` if the controller proposed the command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<PrincipalName>,
     /// The idempotency key of the request.
@@ -40,7 +40,7 @@ pub struct KvProposal {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub enum KvCommand {
-    /// Performs all operations, or none of them, at one revision.
+    /// Performs all operations atomically, at one revision.
     Batch(KvBatch),
     /// Starts a session.
     StartSession {
@@ -61,13 +61,13 @@ pub enum KvCommand {
         /// kept.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         keys: Vec<(Key, Revision)>,
-        /// The sessions.
+        /// The expired sessions.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         sessions: Vec<SessionId>,
     },
-    /// Continues at a higher revision, so that fencing tokens exceed those of a lost cluster.
+    /// Raises the store's revision, so that fencing tokens exceed those of a lost cluster.
     RaiseRevision {
-        /// The lowest revision of the store after the command.
+        /// The store's minimum revision after the command.
         revision: Revision,
     },
 }
@@ -87,16 +87,16 @@ pub struct KvBatch {
     pub otherwise: Vec<KvOperation>,
 }
 
-/// A condition for a batch. All given parts must match.
+/// A precondition for a batch. Every field that is set must match.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KvCondition {
     /// The key.
     pub key: Key,
-    /// The revision of the key. 0: the key does not exist.
+    /// The key's expected revision. 0 means that the key must not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<Revision>,
-    /// The value of the key.
+    /// The key's expected value.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::present")]
     pub value: Option<JsonText>,
 }
@@ -145,7 +145,7 @@ impl KvOperation {
         }
     }
 
-    /// The length of the key and the value, in bytes.
+    /// The combined length of the key and the value, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let value = match self {
             Self::Put { value, .. } => value.get().len(),
@@ -156,14 +156,14 @@ impl KvOperation {
 }
 
 impl KvCondition {
-    /// The length of the key and the value, in bytes.
+    /// The combined length of the key and the value, in bytes.
     fn bytes(&self) -> usize {
         self.key.as_str().len() + self.value.as_ref().map_or(0, |value| value.get().len())
     }
 }
 
 impl KvBatch {
-    /// The length of all keys and values, in bytes.
+    /// The total length of all keys and values, in bytes.
     fn bytes(&self) -> usize {
         let operations = self.operations.iter().chain(&self.otherwise).map(KvOperation::bytes);
         operations.chain(self.conditions.iter().map(KvCondition::bytes)).sum()
@@ -217,7 +217,7 @@ impl KvCommand {
         }
     }
 
-    /// The length of all keys and values that a batch contains, in bytes.
+    /// The total length of all keys and values that a batch contains, in bytes.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Batch(batch) => batch.bytes(),
@@ -228,8 +228,8 @@ impl KvCommand {
         }
     }
 
-    /// A hash that shows whether two commands request the same change. It ignores values that the
-    /// node generates for each attempt.
+    /// A hash used to detect whether two commands request the same change. It ignores values that
+    /// the node generates for each attempt.
     pub(super) fn fingerprint(&self) -> u64 {
         let without_id;
         let request = match self {

@@ -13,11 +13,11 @@ use common::{Revision, SessionId};
 
 use super::{Key, KeyChange, KeyEntry, KeyValueStore, KvCommand};
 
-/// The maximum number of keys that one command deletes. The last session can exceed it.
+/// The maximum number of keys that one command deletes. The keys of the last session included can
+/// push the total above this limit.
 const KEYS_PER_COMMAND_MAX: usize = 1_000;
 
-/// How long to wait before proposing again to delete an expired key or session. The first proposal
-/// may have failed.
+/// How long to wait before proposing an expiry again, in case the first proposal failed.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
 /// A session or a key.
@@ -30,10 +30,10 @@ enum Subject {
 /// The deadlines of all sessions and keys with a limited lifetime.
 #[derive(Debug, Default)]
 pub struct Deadlines {
-    /// The deadline of each subject. Keys also have the revision that expires.
+    /// The deadline of each subject. For a key, it also records the revision that expires.
     by_subject: BTreeMap<Subject, (Duration, Revision)>,
     by_time: BTreeSet<(Duration, Subject)>,
-    /// The sessions whose end was proposed. The proposal can take effect at any time.
+    /// The sessions whose expiry has been proposed. Such a proposal can take effect at any time.
     ending: BTreeSet<SessionId>,
 }
 
@@ -55,14 +55,14 @@ impl Deadlines {
     }
 
     /// Renews a session. Returns its time to live in ms, or `None` if the session does not exist or
-    /// is about to end. After a renewal, the client relies on its locks for that long.
+    /// is about to end. After a renewal, the client assumes that its locks hold for that long.
     pub fn renew(&mut self, now: Duration, id: SessionId, store: &KeyValueStore) -> Option<u64> {
         let ttl_ms = store.session(id).filter(|_| !self.ending.contains(&id))?.ttl_ms;
         self.set_session(now, id, ttl_ms);
         Some(ttl_ms)
     }
 
-    /// Records the changes of keys.
+    /// Updates the deadlines from key changes.
     pub fn record(&mut self, now: Duration, changes: &[KeyChange]) {
         for KeyChange { key, entry, .. } in changes {
             match entry {
@@ -115,8 +115,8 @@ impl Deadlines {
         self.by_time.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Returns the command that ends all expired keys and sessions, or `None` if there are none.
-    /// The command may have to be repeated for the rest, see [`next`](Self::next).
+    /// Returns a command that removes expired keys and sessions, or `None` if none have expired.
+    /// One command may not cover all of them; see [`next`](Self::next).
     pub fn expire(&mut self, now: Duration, store: &KeyValueStore) -> Option<KvCommand> {
         let (mut keys, mut sessions, mut deleted) = (Vec::new(), Vec::new(), 0);
         while deleted < KEYS_PER_COMMAND_MAX {

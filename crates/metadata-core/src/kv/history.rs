@@ -1,4 +1,4 @@
-//! [`KeyHistory`]: the most recent changes, from which clients that watch keys continue.
+//! [`KeyHistory`]: the most recent changes, from which watching clients resume.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ const CHANGE_BYTES: usize = 160;
 /// A bounded buffer of recent changes. It is not replicated: each node has its own.
 #[derive(Debug)]
 pub struct KeyHistory {
-    /// All changes after `floor`, in order. The changes of one revision are complete.
+    /// All changes after `floor`, in order. A revision's changes are never partially evicted.
     changes: VecDeque<KeyChange>,
     floor: Revision,
     /// The estimated size of all changes in memory.
@@ -54,9 +54,9 @@ impl KeyHistory {
         }
     }
 
-    /// Returns up to `limit` changes after `since` to keys with a prefix, but never splits a
-    /// revision. Returns `None` if some of the changes were evicted; the client must then read all
-    /// keys again. `newest` is the store's revision.
+    /// Returns up to `limit` changes made after `since` to keys that start with `prefix`, without
+    /// splitting a revision. Returns `None` if some of the changes were evicted; the client must
+    /// then read all keys again. `newest` is the store's revision.
     pub fn since(
         &self,
         since: Revision,

@@ -1,4 +1,4 @@
-//! [`Key`] and [`JsonText`]: the checked keys and values of the store.
+//! [`Key`] and [`JsonText`]: the validated keys and values of the store.
 
 use std::{borrow::Borrow, fmt, sync::Arc};
 
@@ -15,7 +15,7 @@ use super::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX, VALUE_DEPTH_MAX};
 #[serde(try_from = "String", into = "String")]
 pub struct Key(Arc<str>);
 
-/// The reason why a string is not a key.
+/// The reason why a string is not a valid key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     /// The text is empty or too long.
@@ -33,7 +33,7 @@ pub enum InvalidKey {
 }
 
 impl Key {
-    /// Checks a text.
+    /// Validates `text` as a key.
     ///
     /// # Errors
     /// Returns the first violated rule.
@@ -80,7 +80,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// A value: the text of any JSON value without white space between its parts. Cheap to clone.
+/// A stored value: any JSON value, without insignificant white space. Cheap to clone.
 ///
 /// The text is kept as the client sent it, which preserves large numbers and field order. Two
 /// values are equal if their JSON text is identical.
@@ -106,13 +106,13 @@ pub enum InvalidJson {
     /// Other programs cannot parse the value.
     #[error("the value is not valid JSON: {detail}")]
     Syntax {
-        /// The error of the parser.
+        /// The parser's error message.
         detail: String,
     },
 }
 
 impl JsonText {
-    /// Checks the text of a JSON value.
+    /// Validates `text` as a JSON value.
     ///
     /// # Errors
     /// Returns an error if the text is not JSON, or violates a limit.
@@ -130,7 +130,7 @@ impl JsonText {
         RawValue::from_string(compact).map(|json| Self(json.into())).map_err(syntax)
     }
 
-    /// Returns an integer as a value.
+    /// Creates a value from an integer.
     pub fn integer(number: i64) -> Self {
         Self(RawValue::from_string(number.to_string()).expect("an integer is JSON").into())
     }
@@ -140,7 +140,7 @@ impl JsonText {
         self.0.get()
     }
 
-    /// Returns the value if it is an integer. `1.0` and `1e3` are not.
+    /// Returns the value if it is an integer. `1.0` and `1e3` do not count as integers.
     pub fn to_integer(&self) -> Option<i64> {
         self.get().parse().ok()
     }
@@ -160,7 +160,7 @@ impl fmt::Debug for JsonText {
     }
 }
 
-/// Deserializes an optional field for which `null` is a value, and not a missing field.
+/// Deserializes an optional field, treating `null` as a value rather than as a missing field.
 ///
 /// # Errors
 /// Returns the error of the value.

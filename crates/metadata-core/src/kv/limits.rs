@@ -11,11 +11,11 @@ pub const VALUE_BYTES_MAX: usize = 64 * 1_024;
 pub const VALUE_DEPTH_MAX: usize = 64;
 /// Maximum number of conditions and operations in a batch.
 pub const BATCH_OPERATIONS_MAX: usize = 128;
-/// Maximum length of all keys and values in a batch, in bytes.
+/// Maximum total length of all keys and values in a batch, in bytes.
 pub const BATCH_BYTES_MAX: usize = 512 * 1_024;
 /// Maximum number of keys in the store.
 pub const KEYS_MAX: usize = 1_000_000;
-/// Maximum length of all keys and values in the store, in bytes.
+/// Maximum total length of all keys and values in the store, in bytes.
 pub const STORE_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 /// Maximum number of sessions.
 pub const SESSIONS_MAX: usize = 16_384;
@@ -27,7 +27,8 @@ pub const SESSION_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=24 * 60 * 60 *
 pub const KEY_TTL_MS: std::ops::RangeInclusive<u64> = 100..=366 * 24 * 60 * 60 * 1_000;
 /// Largest absolute value of a counter. All integers up to it are exact in JavaScript.
 pub const COUNTER_MAX: i64 = (1 << 53) - 1;
-/// Highest value to which the revision can be raised. Later ones are still exact in JavaScript.
+/// Highest value to which the revision can be raised. Subsequent revisions are still exact in
+/// JavaScript.
 pub const RAISED_REVISION_MAX: u64 = 1 << 52;
 
 /// Maximum number of requests that are remembered for idempotency.

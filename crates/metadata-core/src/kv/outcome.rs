@@ -1,4 +1,4 @@
-//! The results of the commands of the key-value store. All types are cheap to clone, or short.
+//! The results of key-value commands. All types are small or cheap to clone.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ const OPERATION_RESULT_BYTES: usize = 16;
 /// The size of a [`KeyEntry`] with its allocations, excluding the value, in bytes.
 const ENTRY_BYTES: usize = 128;
 
-/// The result of a command with the revision of the store after it.
+/// A command's result, with the store's revision after the command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KvResult {
@@ -28,18 +28,18 @@ pub struct KvResult {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum KvOutcome {
-    /// The conditions of a batch held, and all operations were performed.
+    /// All of the batch's conditions held, and all operations were performed.
     Done {
         /// One result per operation.
         results: Arc<[OperationResult]>,
     },
     /// A condition did not hold.
     Otherwise {
-        /// The key of the first such condition.
+        /// The key of the first condition that failed.
         key: Key,
-        /// The current revision of this key. 0: it does not exist.
+        /// The key's current revision, or 0 if the key does not exist.
         revision: Revision,
-        /// One result per operation of `else`.
+        /// One result per `else` operation.
         results: Arc<[OperationResult]>,
     },
     /// A session started.
@@ -71,7 +71,7 @@ pub enum OperationResult {
 }
 
 impl KvOutcome {
-    /// The length of all values in the result, in bytes.
+    /// The total length of all values in the result, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.entries().map(|entry| entry.value.get().len()).sum()
     }
@@ -114,7 +114,7 @@ pub enum KvRejection {
     StoreFull {
         /// The limited quantity.
         what: String,
-        /// The value after the change.
+        /// The quantity that the change would result in.
         value: u64,
         /// The maximum.
         bound: u64,
@@ -138,7 +138,7 @@ pub enum KvRejection {
     /// The idempotency key was already used for another request.
     #[error("idempotency key {request_id} was already used for another request; use a new key")]
     IdempotencyKeyReused {
-        /// The key.
+        /// The idempotency key.
         request_id: RequestId,
     },
 }

@@ -1,8 +1,9 @@
 //! The results of applied requests, by idempotency key. See [`crate::request_table`].
 //!
 //! Only requests that changed the store or deleted a missing key are recorded. All others are
-//! decided again: a request that waits for a lock uses the same id for each attempt. The store has
-//! its own table, because it receives more requests in a second than the metadata in an hour.
+//! evaluated again on retry, because a request that waits for a lock uses the same id for each
+//! attempt. The store has its own table, because it receives more requests in a second than the
+//! metadata in an hour.
 //!
 //! Large results have a table and a size limit of their own. When one is removed, its request stays
 //! remembered as [`KvOutcome::Forgotten`], so that a retry is not applied again.
@@ -28,9 +29,9 @@ pub(super) struct RememberedRequest {
     pub(super) request_id: RequestId,
     /// The user who sent the request.
     pub(super) principal: Option<PrincipalName>,
-    /// The time at which it was applied, on the wall clock of the nodes.
+    /// When the request was applied, in wall-clock Unix milliseconds.
     pub(super) time_ms: u64,
-    /// The fingerprint of its command. It shows whether a later request with this key is a retry.
+    /// The command's fingerprint, used to tell whether a later request with this key is a retry.
     pub(super) fingerprint: u64,
     pub(super) revision: Revision,
     pub(super) outcome: KvOutcome,

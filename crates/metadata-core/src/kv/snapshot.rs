@@ -16,7 +16,7 @@ pub enum KvRecord {
     Store {
         /// The revision of the last change.
         revision: Revision,
-        /// The difference between revisions and Raft indexes, if there is one.
+        /// The offset between revisions and Raft indexes, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         skipped_revisions: Option<u64>,
         /// The number of sessions.
@@ -32,7 +32,7 @@ pub enum KvRecord {
     Session {
         /// The id of the session.
         id: SessionId,
-        /// The user to whom it belongs.
+        /// The user who owns the session.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         principal: Option<PrincipalName>,
         /// The session's time to live, in ms. Each renewal restarts it.
@@ -49,28 +49,28 @@ pub enum KvRecord {
     Request {
         /// The idempotency key.
         request_id: RequestId,
-        /// The user to whom the key belongs.
+        /// The user who owns the idempotency key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         principal: Option<PrincipalName>,
-        /// The time at which it was applied, in ms since 1970.
+        /// When the request was applied, in Unix milliseconds.
         time_ms: u64,
-        /// The fingerprint of its command.
+        /// The command's fingerprint.
         fingerprint: u64,
-        /// The revision of its change.
+        /// The revision of the request's change.
         revision: Revision,
-        /// Its result.
+        /// The request's outcome.
         outcome: KvOutcome,
     },
 }
 
 impl KeyValueStore {
-    /// The number of records of a snapshot. 0: the store was never used.
+    /// The number of records in a snapshot of this store, or 0 if the store has never been used.
     pub fn record_count(&self) -> usize {
         let records = self.session_count() + self.len() + self.request_count();
         if self.revision() == Revision::default() && records == 0 { 0 } else { records + 1 }
     }
 
-    /// Returns the state as records. Call it only if there are any, see
+    /// Returns the state as records. Call this only if there is at least one record; see
     /// [`record_count`](Self::record_count).
     pub fn records(&self) -> impl Iterator<Item = KvRecord> {
         let header = KvRecord::Store {
@@ -99,7 +99,7 @@ impl KeyValueStore {
         std::iter::once(header).chain(sessions).chain(keys).chain(requests)
     }
 
-    /// Restores the state from its records. Without any, the store is empty.
+    /// Restores the state from its records. An empty input yields an empty store.
     ///
     /// # Errors
     /// Returns errors of the source. Rejects records that are incomplete or damaged.

@@ -41,10 +41,10 @@ pub struct Session {
 #[derive(Debug, Clone, Default)]
 pub struct KeyValueStore {
     pub(super) revision: Revision,
-    /// The difference between revisions and Raft indexes.
+    /// The offset between revisions and Raft indexes.
     pub(super) skipped_revisions: u64,
     entries: CowMap<Key, Arc<KeyEntry>>,
-    /// The length of all keys and values, in bytes.
+    /// The total length of all keys and values, in bytes.
     bytes: usize,
     sessions: CowMap<SessionId, Session>,
     /// A counter of session starts and ends. It can differ between nodes after a restart; only the
@@ -56,19 +56,19 @@ pub struct KeyValueStore {
 }
 
 impl KeyValueStore {
-    /// The revision of the last change. 0: the store has never changed.
+    /// The revision of the last change, or 0 if the store has never changed.
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// Returns the revision of a change at a Raft index. Both are equal unless the store was
+    /// Returns the revision of a change at a Raft index. The two are equal unless the store was
     /// restored from a backup.
     pub fn revision_at(&self, index: u64) -> Revision {
         Revision(index.saturating_add(self.skipped_revisions))
     }
 
-    /// Continues in a new Raft log, whose first index is `revision`. Clients that know only lower
-    /// revisions must read all keys again.
+    /// Rebases the store onto a new Raft log whose first index is `revision`. Clients that know
+    /// only lower revisions must read all keys again.
     pub fn raise_revision(&mut self, revision: Revision) {
         self.revision = self.revision.max(revision);
         self.skipped_revisions = self.revision.0 - revision.0;
@@ -79,12 +79,12 @@ impl KeyValueStore {
         self.entries.get(key)
     }
 
-    /// All entries whose keys begin with `prefix`, in the order of their keys.
+    /// All entries whose keys begin with `prefix`, in key order.
     pub fn with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Key, &'a Arc<KeyEntry>)> {
         self.after("", prefix)
     }
 
-    /// Like [`with_prefix`](Self::with_prefix), but only keys above `after`.
+    /// Like [`with_prefix`](Self::with_prefix), but returns only keys that sort after `after`.
     pub fn after<'a>(
         &'a self,
         after: &'a str,
@@ -106,7 +106,7 @@ impl KeyValueStore {
         self.entries.is_empty()
     }
 
-    /// The length of all keys and values, in bytes.
+    /// The total length of all keys and values, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -131,7 +131,7 @@ impl KeyValueStore {
         self.session_changes
     }
 
-    /// Whether a request of this user has changed the store. A retry then returns the stored
+    /// Whether this user's request has already changed the store. If so, a retry returns the stored
     /// result.
     pub fn has_applied(&self, id: RequestId, principal: Option<&PrincipalName>) -> bool {
         self.requests.get(id, principal).is_some()
@@ -143,7 +143,7 @@ impl KeyValueStore {
     }
 
     /// A hash of the state. It is 0 for a store that was never used, and nodes with equal states
-    /// have the same one.
+    /// have the same digest.
     pub fn digest(&self) -> u64 {
         self.digest.wrapping_add(self.requests.digest()).wrapping_add(self.skipped_revisions)
     }
@@ -218,7 +218,7 @@ impl KeyValueStore {
     }
 }
 
-/// The size of an entry that counts towards the limit of the store.
+/// The number of bytes that an entry counts towards the store's size limit.
 pub(super) fn size(key: &Key, entry: &KeyEntry) -> usize {
     key.as_str().len() + entry.value.get().len()
 }
@@ -236,7 +236,7 @@ fn entry_digest(key: &Key, entry: &KeyEntry) -> u64 {
         .finish()
 }
 
-/// The hash of a session without its keys, which follow from the entries.
+/// The hash of a session, excluding its keys, which are derived from the entries.
 fn session_digest(id: SessionId, session: &Session) -> u64 {
     let (upper, lower) = id.0.as_u64_pair();
     let principal = session.principal.as_ref().map_or("", PrincipalName::as_str);

@@ -8,7 +8,7 @@ use access::{
 
 use crate::digest::Digest;
 
-/// See the [module](self). Clones share their data until one of them changes.
+/// The cluster's ACLs, users and quotas. Clones share their data until one of them changes.
 #[derive(Debug, Clone, Default)]
 pub struct AccessControl {
     pub(crate) acls: Acls,
@@ -40,7 +40,7 @@ impl AccessControl {
             && self.users.decoy_key().is_empty()
     }
 
-    /// The digest of all data. It takes constant time.
+    /// Returns the digest of all data in constant time.
     pub(crate) fn digest(&self) -> u64 {
         Digest::new(20).word(self.acls.digest()).word(self.users.digest()).word(self.quotas.digest()).finish()
     }

@@ -7,7 +7,7 @@ use settings::Configs;
 
 use crate::digest::Digest;
 
-/// See the [module](self). Clones share their data until one of them changes.
+/// Cluster-wide and per-broker settings. Clones share their data until one of them changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerConfigs {
     cluster_wide: Arc<Configs>,
@@ -41,7 +41,7 @@ impl BrokerConfigs {
         usize::from(!self.cluster_wide.is_empty()) + self.by_broker.len()
     }
 
-    /// The settings of one broker, or of all. Empty if there are none.
+    /// The settings of one broker, or the cluster-wide settings for `None`. Empty if none are set.
     pub(crate) fn get(&self, id: Option<BrokerId>) -> Configs {
         match id {
             None => Configs::clone(&self.cluster_wide),

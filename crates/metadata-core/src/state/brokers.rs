@@ -7,7 +7,7 @@ use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus};
 use crate::digest;
 
 /// All registered brokers, including those that are OFFLINE. There are at most
-/// [`BROKERS_MAX`](common::limits::BROKERS_MAX), so that copying them with the state is cheap.
+/// [`BROKERS_MAX`](common::limits::BROKERS_MAX), so copying them with the state is cheap.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Brokers {
     by_id: BTreeMap<BrokerId, Broker>,

@@ -15,11 +15,11 @@ use crate::digest::{self, Digest};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DeletedTopic {
-    /// The topic at its deletion, without brokers that were removed later.
+    /// The topic as it was when deleted, excluding brokers that have since been removed.
     pub topic: Arc<Topic>,
     /// The metadata version of the deletion.
     pub deleted_at: MetadataVersion,
-    /// The time until which the topic can be restored, in ms since 1970.
+    /// The time until which the topic can be restored, in Unix milliseconds.
     pub restorable_until_ms: u64,
 }
 
@@ -27,7 +27,7 @@ pub struct DeletedTopic {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct DeletedTopics {
     topics: CowMap<(MetadataVersion, TopicId), DeletedTopic>,
-    /// The version at which each of them was deleted.
+    /// The version at which each topic was deleted.
     deleted_at: CowMap<TopicId, MetadataVersion>,
 }
 
@@ -67,7 +67,7 @@ impl DeletedTopics {
         self.topics.remove(&(deleted_at, id))
     }
 
-    /// Removes the replicas of a broker. If it registers again, its disk may be empty.
+    /// Removes a broker's replicas, because its disk may be empty if it registers again.
     pub(crate) fn remove_broker(&mut self, broker: BrokerId) {
         let has_replica =
             |deleted: &&DeletedTopic| deleted.topic.partitions.iter().any(|it| it.replicas.contains(&broker));
@@ -96,7 +96,7 @@ impl DeletedTopics {
         self.iter().fold(Digest::new(9), add).finish()
     }
 
-    /// Checks the limits, and that no topic with the same id exists.
+    /// Checks the limits, and that no deleted topic shares its id with an existing topic.
     pub(crate) fn check(&self, exists: impl Fn(TopicId) -> bool) -> Result<(), String> {
         let (topics, partitions) = (self.len(), self.partition_count());
         if topics > DELETED_TOPICS_MAX || partitions > DELETED_PARTITIONS_MAX {

@@ -8,7 +8,7 @@ use settings::{
 
 use crate::digest::Digest;
 
-/// See the [module](self). Clones share their data until one of them changes.
+/// The settings of all groups. Clones share their data until one of them changes.
 #[derive(Debug, Clone, Default)]
 pub struct GroupConfigs {
     /// The settings by group id. Groups without settings have no entry.
@@ -23,7 +23,7 @@ pub struct GroupConfigs {
 pub struct GroupConfigConflict {
     /// The group id.
     pub group_id: String,
-    /// The contradiction.
+    /// The conflict.
     pub error: InvalidGroupConfig,
 }
 

@@ -8,7 +8,7 @@ use common::{BrokerId, CowMap, Partition, TopicId, TopicName};
 
 use crate::digest;
 
-/// An index that is derived from the topics. Each change of partitions updates it with a [`Delta`].
+/// An index derived from the topics. Every partition change updates it through a [`Delta`].
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct PartitionIndex {
     /// The number of partitions.
@@ -31,7 +31,7 @@ pub(crate) struct PartitionIndex {
 #[derive(Debug, Clone, Default, PartialEq)]
 struct TopicCounts {
     total: usize,
-    /// The number for each topic, if it is not zero.
+    /// The count for each topic. Topics with a count of zero are omitted.
     topics: CowMap<TopicName, usize>,
 }
 
@@ -89,7 +89,7 @@ impl Delta {
 }
 
 impl PartitionIndex {
-    /// Applies the changes of `topic`.
+    /// Applies a delta for `topic`.
     pub(crate) fn apply(&mut self, topic: &TopicName, delta: Delta) {
         self.total = self.total.saturating_add_signed(delta.total);
         self.under_replicated = self.under_replicated.saturating_add_signed(delta.under_replicated);
@@ -143,7 +143,7 @@ impl PartitionIndex {
         self.leaderless.topics.keys()
     }
 
-    /// Topics that have partitions without their preferred leader, sorted by name.
+    /// Topics that have partitions not led by their preferred replica, sorted by name.
     pub(crate) fn non_preferred_topics(&self) -> impl Iterator<Item = &TopicName> {
         self.non_preferred.topics.keys()
     }

@@ -115,7 +115,8 @@ impl State {
         self.brokers.len()
     }
 
-    /// The number of partitions of all topics. This and the numbers below take constant time.
+    /// The total number of partitions across all topics. This and the following counts take
+    /// constant time.
     pub fn total_partitions(&self) -> usize {
         self.partitions.total()
     }
@@ -140,19 +141,20 @@ impl State {
         self.partitions.under_replicated()
     }
 
-    /// The number of partitions without their preferred leader.
+    /// The number of partitions not currently led by their preferred replica.
     pub fn non_preferred_partitions(&self) -> usize {
         self.partitions.non_preferred()
     }
 
     /// The topics that have partitions with moving replicas, sorted by name. Takes time
-    /// proportional to their number.
+    /// proportional to the number of such topics.
     pub fn reassigning_topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.partitions.moving_topics().filter_map(|name| self.topic(name.as_str()))
     }
 
-    /// Returns up to `limit` partitions whose preferred leader is in sync and ONLINE but does not
-    /// lead. Takes time proportional to the number of partitions without their preferred leader.
+    /// Returns up to `limit` partitions whose preferred replica is in sync and ONLINE but is not
+    /// the leader. Takes time proportional to the number of partitions not led by their preferred
+    /// replica.
     pub fn partitions_for_preferred_election(&self, limit: usize) -> Vec<(TopicName, PartitionId)> {
         let is_online = |id| self.brokers.is_online(id);
         let candidates = ElectionCandidates { brokers: &self.brokers, is_online: &is_online };
@@ -181,7 +183,8 @@ impl State {
             .word(self.topics.digest())
             .word(self.partitions.digest())
             .word(self.requests.digest());
-        // Older builds cannot read this data, so it is omitted if it is empty.
+        // Empty sections are omitted, so that the digest matches that of older builds, which lack
+        // them.
         let broker_configs = (!self.broker_configs.is_empty()).then(|| self.broker_configs.digest());
         let group_configs = (!self.group_configs.is_empty()).then(|| self.group_configs.digest());
         let access = (!self.access.is_unused()).then(|| self.access.digest());

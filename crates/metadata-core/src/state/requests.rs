@@ -15,12 +15,12 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RememberedRequest {
     pub(crate) request_id: RequestId,
-    /// The user who sent the request. `None`: a broker or controller, or any sender before
-    /// [`PRINCIPALS_LEVEL`](crate::command::PRINCIPALS_LEVEL).
+    /// The user who sent the request. `None` for a broker or the controller, and for any sender
+    /// before [`PRINCIPALS_LEVEL`](crate::command::PRINCIPALS_LEVEL).
     pub(crate) principal: Option<PrincipalName>,
-    /// The time at which it was applied, on the wall clock of the controllers.
+    /// When the request was applied, according to the controller's wall clock.
     pub(crate) time_ms: u64,
-    /// The fingerprint of its command. It shows whether a later request with this key is a retry.
+    /// The command's fingerprint, used to tell whether a later request with this key is a retry.
     pub(crate) fingerprint: u64,
     pub(crate) result: Result<CommandOutcome, Rejection>,
 }
@@ -59,7 +59,7 @@ impl AppliedRequest for RememberedRequest {
     fn digest(&self) -> u64 {
         let (upper, lower) = self.request_id.as_u64_pair();
         let digest = Digest::new(4).word(upper).word(lower).word(self.time_ms).word(self.fingerprint);
-        // Older builds do not support principals.
+        // Hash the principal only if there is one, to match older builds without principals.
         let principal = self.principal.as_ref().map(|name| name.as_str().as_bytes());
         principal.into_iter().fold(digest, Digest::bytes).finish()
     }

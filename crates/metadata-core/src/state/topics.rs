@@ -43,7 +43,7 @@ impl Topics {
         self.by_name.range_from(start).map(|(_, topic)| topic)
     }
 
-    /// Returns a topic with another name but the same collision key.
+    /// Returns a topic with a different name but the same collision key.
     pub(crate) fn colliding(&self, name: &TopicName) -> Option<&TopicName> {
         if !name.as_str().contains(['.', '_']) {
             return None;
