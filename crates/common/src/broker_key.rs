@@ -1,4 +1,4 @@
-//! The key pair of a broker. It proves that a request comes from the broker that it names.
+//! A broker's key pair, used to prove that a request comes from the broker that it names.
 //!
 //! A broker generates its key when its data directory is created, as an SSH server does. Its
 //! registration contains the public key.
@@ -32,7 +32,7 @@ const SIGNATURE_BYTES: usize = 64;
 #[derive(Clone)]
 pub struct BrokerKey(SigningKey);
 
-/// The public key of a broker. In JSON: 64 hexadecimal digits.
+/// A broker's public key, written in JSON as 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ToSchema)]
 #[schema(value_type = String, example = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a")]
 pub struct BrokerPublicKey([u8; KEY_BYTES]);
@@ -46,8 +46,8 @@ pub enum Audience {
     Broker(BrokerId),
 }
 
-/// A public key and a signature of its owner. The text form has both in hexadecimal digits,
-/// separated by a colon.
+/// A public key and a signature made by its owner. The text form is both in hexadecimal, separated
+/// by a colon.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct BrokerProof {
     public_key: BrokerPublicKey,
@@ -77,7 +77,7 @@ impl BrokerKey {
         Self(SigningKey::from_bytes(&random))
     }
 
-    /// Returns the text to store: the random bytes of the key in hexadecimal digits.
+    /// Returns the key's random bytes in hexadecimal, for storage.
     pub fn to_hex(&self) -> String {
         hex::encode(self.0.as_bytes())
     }
@@ -87,7 +87,7 @@ impl BrokerKey {
         BrokerPublicKey(self.0.verifying_key().to_bytes())
     }
 
-    /// Creates a proof for `audience` that the sender has this key.
+    /// Creates a proof, valid for `audience`, that the sender holds this key.
     pub fn prove_to(&self, audience: Audience) -> BrokerProof {
         let signature = self.0.sign(&audience.signed_text()).to_bytes();
         BrokerProof { public_key: self.public_key(), signature }
@@ -152,12 +152,13 @@ impl fmt::Display for BrokerProof {
 }
 
 impl VerifiedProofs {
-    /// Creates an empty list for a receiver that belongs to `audience`.
+    /// Creates an empty cache for a receiver that belongs to `audience`.
     pub fn new(audience: Audience) -> Self {
         Self { audience, valid: Mutex::default() }
     }
 
-    /// Returns the broker `id`, whose registration contains `key`, if `proof` comes from it.
+    /// Identifies the sender as broker `id` if `proof` was made with `key`, the broker's registered
+    /// key.
     pub fn identify(&self, id: BrokerId, key: &BrokerPublicKey, proof: &BrokerProof) -> Option<ProvenBroker> {
         self.accepts(id, key, proof).then_some(ProvenBroker(id))
     }

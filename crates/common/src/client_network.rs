@@ -1,8 +1,9 @@
-//! The network of a client, for limits that a client cannot evade by using several addresses.
+//! Maps a client address to its network, so that a client cannot evade limits by using several
+//! addresses.
 
 use std::net::IpAddr;
 
-/// Returns the address without the part that a client can choose: the lower 64 bits of an IPv6
+/// Masks the part of the address that a client can choose freely: the lower 64 bits of an IPv6
 /// address.
 pub fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {

@@ -1,9 +1,9 @@
 //! An ordered copy-on-write map. Clones share their data until one of them changes.
 //!
-//! It is a B-tree of two levels: a list of chunks, each a sorted run of entries. A clone copies one
-//! pointer. The first change after it copies the list of chunks and the changed chunk. Later
-//! changes copy a chunk only if it is still shared. For 100,000 entries, this means 3,000 pointers
-//! once per snapshot, and 64 entries per chunk.
+//! The map is a two-level B-tree: a list of chunks, each a sorted run of entries. Cloning copies
+//! one pointer. The first change after a clone copies the list of chunks and the changed chunk.
+//! Later changes copy a chunk only if it is still shared. For 100,000 entries, this means 3,000
+//! pointers once per snapshot, and 64 entries per chunk.
 
 use std::{borrow::Borrow, sync::Arc};
 
@@ -12,7 +12,8 @@ const CHUNK_MAX: usize = 64;
 
 type Chunk<K, V> = Vec<(K, V)>;
 
-/// See the module. As [`Borrow`] requires, keys have the same order as their borrowed forms.
+/// An ordered copy-on-write map. As [`Borrow`] requires, keys have the same order as their borrowed
+/// forms.
 #[derive(Debug, Clone)]
 pub struct CowMap<K, V> {
     /// Chunks are never empty. All keys of a chunk are below those of the next one.
@@ -135,8 +136,8 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
         self.remove(&key).map(|value| (key, value))
     }
 
-    /// The last entry whose key is not above a position. `is_above` compares a key with the
-    /// position: it is false for all keys up to it, and true for all later ones.
+    /// Returns the last entry at or below a search position. `is_above` must return false for all
+    /// keys up to that position, and true for all later keys.
     pub fn floor(&self, is_above: impl Fn(&K) -> bool) -> Option<(&K, &V)> {
         let starts_above = |chunk: &Arc<Chunk<K, V>>| chunk.first().is_none_or(|(key, _)| is_above(key));
         let chunks = self.chunks.partition_point(|chunk| !starts_above(chunk));
@@ -172,8 +173,8 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
         chunks.iter().flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value))).skip(skip)
     }
 
-    /// The index of the chunk that contains `key` if the map does: the first chunk whose highest
-    /// key is not below it.
+    /// The index of the chunk that would contain `key`: the first chunk whose highest key is not
+    /// below it.
     fn chunk_of<Q: Ord + ?Sized>(&self, key: &Q) -> usize
     where
         K: Borrow<Q>,

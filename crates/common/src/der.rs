@@ -3,8 +3,8 @@
 /// The tag of a sequence of other values.
 pub const SEQUENCE: u8 = 0x30;
 
-/// Reads a value. Returns its tag, its content, and the bytes after it. Returns `None` if it is
-/// incomplete.
+/// Reads a value. Returns its tag, its content, and the bytes after it. Returns `None` if the input
+/// is truncated.
 pub fn read_any(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, rest) = der.split_first()?;
     let (&first, rest) = rest.split_first()?;

@@ -1,8 +1,8 @@
 //! Hosts with ports, as `host:port` and as URLs.
 //!
-//! A host is stored without brackets, as Kafka's Metadata API and system calls require it: `::1`.
-//! In `host:port` and URLs, an IPv6 address has brackets: `[::1]:9092`. Only this module creates
-//! such strings.
+//! A host is stored without brackets, as Kafka's Metadata API and system calls require: `::1`. In
+//! `host:port` and URLs, an IPv6 address has brackets: `[::1]:9092`. Only this module creates such
+//! strings.
 
 use std::{
     borrow::Cow,
@@ -40,7 +40,7 @@ pub enum InvalidHost {
 }
 
 impl Endpoint {
-    /// Creates an endpoint. The host may have brackets.
+    /// Creates an endpoint. The host may be enclosed in brackets.
     pub fn new(host: &str, port: u16) -> Self {
         Self { host: plain_host(host).into_owned(), port }
     }
@@ -111,7 +111,7 @@ pub fn is_loopback(host: &str) -> bool {
 /// networks use it.
 ///
 /// # Errors
-/// Returns [`InvalidHost`], also for an address with a zone (`fe80::1%eth0`).
+/// Returns [`InvalidHost`], including for an address with a zone (`fe80::1%eth0`).
 pub fn check_host(host: &str) -> Result<String, InvalidHost> {
     let plain = plain_host(host);
     let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');

@@ -1,13 +1,13 @@
-//! [`FaultPoint`]: rare events that a simulation causes often.
+//! [`FaultPoint`]: rare events that a simulation triggers frequently.
 //!
-//! All code must handle them, so they are not bugs. Like a [`Mutant`](crate::Mutant), they exist
-//! only in builds with debug assertions.
+//! They are not bugs: production code must handle them. Like a [`Mutant`](crate::Mutant), they
+//! exist only in builds with debug assertions.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-/// An active event occurs on one in this many calls.
+/// An active event occurs once in this many calls.
 const CALLS_PER_EVENT: u32 = 4;
 
 /// The active events of this process, one per bit.

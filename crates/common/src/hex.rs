@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-/// Formats bytes as digits.
+/// Formats bytes as hexadecimal digits.
 pub fn encode(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
         // Writing to a String cannot fail.
@@ -26,8 +26,7 @@ pub fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
     Some(bytes)
 }
 
-/// Implements the text form of a type that wraps an array of bytes: hexadecimal digits, also in
-/// JSON.
+/// Implements hexadecimal text and JSON forms for a type that wraps a byte array.
 macro_rules! impl_hex_text {
     ($name:ident, $error:ident) => {
         impl std::str::FromStr for $name {

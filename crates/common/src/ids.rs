@@ -54,7 +54,7 @@ macro_rules! uuid_id {
 }
 
 number_id!(
-    /// The id of a metadata node. Ids are never reused: a node that has lost its disk needs a new
+    /// The id of a metadata node. IDs are never reused: a node that has lost its disk needs a new
     /// id.
     NodeId(u64)
 );
@@ -107,7 +107,7 @@ uuid_id!(
     DirectoryId
 );
 uuid_id!(
-    /// The id of a session of the key-value store. Chosen when the session starts.
+    /// The id of a key-value store session. Chosen when the session starts.
     SessionId
 );
 uuid_id!(

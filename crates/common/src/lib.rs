@@ -19,7 +19,8 @@
 //! | [`mutant`], [`fault_point`] | known bugs and rare events for the simulation |
 //!
 //! This crate does not perform I/O and reads neither clocks nor random numbers. A type moves here
-//! when a second crate needs it. Types that only one component uses stay there.
+//! when a second crate needs it. A type that only one component uses stays in that component's
+//! crate.
 
 pub mod back_off;
 pub mod broker_key;

@@ -9,20 +9,20 @@
 
 /// Maximum number of topics in a cluster.
 pub const TOPICS_MAX: usize = 250_000;
-/// Maximum number of partitions of a topic.
+/// Maximum number of partitions per topic.
 pub const PARTITIONS_PER_TOPIC_MAX: usize = 10_000;
 /// Maximum number of partitions in a cluster.
 pub const PARTITIONS_MAX: usize = 1_000_000;
-/// Maximum number of replicas of a partition.
+/// Maximum number of replicas per partition.
 pub const REPLICATION_FACTOR_MAX: usize = 64;
 /// Maximum number of deleted topics that can be restored. Beyond this limit, the oldest one is
 /// purged.
 pub const DELETED_TOPICS_MAX: usize = 1_000;
-/// Maximum number of partitions of all deleted topics that can be restored.
+/// Maximum total number of partitions in restorable deleted topics.
 pub const DELETED_PARTITIONS_MAX: usize = 100_000;
-/// Maximum length of the value of a topic setting, in bytes. The names come from a fixed list.
+/// Maximum length of a topic setting's value, in bytes. Setting names come from a fixed list.
 pub const TOPIC_CONFIG_VALUE_BYTES_MAX: usize = 4_096;
-/// Maximum length of all values of a topic's settings, in bytes.
+/// Maximum total length of a topic's setting values, in bytes.
 pub const TOPIC_CONFIGS_BYTES_MAX: usize = 16_384;
 
 // --- Brokers ---
@@ -36,14 +36,14 @@ pub const BROKER_RACK_BYTES_MAX: usize = 255;
 /// Maximum number of data directory stamps in a registration. A broker adds one at each start until
 /// a registration succeeds.
 pub const DIRECTORY_STAMPS_MAX: usize = 64;
-/// Maximum number of Kafka listeners of a broker.
+/// Maximum number of Kafka listeners per broker.
 pub const LISTENERS_MAX: usize = 16;
-/// Maximum length of the name of a listener.
+/// Maximum length of a listener name.
 pub const LISTENER_NAME_LENGTH_MAX: usize = 64;
 
 // --- Users ---
 
-/// Maximum length of the name of a principal, in bytes. It can be the name in a certificate.
+/// Maximum length of a principal name, in bytes. The name can come from a certificate.
 pub const PRINCIPAL_BYTES_MAX: usize = 512;
 
 // --- Groups ---
@@ -57,9 +57,9 @@ pub const GROUPS_WITH_CONFIGS_MAX: usize = 10_000;
 
 /// Maximum number of ISR changes in a command.
 pub const ISR_CHANGES_PER_COMMAND_MAX: usize = 10_000;
-/// Maximum number of partitions in an election.
+/// Maximum number of partitions in one election command.
 pub const ELECTIONS_PER_COMMAND_MAX: usize = 10_000;
-/// Maximum number of partitions in a reassignment.
+/// Maximum number of partitions in one reassignment command.
 pub const REASSIGNMENTS_PER_COMMAND_MAX: usize = 10_000;
 /// Maximum leader epoch that a restored topic can start with.
 pub const FIRST_LEADER_EPOCH_MAX: usize = 1_000_000_000;

@@ -1,8 +1,8 @@
 //! Named listeners of a broker, each with the address that its clients use.
 //!
 //! A broker has several listeners if its clients are in different networks, for example inside and
-//! outside a Kubernetes cluster. A response names all brokers by the addresses of the listener that
-//! the client is connected to.
+//! outside a Kubernetes cluster. Responses list each broker's address for the listener to which the
+//! client is connected.
 
 use std::{borrow::Cow, fmt};
 
@@ -12,8 +12,8 @@ use utoipa::ToSchema;
 
 use crate::{Endpoint, limits::LISTENER_NAME_LENGTH_MAX};
 
-/// The name of a listener: letters, digits, `_`, `-` and `.`. As in Kafka, lower and upper case are
-/// equivalent, and the name is stored in upper case.
+/// The name of a listener: letters, digits, `_`, `-` and `.`. As in Kafka, names are
+/// case-insensitive and are stored in upper case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(try_from = "String", into = "String")]
 #[schema(value_type = String, pattern = "^[A-Za-z0-9._-]{1,64}$", example = "EXTERNAL")]
@@ -34,7 +34,7 @@ pub enum SecurityProtocol {
     SaslSsl,
 }
 
-/// A Kafka listener of a broker, as clients see it. Its text has the format of Kafka's
+/// A Kafka listener of a broker, as clients see it. Its text form follows the format of Kafka's
 /// `advertised.listeners`: `EXTERNAL://broker.example.com:9092`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -52,7 +52,7 @@ pub struct Listener {
     pub port: u16,
 }
 
-/// The text is not the name or the address of a listener.
+/// The text is not a valid listener name or address.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidListener {
     /// The name is empty, too long, or contains invalid characters.
@@ -132,8 +132,8 @@ impl SecurityProtocol {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 
-    /// Returns the protocol that a listener with this name has by default: the protocol of the same
-    /// name, otherwise PLAINTEXT.
+    /// Returns the default protocol for a listener: the protocol of the same name, or PLAINTEXT if
+    /// there is none.
     pub fn of_listener(name: &ListenerName) -> Self {
         Self::ALL.into_iter().find(|protocol| protocol.as_str() == name.as_str()).unwrap_or_default()
     }
@@ -158,7 +158,7 @@ impl fmt::Display for Listener {
     }
 }
 
-/// Parses `NAME://host:port`, with the default protocol of the name.
+/// Parses `NAME://host:port`. The listener gets the default protocol for its name.
 impl std::str::FromStr for Listener {
     type Err = InvalidListener;
 

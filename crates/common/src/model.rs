@@ -17,11 +17,11 @@ use crate::{
 pub struct Topic {
     /// Name of the topic.
     pub topic_name: TopicName,
-    /// Id of the topic. A topic that is deleted and created again gets a new id.
+    /// ID of the topic. A topic that is deleted and created again gets a new id.
     pub topic_id: TopicId,
     /// Number of replicas per partition when the topic was created.
     pub replication_factor: i16,
-    /// Settings that the topic sets, by Kafka's names.
+    /// Settings overridden for this topic, keyed by their Kafka names.
     pub configs: BTreeMap<String, String>,
     /// The partitions. The index is the partition id.
     pub partitions: Vec<Partition>,
@@ -37,7 +37,7 @@ pub struct Partition {
     pub leader: Option<BrokerId>,
     /// Increases when the leader changes, and when the leader's process has restarted.
     pub leader_epoch: LeaderEpoch,
-    /// Increases with each change of the partition.
+    /// Increases with each change to the partition.
     pub partition_epoch: PartitionEpoch,
     /// All replicas, with the preferred leader first. Not empty, without duplicates. During a
     /// reassignment, the new replicas come last.
@@ -51,8 +51,8 @@ pub struct Partition {
     pub isr: Vec<BrokerId>,
     /// Eligible replicas: they left the ISR when it had at most [`min_isr`](Self::min_isr) members
     /// (KIP-966). The high watermark has not advanced since then, so they also have every committed
-    /// record. They may lead if no replica in the ISR can. In the order of `replicas`. Empty while
-    /// the ISR is large enough.
+    /// record. They may lead if no replica in the ISR can. The list is in the order of `replicas`,
+    /// and is empty while the ISR is large enough.
     ///
     /// Leaders must respect this: while the ISR that the controllers have committed is smaller than
     /// `min_isr`, the high watermark must not advance, even if a larger ISR has been proposed.
@@ -70,7 +70,7 @@ pub struct Partition {
     pub restored_in: Option<LeaderEpoch>,
 }
 
-/// The records of a partition in object storage: all from `start` to `end`.
+/// A partition's records in object storage, covering the offsets from `start` to `end`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TierPointer {
@@ -78,11 +78,12 @@ pub struct TierPointer {
     pub manifest: Uuid,
     /// The leader epoch in which the manifest was written.
     pub manifest_epoch: LeaderEpoch,
-    /// The first offset that can be read. Earlier records are deleted, also on local disks.
+    /// The first offset that can be read. Earlier records are deleted, including from local disks.
     pub start: Offset,
     /// The offset after the last record.
     pub end: Offset,
-    /// The leader epoch of the last record. It shows whether a log contains the same records.
+    /// The leader epoch of the last record. It is used to check whether a local log contains the
+    /// same records.
     pub end_epoch: LeaderEpoch,
 }
 
@@ -127,7 +128,7 @@ impl Partition {
     }
 }
 
-/// The maximum number of in-sync replicas that `acks=all` requires by default.
+/// The default for `min.insync.replicas`. It is capped at the partition's replica count.
 const MIN_INSYNC_REPLICAS_DEFAULT: usize = 2;
 
 /// The value of `min.insync.replicas`, or `None` if the topic does not set it.
@@ -137,7 +138,7 @@ pub struct MinInsyncReplicas(pub Option<usize>);
 impl MinInsyncReplicas {
     /// Returns the number of in-sync replicas that `acks=all` requires in a partition with this
     /// number of replicas. A value that the topic sets can exceed the number of replicas. The
-    /// default cannot, so a topic with one replica works.
+    /// default is capped at that number, so that a topic with one replica accepts writes.
     pub fn needed(self, replicas: usize) -> usize {
         self.0.unwrap_or_else(|| MIN_INSYNC_REPLICAS_DEFAULT.min(replicas)).max(1)
     }
@@ -152,12 +153,12 @@ pub enum BrokerStatus {
     /// The broker has not sent a heartbeat within the session timeout, or its process has ended. It
     /// is fenced: it cannot lead partitions or join an ISR.
     Offline,
-    /// The broker is about to leave the cluster. It does not lead partitions any more and has left
-    /// all ISRs that have other members, but continues to follow until it stops.
+    /// The broker is about to leave the cluster. It no longer leads partitions and has left all
+    /// ISRs that have other members, but continues to follow until it stops.
     Draining,
 }
 
-/// Writes the status as in JSON.
+/// Writes the status as it appears in JSON.
 impl fmt::Display for BrokerStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -172,23 +173,24 @@ impl fmt::Display for BrokerStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Broker {
-    /// Id of the broker.
+    /// ID of the broker.
     pub broker_id: BrokerId,
     /// Epoch of the current registration.
     pub broker_epoch: BrokerEpoch,
-    /// Id of the process that made this registration.
+    /// ID of the process that made this registration.
     pub incarnation_id: IncarnationId,
-    /// Id of the data directory, if the broker reported it.
+    /// ID of the data directory, if the broker reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory_id: Option<DirectoryId>,
     /// Last known stamp of the data directory. Absent in the API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory_stamp: Option<DirectoryStamp>,
-    /// Epoch of the last registration with another disk, or with an older copy of the disk, than
-    /// before. Records that existed only on the previous disk are lost.
+    /// Epoch of the last registration in which the broker lost data, for example because it
+    /// returned with a different disk or an older copy of its disk. Records that existed only on
+    /// the previous disk are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_lost_at: Option<BrokerEpoch>,
-    /// Public key that verifies requests of this broker, if it registered with one.
+    /// Public key used to verify this broker's requests, if it registered with one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_key: Option<BrokerPublicKey>,
     /// Host name or address at which clients and controllers reach the broker.
@@ -201,7 +203,7 @@ pub struct Broker {
     /// feature level 4: the broker then has one listener at `host` and `kafka_port`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
-    /// Failure domain of the broker, for the placement of replicas.
+    /// Failure domain of the broker, used for replica placement.
     pub rack: Option<String>,
     /// Whether the broker has an object store for tiered topics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -225,7 +227,7 @@ impl Broker {
     }
 
     /// Returns the address for clients of the listener `name`, if the broker has this listener. A
-    /// registration without listeners has one address for all of them.
+    /// registration without listeners uses the same address for every listener name.
     pub fn listener_address(&self, name: &ListenerName) -> Option<Endpoint> {
         if self.listeners.is_empty() {
             return self.inter_broker_address();

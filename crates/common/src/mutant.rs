@@ -1,4 +1,5 @@
-//! [`Mutant`]: known bugs that a simulation adds to its cluster, to check that it finds them.
+//! [`Mutant`]: known bugs that a simulation injects into its cluster to check that they are
+//! detected.
 //!
 //! Only builds with debug assertions can have a mutant. In all others, [`Mutant::is_active`] is a
 //! constant, so the compiler removes the code of the bugs.
@@ -25,7 +26,7 @@ pub enum Mutant {
     TrustEarlierEpochs,
     /// A follower truncates its log to its high watermark when the leader changes.
     TruncateToHighWatermark,
-    /// A producer limits its unfinished batches per leader and not per partition.
+    /// A producer limits its in-flight batches per leader rather than per partition.
     LimitBatchesPerLeader,
     /// A request that is queued while its connection closes gets no result.
     ForgetQueuedRequests,

@@ -1,4 +1,4 @@
-//! The identity of a process in its certificate.
+//! A process's identity, as stated in its certificate.
 
 use std::{fmt, str::FromStr};
 
@@ -9,8 +9,8 @@ use crate::{BrokerId, ClusterId, NodeId};
 /// The scheme of a [`NodeName`].
 const SCHEME: &str = "dmq://";
 
-/// The name of a process in its cluster, such as `dmq://orders/broker/101`. It is a URI in the
-/// certificate of the process.
+/// The name of a process in its cluster, such as `dmq://orders/broker/101`. It appears as a URI in
+/// the process's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeName {
     /// The id of the cluster.
@@ -49,7 +49,7 @@ impl ClusterMember {
     }
 
     fn from_parts(role: &str, id: &str) -> Option<Self> {
-        // `parse` also accepts a sign.
+        // Check the digits explicitly, because `parse` would also accept a sign.
         if !id.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }

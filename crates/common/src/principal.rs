@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use crate::limits::PRINCIPAL_BYTES_MAX;
 
-/// The only type of principals, as in Kafka.
+/// The only principal type, as in Kafka.
 const USER: &str = "User:";
 
 /// The name that stands for all users in Kafka's access rules.
@@ -26,7 +26,7 @@ const EVERYONE: &str = "*";
 #[schema(value_type = String, example = "User:alice")]
 pub struct PrincipalName(Arc<str>);
 
-/// The reason why a string is not the name of a principal.
+/// The reason why a string is not a valid principal name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidPrincipalName {
     /// The text does not start with `User:`.
@@ -38,7 +38,7 @@ pub enum InvalidPrincipalName {
         /// The length of the text, in bytes.
         length: usize,
     },
-    /// The part after `User:` is not a name.
+    /// The part after `User:` is not a valid user name.
     #[error(
         "the user name must not be empty or `*`, or contain control characters or leading or trailing \
          white space"
@@ -107,14 +107,15 @@ impl fmt::Display for PrincipalName {
     }
 }
 
-/// An authenticated user. Decisions about permissions depend on it.
+/// An authenticated user, on which authorization decisions are based.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal(PrincipalName);
 
 impl Principal {
     /// Creates the principal of a client that has proven to be this user.
     ///
-    /// Only authenticators call this function. `cargo xtask tidy` has the list of their files.
+    /// Only authenticators call this function. `cargo xtask tidy` enforces this with a list of
+    /// allowed files.
     pub fn authenticated(name: PrincipalName) -> Self {
         Self(name)
     }

@@ -23,7 +23,8 @@ const BYTES: usize = 32;
 #[derive(Clone, PartialEq, Eq)]
 pub struct ProcessSecret([u8; BYTES]);
 
-/// The SHA-256 digest of a [`ProcessSecret`]. It is public. In JSON: 64 hexadecimal digits.
+/// The SHA-256 digest of a [`ProcessSecret`]. It is public, and is written in JSON as 64
+/// hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ToSchema)]
 #[schema(value_type = String, example = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08")]
 pub struct SecretDigest([u8; BYTES]);
@@ -51,15 +52,15 @@ impl ProcessSecret {
         Self(Sha256::new().chain_update(self.0).chain_update(id.to_be_bytes()).finalize().into())
     }
 
-    /// Returns the form that requests contain: 64 hexadecimal digits.
+    /// Returns the form sent in requests: 64 hexadecimal digits.
     pub fn to_hex(&self) -> String {
         hex::encode(&self.0)
     }
 }
 
 impl SecretDigest {
-    /// Whether this is the digest of `secret`. The duration of the comparison reveals nothing about
-    /// the secret, because it compares digests.
+    /// Whether this is the digest of `secret`. The comparison's timing reveals nothing about the
+    /// secret, because only digests are compared.
     pub fn matches(&self, secret: &ProcessSecret) -> bool {
         secret.digest() == *self
     }

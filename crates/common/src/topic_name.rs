@@ -89,15 +89,15 @@ impl TopicName {
         INTERNAL_TOPICS.contains(&self.as_str())
     }
 
-    /// Returns the name with `_` in place of each `.`. Two topics must not have the same key,
-    /// because their metrics would have the same name (`Topic.hasCollision` in Kafka).
+    /// Returns the name with `_` in place of each `.`. No two topics may share this key, because
+    /// their metrics would have the same name (`Topic.hasCollision` in Kafka).
     pub fn collision_key(&self) -> String {
         self.0.replace('.', "_")
     }
 }
 
-/// Allows lookups with a `&str` in maps by topic name. The derived order and hash are the same as
-/// for `str`.
+/// Allows lookups with a `&str` in maps keyed by topic name. The derived order and hash are the
+/// same as for `str`.
 impl Borrow<str> for TopicName {
     fn borrow(&self) -> &str {
         &self.0
