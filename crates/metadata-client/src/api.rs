@@ -1,4 +1,4 @@
-//! A function for each call of the metadata REST API.
+//! One function for each operation in the metadata REST API.
 //!
 //! [`MetadataClient::call`](crate::MetadataClient::call) sends the [`Call`] to a suitable node.
 //! [`Call::send`] sends it to a given node.
@@ -64,8 +64,8 @@ pub fn livez() -> Call<Livez> {
     Call::read(paths::LIVEZ)
 }
 
-/// Returns all readiness checks of a process. If it is not ready, it responds with 503, which is an
-/// error here.
+/// Returns a process's readiness checks. A process that is not ready responds with 503, which this
+/// call reports as an error.
 pub fn readyz() -> Call<Readiness> {
     Call::read(format!("{}?verbose=true", paths::READYZ))
 }
@@ -75,22 +75,22 @@ pub fn cluster() -> Call<ClusterImage> {
     Call::read(paths::CLUSTER)
 }
 
-/// Returns the changes after `since`, or everything if the log of changes does not reach that far
+/// Returns the changes after `since`, or the full image if the change log does not reach that far
 /// back.
 pub fn cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
     let query = ClusterQuery { since: Some(since), ..ClusterQuery::default() };
     Call::read(paths::CLUSTER).query(&query)
 }
 
-/// Returns the metadata of the whole cluster with every change that was acknowledged before the
-/// call. Requires a quorum.
+/// Returns the full cluster metadata, including every change acknowledged before the call. Requires
+/// a quorum.
 pub fn latest_cluster() -> Call<ClusterImage> {
     let query = ClusterQuery { consistency: Consistency::Linearizable, ..ClusterQuery::default() };
     Call::read(paths::CLUSTER).query(&query)
 }
 
-/// Returns the metadata of the whole cluster at the moment that `query` names. The query must not
-/// have `since`.
+/// Returns the full cluster metadata as of the version or time in `query`. The query must not set
+/// `since`.
 pub fn cluster_image(query: &ClusterQuery) -> Call<ClusterImage> {
     Call::read(paths::CLUSTER).query(query)
 }
@@ -145,33 +145,33 @@ pub fn raise_leader_epochs(request: &RaiseLeaderEpochsRequest) -> Call<()> {
     Call::write(Method::POST, paths::LEADER_EPOCHS).json(request)
 }
 
-/// Returns the complete metadata: one JSON record each for brokers, settings, users and topics.
+/// Returns the complete metadata: one JSON record per broker, group of settings, user and topic.
 pub fn snapshot() -> Call<Vec<Box<RawValue>>> {
     let query = ReadQuery { consistency: Consistency::Linearizable };
     Call::read(paths::SNAPSHOT).query(&query)
 }
 
-/// Returns the logs on the disk of a broker.
+/// Lists the logs on a broker's disk.
 pub fn stored_logs() -> Call<StoredLogList> {
     Call::read(paths::STORAGE_LOGS)
 }
 
-/// Returns a broker's copy of the metadata, as [`snapshot`] does.
+/// Returns a broker's copy of the metadata, in the same format as [`snapshot`].
 pub fn stored_snapshot() -> Call<Vec<Box<RawValue>>> {
     Call::read(paths::STORAGE_SNAPSHOT)
 }
 
-/// Delays the markers of transactions at a broker.
+/// Makes a broker delay its transaction markers.
 pub fn hold_markers(request: &HoldMarkersRequest) -> Call<HoldMarkersResponse> {
     Call::leader(Method::POST, paths::MARKER_HOLD).json(request)
 }
 
-/// Pauses the compaction of logs at a broker.
+/// Pauses log compaction on a broker.
 pub fn pause_compaction(request: &PauseCompactionRequest) -> Call<PauseCompactionResponse> {
     Call::leader(Method::POST, paths::COMPACTION_PAUSE).json(request)
 }
 
-/// Imports record batches. The broker that leads the partition accepts them.
+/// Imports record batches. Only the partition's leader accepts this call.
 pub fn import_records(
     topic: &str,
     partition: PartitionId,
@@ -198,8 +198,8 @@ pub fn broker(id: BrokerId) -> Call<BrokerInfo> {
     Call::read(paths::broker(id))
 }
 
-/// Registers a broker process. Can be retried without a key, because the same incarnation keeps its
-/// registration.
+/// Registers a broker process. Can be retried without an idempotency key, because the same
+/// incarnation keeps its registration.
 pub fn register_broker(request: &RegisterBrokerRequest) -> Call<RegisterBrokerResponse> {
     Call::leader(Method::POST, paths::BROKERS).json(request)
 }
@@ -209,12 +209,12 @@ pub fn remove_broker(id: BrokerId) -> Call<()> {
     Call::write(Method::DELETE, paths::broker(id))
 }
 
-/// Returns the settings that are stored for one broker, or for all brokers.
+/// Returns one broker's stored settings, or the cluster-wide settings if `id` is `None`.
 pub fn broker_configs(id: Option<BrokerId>) -> Call<BrokerConfigsInfo> {
     Call::read(paths::broker_configs(id))
 }
 
-/// Changes the settings that are stored for one broker, or for all brokers.
+/// Changes one broker's stored settings, or the cluster-wide settings if `id` is `None`.
 pub fn alter_broker_configs(
     id: Option<BrokerId>,
     request: &AlterBrokerConfigsRequest,
@@ -327,7 +327,7 @@ pub fn suspect(request: &SuspicionRequest) -> Call<SuspicionResponse> {
     Call::leader(Method::POST, paths::SUSPICIONS).json(request)
 }
 
-/// Elects leaders: preferred ones, or unclean ones for partitions without a leader.
+/// Runs preferred leader elections, or unclean elections for leaderless partitions.
 pub fn elect_leaders(request: &ElectLeadersRequest) -> Call<ElectLeadersResponse> {
     Call::write(Method::POST, paths::ELECTIONS).json(request)
 }
@@ -347,8 +347,8 @@ pub fn create_internal_topic(request: &CreateInternalTopicRequest) -> Call<Topic
     Call::write(Method::POST, paths::INTERNAL_TOPICS).json(request)
 }
 
-/// Returns the consumer groups with their number of members and their lag. Only brokers handle this
-/// and the other calls about groups.
+/// Returns the consumer groups with their member counts and lag. Only brokers handle this and the
+/// other group calls.
 pub fn groups_with_lag() -> Call<Vec<GroupListEntry>> {
     Call::read(paths::GROUPS).query(&GroupsQuery { lag: true })
 }
@@ -358,8 +358,8 @@ pub fn group(id: &str) -> Call<GroupInfo> {
     Call::read(paths::group(id))
 }
 
-/// Changes the offsets of a group without members, or returns the result without changing them
-/// (`dry_run`). Only a dry run can be retried, because brokers do not support idempotency keys.
+/// Resets the offsets of a group that has no members. With `dry_run`, only previews the result.
+/// Only a dry run can be retried, because brokers do not support idempotency keys.
 pub fn reset_group(id: &str, request: &ResetGroupRequest) -> Call<ResetGroupResponse> {
     let (method, path) = (Method::POST, paths::group_offsets(id));
     let call = if request.dry_run { Call::write(method, path) } else { Call::leader(method, path) };
@@ -377,7 +377,7 @@ pub fn dead_letters(group: &str, query: &DeadLettersQuery) -> Call<DeadLetters> 
     Call::read(paths::group_dead(group)).query(query)
 }
 
-/// Sends dead letters of a share group back. Can be repeated: each one is sent only once.
+/// Redrives a share group's dead letters. Safe to retry: each dead letter is redriven only once.
 pub fn redrive(group: &str, request: &RedriveRequest) -> Call<RedriveResponse> {
     Call::write(Method::POST, paths::group_redrive(group)).json(request)
 }
@@ -397,7 +397,7 @@ pub fn record_trace(topic: &str, partition: PartitionId, offset: Offset) -> Call
     Call::read(paths::record_trace(topic, partition, offset))
 }
 
-/// Appends entries to the audit log. Only the broker that leads it handles this call.
+/// Appends entries to the audit log. Only the audit topic's leader handles this call.
 pub fn append_audit(request: &AppendAuditRequest) -> Call<AppendAuditResponse> {
     Call::leader(Method::POST, paths::AUDIT).json(request)
 }
@@ -442,7 +442,7 @@ pub fn raft_log(query: &RaftLogQuery) -> Call<Vec<RaftLogEntry>> {
     Call::read(paths::RAFT_LOG).query(query)
 }
 
-/// Returns the last elections, as seen by the node that responds.
+/// Returns recent election events, as seen by the node that responds.
 pub fn raft_events(query: &RaftEventsQuery) -> Call<Vec<RaftEvent>> {
     Call::read(paths::RAFT_EVENTS).query(query)
 }

@@ -1,5 +1,5 @@
 //! [`Call`]: a single call of the metadata REST API, without retries. [`crate::MetadataClient`]
-//! adds them.
+//! adds retries.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub struct Call<T> {
     pub path: String,
     /// The body, as JSON.
     pub body: Option<Bytes>,
-    /// Makes retries safe: the cluster executes all calls with the same key once.
+    /// Makes retries safe: the cluster executes a call only once per key.
     pub idempotency_key: Option<Uuid>,
     /// Proves which broker sends the call. Only metadata nodes may receive it.
     pub broker_proof: Option<BrokerProof>,
@@ -44,14 +44,14 @@ pub struct Call<T> {
     pub on_behalf_of: Option<ForwardedUser>,
     /// The nodes that can handle the call.
     pub target: Target,
-    /// The timeout of an attempt. By default, the client determines it.
+    /// The timeout for each attempt. If `None`, the client's default applies.
     pub timeout: Option<Duration>,
-    /// Parses the body of the response. The parsers of [`api`](crate::api) are compiled in this
-    /// crate and not in each crate that uses them.
+    /// Parses the response body. The parsers of [`api`](crate::api) are compiled in this crate and
+    /// not in each crate that uses them.
     parse: fn(&[u8]) -> serde_json::Result<T>,
 }
 
-/// The location of the controller that another node reported.
+/// The controller's location, as reported by another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
     /// The id of the node, if the response contains it.
@@ -77,7 +77,7 @@ pub enum CallError {
         /// The controller that the node knows, if any.
         leader: Option<LeaderHint>,
     },
-    /// A write may have taken effect, and could not be retried safely or in time.
+    /// A write may have taken effect, but could not be retried safely or before the deadline.
     #[error("outcome unknown: {detail}")]
     OutcomeUnknown {
         /// The last error.
@@ -200,7 +200,7 @@ impl<T> Call<T> {
 
     /// Parses the response to this call.
     pub(crate) fn parse(&self, response: &CallResponse) -> Result<T, CallError> {
-        // A 204 has no body. `null` is the JSON of `()`.
+        // A 204 response has no body, so substitute `null`, the JSON form of `()`.
         let body: &[u8] = if response.body.is_empty() { b"null" } else { &response.body };
         (self.parse)(body).map_err(|error| invalid(&response.url, response.status, &error))
     }
@@ -305,8 +305,8 @@ impl CallError {
     }
 }
 
-/// Returns the base URL of an absolute URL, as in the metadata: with `http://`, even if connections
-/// are encrypted.
+/// Extracts the base URL from an absolute URL. As in the metadata, the scheme is always `http://`,
+/// even if connections are encrypted.
 pub fn origin(url: &str) -> Option<String> {
     let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
     let authority = rest.split(['/', '?', '#']).next().filter(|authority| !authority.is_empty())?;

@@ -1,4 +1,4 @@
-//! Opens the connections of the HTTP clients through the crate `transport`.
+//! Opens HTTP client connections through the `transport` crate.
 
 use std::{
     error::Error,
@@ -22,14 +22,14 @@ use transport::{Stream, Tls};
 const KEEPALIVE_PROBES: u32 = 3;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The HTTP client of all types in this crate. It uses a single body type, so that hyper is
+/// The HTTP client shared by all types in this crate. It uses a single body type, so that hyper is
 /// compiled only once.
 pub(crate) type ConnectionPool = Client<Connector, RequestBody>;
 
-/// Any body.
+/// A type-erased request body.
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 
-/// Creates a body that is in memory.
+/// Creates an in-memory body.
 pub(crate) fn in_memory(body: Bytes) -> RequestBody {
     Full::new(body).map_err(|never| match never {}).boxed_unsync()
 }
@@ -40,7 +40,7 @@ pub(crate) struct Connector {
     pub(crate) timeout: Duration,
     /// The idle time after which the operating system starts to send TCP keepalive probes.
     pub(crate) keepalive_idle: Option<Duration>,
-    /// Certificates that replace those of this process.
+    /// Certificates to use instead of this process's own.
     pub(crate) tls: Option<Arc<Tls>>,
 }
 

@@ -8,7 +8,8 @@
 //! - All nodes have responded.
 //! - 50 ms have passed since the first response. Unreachable nodes therefore cause no delay.
 //!
-//! A wrong result is harmless: that node responds with 503 and the current controller.
+//! A wrong result is harmless: the wrongly chosen node responds with 503 and names the current
+//! controller.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use thiserror::Error;
 
 use crate::{api, call::CallError, http::HttpClient};
 
-/// The timeout for the response from a node.
+/// How long to wait for a node's response.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long to wait for better responses after the first one has arrived.
@@ -40,7 +41,7 @@ pub struct Controller {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("no controller found: {}", .failures.join("; "))]
 pub struct DiscoveryError {
-    /// The error of each node.
+    /// The error from each node.
     pub failures: Vec<String>,
     /// The response of a node that refused the login.
     pub refused_login: Option<Box<Problem>>,
@@ -112,7 +113,7 @@ impl ControllerDiscovery {
         best.ok_or(DiscoveryError { failures, refused_login })
     }
 
-    /// Asks one node. Returns the node with the error if it does not report a controller.
+    /// Asks one node. If it does not report a controller, returns its URL along with the error.
     async fn ask<'a>(&self, node: &'a str) -> Result<Controller, (&'a str, CallError)> {
         let response = api::controller().timeout(NODE_TIMEOUT).send(&self.http, node).await;
         response.map(Controller::from).map_err(|error| (node, error))

@@ -52,7 +52,8 @@ pub struct ForwardClient {
 }
 
 impl ForwardClient {
-    /// Creates a client. `tls` replaces the certificates of this process, which identify a user.
+    /// Creates a client. If `tls` is set, it is used instead of this process's certificates, which
+    /// identify a user.
     pub fn new(connect_timeout: Duration, tls: Option<Arc<Tls>>) -> Self {
         let connector = Connector { timeout: connect_timeout, keepalive_idle: None, tls };
         let inner = Client::builder(TokioExecutor::new())
@@ -68,7 +69,7 @@ impl ForwardClient {
         Box::pin(self.exchange(request))
     }
 
-    /// Sends `request` once and reads the whole response, which may have at most `bytes_max` bytes.
+    /// Sends `request` once and reads the whole response, which must not exceed `bytes_max` bytes.
     pub fn read(
         &self,
         request: ForwardRequest,

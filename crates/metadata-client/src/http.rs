@@ -37,7 +37,7 @@ pub struct HttpOptions {
     pub request_timeout: Duration,
     /// Maximum size of a response body, in bytes. Larger responses are errors.
     pub body_bytes_max: usize,
-    /// Id of the cluster, sent with every request. Servers of other clusters reject the request.
+    /// ID of the cluster, sent with every request. Servers of other clusters reject the request.
     /// `None` for clients that work with any cluster.
     pub cluster_id: Option<ClusterId>,
     /// Value of the `user-agent` header.
@@ -57,9 +57,8 @@ impl Default for HttpOptions {
     }
 }
 
-/// The time that an unused connection stays open. It is shorter than the idle timeout of the
-/// servers, so the client closes first and never sends a request on a connection that is being
-/// closed.
+/// How long an idle connection stays open. This is shorter than the servers' idle timeout, so the
+/// client closes first and never sends a request on a connection that is being closed.
 pub(crate) const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A request for [`HttpClient::send`].
@@ -71,7 +70,7 @@ pub struct HttpRequest {
     pub url: String,
     /// Additional headers.
     pub headers: Vec<(HeaderName, HeaderValue)>,
-    /// The body. Its type is `application/json`.
+    /// The body. Its content type is `application/json`.
     pub body: Option<Bytes>,
     /// Overrides [`HttpOptions::request_timeout`].
     pub timeout: Option<Duration>,
@@ -245,7 +244,8 @@ impl HttpClient {
     /// Sends `request` once and reads the whole response, regardless of its status. Does not follow
     /// redirects.
     ///
-    /// The future is boxed, so that its code is compiled here and not in each crate that awaits it.
+    /// The future is boxed, so that its code is compiled here rather than in each crate that awaits
+    /// it.
     pub fn send(&self, request: HttpRequest) -> BoxFuture<'_, Result<HttpResponse, HttpError>> {
         Box::pin(self.send_and_read(request))
     }
@@ -393,7 +393,7 @@ pub(crate) fn parse_url(url: &str) -> Result<Uri, HttpError> {
     Ok(uri)
 }
 
-/// Converts an error of hyper.
+/// Converts a hyper error.
 pub(crate) fn classify(error: &legacy::Error, url: &str) -> HttpError {
     let (url, detail) = (url.to_owned(), root_cause(error));
     if error.is_connect() {

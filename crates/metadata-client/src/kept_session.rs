@@ -1,4 +1,4 @@
-//! [`KeptSession`]: a session that this process renews.
+//! [`KeptSession`]: a session that this process keeps alive.
 
 use std::time::Duration;
 
@@ -37,18 +37,18 @@ impl<'a> KeptSession<'a> {
     }
 
     /// Renews the session until a renewal fails. Returns the time until which the session is
-    /// guaranteed to exist. At least a quarter of its time to live then remains for stopping the
-    /// work that depends on it.
+    /// guaranteed to exist. Unless the cluster has already ended the session, at least a quarter of
+    /// its time to live then remains for stopping the work that depends on it.
     pub async fn keep(&mut self) -> Instant {
         loop {
             let deadline = self.valid_until - self.ttl / 4;
-            // The time counts from the last renewal, which can be long before this call.
+            // Measure from the last renewal, which may have been long before this call.
             sleep_until(self.valid_until - self.ttl * 2 / 3).await;
             let sent = Instant::now();
             let renewal = api::kv::renew_session(self.id);
             match timeout_at(deadline, self.client.call(&renewal)).await {
                 Ok(Ok(_)) => self.valid_until = sent + self.ttl,
-                // The cluster has ended it.
+                // The cluster has ended the session.
                 Ok(Err(CallError::Problem(problem))) if problem.code == ErrorCode::UnknownSession => {
                     return sent;
                 }
@@ -62,7 +62,7 @@ impl<'a> KeptSession<'a> {
 
     /// Ends the session and deletes its keys. Otherwise, they are deleted when the session expires.
     pub async fn end(self) {
-        // The cluster may already have ended it, or may not respond.
+        // Ignore errors: the session may already have ended, or the cluster may be unreachable.
         let _ = self.client.call(&api::kv::end_session(self.id)).await;
     }
 }

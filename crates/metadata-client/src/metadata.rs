@@ -40,8 +40,8 @@ const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from
 /// The minimum timeout of an attempt, even if the retry period has expired.
 const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(10);
 
-/// The number of consecutive attempts without a pause, for example after hints to another
-/// controller.
+/// The maximum number of consecutive retries without a pause, for example after redirects to
+/// another controller.
 const IMMEDIATE_RETRIES_MAX: u32 = 3;
 
 /// The time without a response after which the client asks the other nodes for the controller.
@@ -68,7 +68,7 @@ struct NodeHints {
     reader: AtomicUsize,
 }
 
-/// The reaction to a failed attempt.
+/// The action to take after a failed attempt.
 enum NextStep {
     /// Return the error.
     Fail,
@@ -86,7 +86,7 @@ impl MetadataClient {
         options: MetadataClientOptions,
     ) -> Self {
         let discovery = ControllerDiscovery::new(http.clone(), nodes);
-        // Start at a random node, because clients have the same list.
+        // Start at a random node to spread the load, because all clients have the same list.
         let hints = NodeHints { leader: Mutex::default(), reader: AtomicUsize::new(fastrand::usize(..)) };
         Self { http, discovery, options, hints: Arc::new(hints) }
     }
@@ -96,7 +96,7 @@ impl MetadataClient {
         &self.http
     }
 
-    /// Returns the discovery that finds the controller.
+    /// Returns the client used for controller discovery.
     pub fn discovery(&self) -> &ControllerDiscovery {
         &self.discovery
     }
@@ -249,7 +249,7 @@ impl MetadataClient {
         }
         let controller =
             self.discovery.find().await.map_err(|mut error| match error.refused_login.take() {
-                // Another attempt would fail, too.
+                // The login was refused, so retrying would fail as well.
                 Some(problem) => CallError::Problem(problem),
                 None => CallError::NoLeader(error),
             })?;
@@ -262,7 +262,7 @@ impl MetadataClient {
     }
 }
 
-/// Whether the call may have taken effect although it failed.
+/// Whether the call may have taken effect even though it returned an error.
 fn is_outcome_unknown(call: &UntypedCall, error: &CallError) -> bool {
     if call.method == http::Method::GET {
         return false;

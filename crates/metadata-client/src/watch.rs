@@ -41,7 +41,7 @@ pub const LEAVING_LINE: &str = "leaving";
 /// The maximum length of a line.
 const LINE_BYTES_MAX: usize = 256;
 
-/// The pauses between attempts if a peer accepts connections and closes them.
+/// The back-off between attempts when a peer accepts connections and then closes them.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(5), Duration::from_secs(1));
 
 /// If a watch lasted at least this long, the next one starts without a pause.
@@ -50,7 +50,7 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 /// The timeouts of a [`PeerWatch`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerWatchOptions {
-    /// Time that a peer has to accept a watch before it counts as silent.
+    /// How long a peer may take to accept a watch before it counts as silent.
     pub response_timeout: Duration,
     /// The idle time after which the kernel starts to check whether the host is reachable. It sends
     /// three probes at one-second intervals.
@@ -99,7 +99,7 @@ pub enum PeerLost {
     Unwatchable {
         /// The URL of the peer.
         url: String,
-        /// The response.
+        /// A description of the response.
         detail: String,
     },
 }
@@ -140,7 +140,7 @@ impl From<HttpError> for OpenError {
     }
 }
 
-/// The way in which a watch ended.
+/// How a watch stream ended.
 enum StreamEnd {
     Left,
     Broken,
@@ -163,7 +163,8 @@ impl PeerWatch {
     /// If `incarnation` is given, any other process counts as a restart. Otherwise, the first
     /// process that responds is watched.
     ///
-    /// The future is boxed, so that its code is compiled here and not in each crate that awaits it.
+    /// The future is boxed, so that its code is compiled here rather than in each crate that awaits
+    /// it.
     pub fn lost<'a>(
         &'a self,
         base_url: &'a str,

@@ -1,5 +1,5 @@
-//! The calls of the key-value store. All metadata nodes and all brokers handle them. Writes have a
-//! new idempotency key, so they can be retried anywhere.
+//! Key-value store calls. All metadata nodes and brokers handle them. Each write gets a new
+//! idempotency key, so it can be retried on any node.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use http_api::{
 
 use crate::call::Call;
 
-/// The timeout for a snapshot, which can have more than 100 MB.
+/// The timeout for a snapshot, which can exceed 100 MB.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a key.
@@ -35,7 +35,7 @@ pub fn add(key: &str, number: i64) -> Call<WriteResult> {
     Call::write(Method::POST, paths::kv_key(key)).json(&AddRequest { add: number })
 }
 
-/// Deletes a key, if it has this revision.
+/// Deletes a key. If `if_revision` is set, the key must have that revision.
 pub fn delete(key: &str, if_revision: Option<Revision>) -> Call<DeleteResult> {
     Call::write(Method::DELETE, paths::kv_key(key)).query(&DeleteKeyQuery { if_revision })
 }
@@ -45,7 +45,7 @@ pub fn list(query: &KeysQuery) -> Call<KeyList> {
     Call::read(paths::KV_KEYS).query(query)
 }
 
-/// Performs several operations, or none of them.
+/// Performs several operations atomically.
 pub fn batch(request: &BatchRequest) -> Call<BatchResult> {
     Call::write(Method::POST, paths::KV_BATCH).json(request)
 }
@@ -75,12 +75,12 @@ pub fn status() -> Call<KvStatus> {
     Call::read(paths::KV_STATUS)
 }
 
-/// Returns all keys at one revision. Only metadata nodes handle it.
+/// Returns all keys at one revision. Only metadata nodes handle this call.
 pub fn snapshot() -> Call<KeyList> {
     Call::read(paths::KEY_SNAPSHOT).timeout(SNAPSHOT_TIMEOUT)
 }
 
-/// Gives all later changes a higher revision than this one. Only metadata nodes handle it.
+/// Gives all later changes a higher revision than this one. Only metadata nodes handle this call.
 pub fn raise_revision(revision: Revision) -> Call<KeyRevision> {
     Call::write(Method::POST, paths::KEY_REVISION).json(&KeyRevision { revision })
 }

@@ -33,12 +33,12 @@ pub fn delete(queue: &str) -> Call<()> {
     Call::write(Method::DELETE, paths::queue(queue))
 }
 
-/// Enqueues jobs. Their ids must be set, or a repeated call enqueues them again.
+/// Enqueues jobs. Set their ids; otherwise, a retry enqueues them again.
 pub fn enqueue(queue: &str, query: &EnqueueQuery, request: &EnqueueRequest) -> Call<Vec<JobOutcome>> {
     Call::write(Method::POST, paths::jobs(queue)).query(query).json(request)
 }
 
-/// Enqueues a job with any body.
+/// Enqueues a job with an arbitrary body.
 pub fn put_job(queue: &str, id: &str, query: &PutJobQuery, body: Bytes) -> Call<JobStatus> {
     let mut call = Call::write(Method::PUT, paths::job(queue, id)).query(query);
     call.body = Some(body);
@@ -65,7 +65,7 @@ pub fn cancel(queue: &str, id: &str) -> Call<()> {
     Call::write(Method::DELETE, paths::job(queue, id))
 }
 
-/// Takes jobs. The request must name its lease, or a repeated call takes other jobs.
+/// Takes jobs. The request must name its lease; otherwise, a retry takes different jobs.
 pub fn take(queue: &str, request: &TakeRequest) -> Call<TakeResponse> {
     Call::write(Method::POST, paths::take_jobs(queue)).json(request)
 }
