@@ -182,14 +182,14 @@ struct BrokerArgs {
     log: LogOptions,
 }
 
-/// The options of a broker that runs in this process: present if `--id` is. The derived parser of
-/// `Option<Options>` would also create them for the global `--services`.
+/// The options of a broker that runs in this process; `Some` only if `--id` is given. The derived
+/// parser for `Option<Options>` would also return `Some` if only the global `--services` is given.
 #[derive(Debug)]
 struct BrokerProcess(Option<broker::Options>);
 
 impl Args for BrokerProcess {
     fn augment_args(command: clap::Command) -> clap::Command {
-        // Subcommands inherit `--services` from here, because it hides the global one.
+        // Subcommands must inherit this `--services`, because it shadows the global option.
         let command = broker::Options::augment_args(command).mut_arg("services", |file| file.global(true));
         command.mut_arg("id", |id| id.required(false))
     }

@@ -66,14 +66,13 @@ pub(crate) struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
-    /// Base URLs of the metadata nodes. Encrypts the connections of this process if the cluster
-    /// supports it.
+    /// Base URLs of the metadata nodes. Enables TLS for this process if the cluster supports it.
     ///
     /// # Errors
     /// Returns an error if a URL, the services file or the context is invalid.
     pub(crate) fn nodes(&self) -> Result<Vec<String>, Failure> {
         encrypt_connections(self)?;
-        // A named context has priority, because DMQ_METADATA may be set for another cluster.
+        // A named context takes precedence, because DMQ_METADATA may be set for another cluster.
         if self.context.is_none() && !self.metadata.is_empty() {
             return self.metadata.iter().map(|url| base_url(url)).collect();
         }

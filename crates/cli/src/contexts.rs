@@ -36,7 +36,7 @@ pub(crate) struct Contexts {
 }
 
 impl Contexts {
-    /// Reads the contexts. There are none if the file does not exist.
+    /// Reads the contexts. Returns an empty set if the file does not exist.
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or is invalid.
@@ -53,7 +53,7 @@ impl Contexts {
             .map_err(|error| Failure::usage(format!("{}: invalid contexts: {error}", path.display())))
     }
 
-    /// Replaces the file.
+    /// Saves the contexts, replacing the file.
     ///
     /// # Errors
     /// Returns an error if the file cannot be written.
@@ -64,7 +64,8 @@ impl Contexts {
         self.write(&path).map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
     }
 
-    /// Writes a temporary file and renames it, so that other commands never read a part of it.
+    /// Writes a temporary file and renames it, so that other commands never see a partially written
+    /// file.
     fn write(&self, path: &Path) -> io::Result<()> {
         let directory = path.parent().unwrap_or_else(|| Path::new("."));
         fs::create_dir_all(directory)?;

@@ -1,5 +1,5 @@
-//! Explains refused logins and missing permissions of requests in Kafka's protocol. REST responses
-//! already contain these explanations.
+//! Explains refused logins and missing permissions for Kafka protocol requests. REST responses
+//! already include these explanations.
 
 use access::ResourceType;
 use explain::text::shell_word;
@@ -18,7 +18,8 @@ pub(crate) fn denied_resource(code: ErrorCode) -> Option<ResourceType> {
     }
 }
 
-/// Returns the reason for which a broker has refused the login. Others may be unreachable.
+/// Returns the reason why a broker refused the login, even if other brokers were merely
+/// unreachable.
 pub(crate) fn refused_login(error: &ClusterError) -> Option<String> {
     let errors = match error {
         ClusterError::NoBroker { errors } => errors.as_slice(),
@@ -40,7 +41,7 @@ pub(crate) fn missing_permission(action: &str, command: impl FnOnce(&str) -> Str
 fn describe(user: Option<&str>, action: &str, command: impl FnOnce(&str) -> String) -> String {
     match user {
         Some(user) => format!("`{user}` may not {action}: `dmq {}`", command(&shell_word(user))),
-        // The user is that of the certificate, or anonymous.
+        // Without a login, the user is either the certificate's subject or anonymous.
         None => format!("you may not {action}; log in with --user, or use `dmq {}`", command("USER")),
     }
 }

@@ -1,4 +1,4 @@
-//! Exit codes, and the error that contains one.
+//! Exit codes, and the error type that carries them.
 //!
 //! | code | meaning |
 //! |---|---|
@@ -59,17 +59,17 @@ impl Failure {
         Self { exit, message: message.into(), denied: None }
     }
 
-    /// The command failed.
+    /// Creates an error for a command that failed.
     pub(crate) fn failed(message: impl fmt::Display) -> Self {
         Self::new(Exit::Failed, message.to_string())
     }
 
-    /// The user lacks a permission on a resource of this type.
+    /// Creates an error for a missing permission on a resource of this type.
     pub(crate) fn denied(resource_type: ResourceType, message: String) -> Self {
         Self { exit: Exit::Failed, message, denied: Some(resource_type) }
     }
 
-    /// The arguments are invalid.
+    /// Creates an error for invalid arguments.
     pub(crate) fn usage(message: impl fmt::Display) -> Self {
         Self::new(Exit::Usage, message.to_string())
     }
@@ -100,7 +100,7 @@ pub(crate) fn tls_advice() -> Option<&'static str> {
     transport::installed().is_none().then_some(TLS_REQUIRED)
 }
 
-/// Whether a node refused the request before it read it. Ports that accept only TLS respond to
+/// Whether a node refused the request without reading it. Ports that accept only TLS respond to
 /// unencrypted requests with status 400 and plain text.
 fn is_refused_as_plain(error: &CallError) -> bool {
     match error {

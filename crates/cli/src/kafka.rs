@@ -1,4 +1,4 @@
-//! Options of commands that use Kafka's protocol, and the exit codes of its errors.
+//! Options for commands that use the Kafka protocol, and the mapping of Kafka errors to exit codes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,7 +26,7 @@ const DEFAULT_BROKERS: [u16; 3] = [19092, 19093, 19094];
 /// How long to wait for a missing topic, which may have just been created.
 const TOPIC_WAIT: Duration = Duration::from_secs(2);
 
-/// The cluster that a command connects to. It can be any that speaks Kafka's protocol.
+/// The cluster that a command connects to. It can be any Kafka-compatible cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct BootstrapArgs {
     /// Bootstrap brokers [default: those in services.json, else localhost:19092, 19093, 19094]
@@ -35,8 +35,7 @@ pub(crate) struct BootstrapArgs {
 }
 
 impl BootstrapArgs {
-    /// The brokers to connect to first. Encrypts the connections of this process if the cluster
-    /// supports it.
+    /// The brokers to connect to first. Enables TLS for this process if the cluster supports it.
     ///
     /// # Errors
     /// Returns an error if an address, the services file or the context is invalid.
@@ -44,12 +43,12 @@ impl BootstrapArgs {
         encrypt_connections(connection)?;
         let parse =
             |list: &str| Address::list(list).map_err(|error| Failure::usage(format!("--bootstrap: {error}")));
-        // A named context has priority, because DMQ_BOOTSTRAP may be set for another cluster.
+        // A named context takes precedence, because DMQ_BOOTSTRAP may be set for another cluster.
         if let (Some(list), None) = (&self.bootstrap, &connection.context) {
             return parse(list);
         }
         let cluster = connection.cluster()?;
-        // A named context also has priority over --metadata.
+        // A named context also takes precedence over --metadata.
         if connection.context.is_none() && !may_include(&cluster, &connection.metadata) {
             return Err(Failure::usage(
                 "--metadata or DMQ_METADATA points to a different cluster than the configured brokers; \
@@ -68,7 +67,7 @@ impl BootstrapArgs {
         }
     }
 
-    /// Options of a client with the timeout of `--timeout`.
+    /// Client options that use the `--timeout` value.
     pub(crate) fn cluster_options(connection: &ConnectionArgs) -> ClusterOptions {
         let timeout = connection.retry_time();
         ClusterOptions {
@@ -81,7 +80,7 @@ impl BootstrapArgs {
         }
     }
 
-    /// Creates a client of the cluster.
+    /// Creates a client for the cluster.
     ///
     /// # Errors
     /// See [`BootstrapArgs::addresses`].
@@ -90,7 +89,7 @@ impl BootstrapArgs {
     }
 }
 
-/// Whether the brokers of the configured cluster can belong to these metadata nodes.
+/// Whether these metadata nodes may belong to the configured cluster.
 fn may_include(cluster: &ConfiguredCluster, nodes: &[String]) -> bool {
     let address = |url: &String| {
         let address = url.split_once("://").map_or(url.as_str(), |(_, address)| address);
@@ -109,8 +108,8 @@ fn may_include(cluster: &ConfiguredCluster, nodes: &[String]) -> bool {
     }
 }
 
-/// Finds a topic. Gives up on a missing topic earlier than on a broker that does not respond,
-/// because the name is probably wrong.
+/// Finds a topic. Gives up sooner on a missing topic than on an unresponsive broker, because the
+/// name is probably wrong.
 pub(crate) async fn find_topic(cluster: &Cluster, name: &str) -> Result<Arc<TopicMetadata>, Failure> {
     let deadline = Instant::now() + TOPIC_WAIT;
     let mut failures = 0;
@@ -125,7 +124,7 @@ pub(crate) async fn find_topic(cluster: &Cluster, name: &str) -> Result<Arc<Topi
     }
 }
 
-/// When a record counts as written. The comments are part of the help.
+/// When a record counts as written. The variant comments appear in the help text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum AcksArg {
     /// Wait until all in-sync replicas have stored the record
@@ -183,8 +182,8 @@ fn has_disconnected(error: &RequestError) -> bool {
     ["closed the connection", "reset by peer"].iter().any(|text| reason.contains(text))
 }
 
-/// Describes a missing permission, as far as the error names the resource. Commands that know more
-/// replace the message with [`Failure::explain_denial`].
+/// Describes a missing permission, in as much detail as the error allows. Commands with more
+/// context replace the message with [`Failure::explain_denial`].
 fn explain_denied_request(error: &ClusterError) -> Option<Failure> {
     let (ClusterError::Topic { code, .. } | ClusterError::Refused { code, .. }) = error else {
         return None;

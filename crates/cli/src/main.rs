@@ -1,4 +1,4 @@
-//! `dmq`: the single program of DistributedMQ. Results go to standard output, messages to standard
+//! `dmq`: the single DistributedMQ executable. Results go to standard output, messages to standard
 //! error. Exit codes are in [`exit`].
 
 mod args;

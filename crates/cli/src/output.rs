@@ -55,7 +55,8 @@ impl Format {
         self.write_as(data, data, out)
     }
 
-    /// Does not depend on the type of the result, so the code of both serializers is compiled once.
+    /// This function is not generic over the result type, so both serializers are compiled only
+    /// once.
     fn write_as(
         self,
         text: &dyn Render,
@@ -78,12 +79,13 @@ impl Format {
     }
 }
 
-/// Serializes raw JSON as its value, because YAML cannot contain it.
+/// Serializes data via `serde_json::Value`, because YAML cannot embed raw JSON.
 pub(crate) fn as_value<T: Serialize, S: Serializer>(data: &T, serializer: S) -> Result<S::Ok, S::Error> {
     serde_json::to_value(data).map_err(S::Error::custom)?.serialize(serializer)
 }
 
-/// Converts the result of writing to standard output. Its reader may exit early.
+/// Converts the result of writing to standard output. A closed pipe is ignored, because the reader
+/// may exit early.
 pub(crate) fn ignore_closed_pipe(written: io::Result<()>) -> Result<(), Failure> {
     match written {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::failed(error)),
@@ -95,7 +97,7 @@ pub(crate) fn ignore_closed_pipe(written: io::Result<()>) -> Result<(), Failure>
 macro_rules! say {
     ($($arg:tt)*) => {{
         use std::io::Write as _;
-        // A closed standard error does not stop a command.
+        // A closed standard error stream must not stop a command.
         let _ = writeln!(std::io::stderr(), $($arg)*);
     }};
 }

@@ -1,4 +1,4 @@
-//! Finds the certificates and the login with which a command connects to a cluster.
+//! Finds the certificates and the login that a command uses to connect to a cluster.
 
 use std::{
     path::{Path, PathBuf},
@@ -20,13 +20,13 @@ use crate::{
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClientSecurity {
-    /// Directory with the certificate of the CA. Without it, connections are not encrypted.
+    /// Directory containing the CA certificate. Without it, connections are not encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) security_directory: Option<PathBuf>,
     /// User to log in as.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<String>,
-    /// File with the password or API token of the user.
+    /// File containing the user's password or API token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) password_file: Option<PathBuf>,
 }
@@ -52,10 +52,11 @@ impl ClientSecurity {
         })
     }
 
-    /// Replaces the options of a context with those of the command line.
+    /// Overrides the context's options with those given on the command line.
     fn with_options(self, connection: &ConnectionArgs) -> Self {
         let ConnectionArgs { security_directory, login_user, password_file, .. } = connection;
-        // The file contains the password of the context's user, not of another one.
+        // The context's password file belongs to the context's user, so ignore it if `--user` is
+        // given.
         let own_file = self.password_file.filter(|_| login_user.is_none());
         Self {
             security_directory: security_directory.clone().or(self.security_directory),
@@ -67,8 +68,8 @@ impl ClientSecurity {
 
 /// Encrypts the connections of this command if the cluster requires or supports it, and logs in.
 ///
-/// The certificate of the CA is in the directory of `--security-directory`, in the one that the
-/// context or the services file names, or in that of the cluster that `dmq up` has started here.
+/// The CA certificate is taken from `--security-directory`, from the directory named by the context
+/// or the services file, or from the cluster that `dmq up` started here.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or is invalid.
@@ -111,7 +112,7 @@ pub(crate) fn load_anonymous(mode: SecurityMode, directory: &Path) -> Result<Arc
 
 /// The security options of the context that contains the addresses of the cluster, if any.
 fn context_options(connection: &ConnectionArgs) -> Result<Option<ClientSecurity>, Failure> {
-    // The nodes of --metadata may not belong to the cluster of the current context.
+    // The nodes given by `--metadata` might not belong to the current context's cluster.
     if connection.context.is_none() && !connection.metadata.is_empty() {
         return Ok(None);
     }
@@ -121,7 +122,7 @@ fn context_options(connection: &ConnectionArgs) -> Result<Option<ClientSecurity>
     })
 }
 
-/// Finds the directory with the certificate of the CA. Returns `None` if connections are not
+/// Finds the directory containing the CA certificate. Returns `None` if connections are not
 /// encrypted.
 fn find_certificates(
     connection: &ConnectionArgs,
@@ -136,7 +137,7 @@ fn find_certificates(
     }
     let mut file = connection.services.as_deref();
     if file.is_none() && !connection.metadata.is_empty() {
-        // These nodes may not belong to the cluster that `dmq up` runs here.
+        // These nodes might not belong to the cluster that `dmq up` runs here.
         file = Some(Path::new(DEFAULT_FILE)).filter(|file| file.exists());
         if file.is_none() {
             return Ok(None);
@@ -149,7 +150,7 @@ fn find_certificates(
     Ok(certificates)
 }
 
-/// Reads the section `security` of the given services file, or of the default one.
+/// Reads the `security` section of the given services file, or of the default one.
 fn certificates_of(file: Option<&Path>) -> Result<Option<(SecurityMode, PathBuf)>, Failure> {
     let security = ServicesFile::find(file)?.map(|file| file.security()).filter(is_encrypted);
     Ok(security.map(|security| (security.mode, PathBuf::from(security.directory))))
@@ -160,7 +161,8 @@ fn certificates_of_local_cluster(directory: &Path) -> Result<Option<(SecurityMod
     if file.exists() { certificates_of(Some(&file)) } else { Ok(None) }
 }
 
-/// Refuses a password file without a user. The environment variable can be set for other commands.
+/// Refuses `--password-file` without a user. The environment variable is accepted, because it may
+/// be set for other commands.
 fn refuse_unused_password(file: Option<&PathBuf>, variable: Option<&PathBuf>) -> Result<(), Failure> {
     match file.filter(|_| file != variable) {
         Some(file) => {
@@ -173,8 +175,8 @@ fn refuse_unused_password(file: Option<&PathBuf>, variable: Option<&PathBuf>) ->
     }
 }
 
-/// Returns the password of `--user`. It cannot be an argument, because other users of the machine
-/// see these.
+/// Returns the password for `--user`. It cannot be passed as an argument, because other users of
+/// the machine can see command lines.
 fn password(file: Option<&Path>) -> Result<String, Failure> {
     let Some(file) = file else {
         let missing = "set DMQ_PASSWORD or --password-file to the password or API token of --user (in \
@@ -211,10 +213,10 @@ pub(crate) fn use_local_cluster(directory: &Path) -> Result<(), Failure> {
     certificates.map_or(Ok(()), |(mode, directory)| install(mode, &directory))
 }
 
-/// Encrypts the connections of this process as a client.
+/// Enables TLS for this process's client connections.
 ///
 /// # Errors
-/// Returns an error if the certificate of the CA cannot be read or is invalid.
+/// Returns an error if the CA certificate cannot be read or is invalid.
 pub(crate) fn install(mode: SecurityMode, directory: &Path) -> Result<(), Failure> {
     let tls = Tls::load(mode, directory, None).map_err(|error| missing_certificates(&error))?;
     transport::install(Arc::new(tls));

@@ -1,7 +1,7 @@
 //! Reads the addresses of the cluster from `services.json`.
 //!
-//! All other content is ignored. Commands therefore accept a file of a newer version, and one whose
-//! databases need environment variables that are not set here.
+//! All other content is ignored. Commands therefore accept files from newer versions, and files
+//! whose database URLs refer to environment variables that are not set here.
 
 use std::{
     fs,
@@ -37,7 +37,7 @@ pub(crate) struct ServicesFile {
 }
 
 impl ServicesFile {
-    /// Reads the given file, or that of [`find_default_file`].
+    /// Reads the given file, or the one that [`find_default_file`] returns.
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or is not valid JSON.
@@ -101,7 +101,7 @@ impl ServicesFile {
         self.json.get("clusterId").and_then(Value::as_str).map(str::to_owned)
     }
 
-    /// The section `security`, with its defaults.
+    /// The `security` section, with defaults applied.
     pub(crate) fn security(&self) -> SecurityConfig {
         let field = |name: &str| self.json.get("security")?.get(name)?.as_str();
         let default = SecurityConfig::default();

@@ -19,11 +19,11 @@ use self::{
 };
 use crate::{args::CommandLine, commands::produce::separator_in_format};
 
-/// The word for any name in [`COMMANDS`].
+/// The wildcard that matches any name in [`COMMANDS`].
 const NAME: &str = "NAME";
 
-/// Words in the suggested commands that stand for a name, and the options with which other tools
-/// pass it.
+/// Placeholders in the suggested commands, each with the options that other tools use to pass that
+/// name.
 const PLACEHOLDERS: [(&str, &[&str]); 9] = [
     ("TOPIC", &["--topic", "--entity-name", "--name"]),
     ("GROUP", &["--group", "--entity-name", "--name"]),
@@ -42,7 +42,7 @@ const SAME_OPTIONS: [(&str, &[&str]); 2] = [
     ("dmq consume ", &["--partition", "--offset", "--max-messages", "--group"]),
 ];
 
-/// Options of other tools for the new position of a group, and the prefix of the same position in
+/// Options that other tools use for a group's new position, each with the equivalent prefix for
 /// `dmq group reset --to`.
 const RESET_POSITIONS: [(&str, &str); 3] =
     [("--to", ""), ("--to-offset", "offset="), ("--shift-by", "shift=")];
@@ -68,14 +68,14 @@ const DETACH: &str = "to run the cluster in the background, use `dmq up --quiet 
 /// Options that a suggested command keeps if it accepts them.
 const KEPT_OPTIONS: [&str; 5] = ["--since", "--limit", "--watch", "--follow", "--dry-run"];
 
-/// Further tips for suggested commands that begin with a text.
+/// Additional tips, each shown if the suggested command starts with the given prefix.
 const MORE_TIPS: [(&str, &str); 3] = [
     ("dmq topic reassign ", "`dmq cluster rebalance` moves the replicas of all topics"),
     ("dmq produce ", "without --file, it reads standard input: `echo hello | dmq produce orders`"),
     ("dmq quota set ", "`dmq user add alice` creates a user with a password"),
 ];
 
-/// The tip for `--bootstrap-server` in commands that use the REST API of the controllers.
+/// The tip for `--bootstrap-server` in commands that use the controllers' REST API.
 const METADATA: &str =
     "to connect to another cluster, add `--metadata HOST:9091`, the address of a metadata node";
 
@@ -96,10 +96,11 @@ pub(crate) fn suggest_command(mut error: clap::Error, args: &[String]) -> clap::
         remove_value_tip(&mut error, &words);
         return error;
     }
-    // Words that only look similar, such as `log` for `lag`, and `--output` for `--group`.
+    // Drop the parser's suggestions, which only look similar: `log` for `lag`, or `--output` for
+    // `--group`.
     error.remove(ContextKind::SuggestedSubcommand);
     if error.remove(ContextKind::SuggestedArg).is_some() {
-        // The usage contains the similar option.
+        // The usage line also mentions the suggested option.
         error.remove(ContextKind::Usage);
     }
     let tips = tips.into_iter().map(Into::into).collect();
@@ -163,7 +164,7 @@ fn find_tips(words: &[&str]) -> Vec<String> {
     let mut tips: Vec<String> = more.map(|(_, tip)| (*tip).to_owned()).collect();
     let uses_kafka = ["dmq produce ", "dmq consume ", "dmq transaction "];
     let uses_kafka = uses_kafka.iter().any(|start| command.starts_with(start));
-    // `put` and `get` can also be those of `etcdctl`.
+    // `put` and `get` may also be `etcdctl` commands.
     let kv = format!("dmq kv {}", words.join(" "));
     if uses_kafka && is_valid(&kv) {
         tips.push(format!("`{kv}` uses the key-value store"));
@@ -195,7 +196,7 @@ fn find_command(words: &[&str]) -> Option<String> {
     Some(keep_options(completed.unwrap_or(command), &rest))
 }
 
-/// Adds the [`KEPT_OPTIONS`] of the user that the command accepts.
+/// Appends the [`KEPT_OPTIONS`] that the user passed, if the command accepts them.
 fn keep_options(mut command: String, args: &[&str]) -> String {
     for (index, option) in args.iter().enumerate() {
         let name = option.split_once('=').map_or(*option, |(name, _)| name);
@@ -228,7 +229,7 @@ fn append_args(command: &str, args: &[&str]) -> Option<String> {
     if is_valid(&completed) { Some(completed) } else { correct_offset(&words) }
 }
 
-/// Replaces the examples in a suggested command by the arguments of the user.
+/// Replaces the example values in a suggested command with the user's arguments.
 fn complete(command: &str, words: &[&str]) -> Option<String> {
     let value = |option: &&str| option_value(words, option);
     if let Some((_, options)) = SAME_OPTIONS.iter().find(|(start, _)| command.starts_with(start)) {
@@ -294,17 +295,17 @@ fn find_reset_position(words: &[&str]) -> Option<String> {
     })
 }
 
-/// Whether `dmq` accepts the command, and a shell does not interpret its characters.
+/// Whether `dmq` accepts the command, and it contains no shell metacharacters.
 fn is_valid(command: &str) -> bool {
     let is_plain = |char: char| char.is_ascii_alphanumeric() || " ._-:,=+/".contains(char);
     command.chars().all(is_plain) && CommandLine::try_parse_from(command.split(' ')).is_ok()
 }
 
-/// Returns the arguments without the options of `dmq` itself. The value of `--entity-type` follows
-/// the command, so that patterns can contain it: `kafka-configs.sh brokers --alter`.
+/// Returns the arguments without `dmq`'s global options. The value of `--entity-type` is placed
+/// after the command, so that patterns can match it: `kafka-configs.sh brokers --alter`.
 fn split_words(args: &[String]) -> Option<Vec<&str>> {
     let mut args = args;
-    // Each option of `dmq` itself has a value.
+    // Every global option takes a value.
     while let Some((option, rest)) = args.split_first().filter(|(option, _)| option.starts_with('-')) {
         args = if option.contains('=') { rest } else { rest.get(1..)? };
     }
@@ -318,7 +319,8 @@ fn split_words(args: &[String]) -> Option<Vec<&str>> {
     Some(words)
 }
 
-/// Returns the words without those that match the pattern, or `None` if it does not match.
+/// Removes the words that match the pattern and returns the rest, or `None` if the pattern does not
+/// match.
 fn remove_pattern<'a>(words: &[&'a str], pattern: &str) -> Option<Vec<&'a str>> {
     let mut rest = words.to_vec();
     for (index, word) in pattern.split(' ').enumerate() {
@@ -343,7 +345,7 @@ fn script_name(arg: &str) -> &str {
     name.strip_suffix(".sh").unwrap_or(name)
 }
 
-/// Returns the value of one of the `options`, or the first word of the `rest`.
+/// Returns the value of one of `options`, or else the first word of `rest`.
 fn find_name<'a>(words: &[&'a str], rest: &[&'a str], options: &[&str]) -> Option<&'a str> {
     let value = options.iter().find_map(|option| option_value(words, option));
     let first = rest.iter().find(|word| !OPTIONS_BEFORE_NAME.contains(word)).copied();

@@ -19,7 +19,7 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// Moves the cursor to the top and clears the screen.
 pub(crate) const CLEAR: &[u8] = b"\x1b[H\x1b[J";
 
-/// The flag of commands that print a list.
+/// The `--watch` flag, for commands that print a list.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct WatchArgs {
     /// Refresh every second until Ctrl-C

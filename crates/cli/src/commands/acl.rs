@@ -1,5 +1,5 @@
 //! `dmq allow`, `dmq deny` and `dmq acl`: the permissions of users. They are ordinary Kafka ACLs,
-//! so `kafka-acls.sh` shows and changes the same ones.
+//! so `kafka-acls.sh` can show and change them too.
 
 use std::{
     io::{self, Write},
@@ -48,7 +48,7 @@ pub(crate) struct RuleArgs {
     /// Name of the user, without `User:`; `*` means all users, and `Role:NAME` all users with that
     /// role
     user: String,
-    /// Activity
+    /// Activity to allow or deny
     activity: Activity,
     /// Topics; `orders-*` means all names with this prefix, and `*` all topics
     topics: Vec<String>,
@@ -92,9 +92,9 @@ pub(crate) enum AclCommand {
         /// Operation, such as `read` or `describe-configs`
         #[arg(value_parser = parse_operation)]
         operation: Operation,
-        /// Topic
+        /// Name of the topic
         topic: String,
-        /// Address of the client
+        /// Client IP address
         #[arg(long, default_value = "127.0.0.1")]
         host: IpAddr,
     },
@@ -196,7 +196,8 @@ impl RuleArgs {
         Ok(())
     }
 
-    /// Kafka's clients read as members of a group, unlike `dmq consume` without --group.
+    /// Suggests `--group` if it is missing: Kafka clients consume as group members, whereas
+    /// `dmq consume` does so only with `--group`.
     fn group_advice(&self, permission: Permission) -> Option<String> {
         let lacks_group = self.activity == Activity::Consume && self.group.is_none();
         (lacks_group && permission == Permission::Allow).then(|| {
@@ -332,11 +333,11 @@ fn operations_everywhere(activity: Activity) -> Vec<(ResourceType, &'static str,
     permissions
 }
 
-/// Warns about a name that is probably misspelled. Users with a certificate or an OIDC token can
-/// exist without an entry.
+/// Warns about a name that is probably misspelled. Users with a certificate or an OIDC token can be
+/// valid without appearing in the user list.
 async fn warn_about_unknown_user(client: &MetadataClient, user: &str) {
     let Ok(AclPrincipal::User(name)) = principal(user) else { return };
-    // The warning is not worth an error.
+    // The warning is optional, so a failed lookup does not fail the command.
     let Ok(users) = client.call(&api::users()).await else { return };
     if name != PrincipalName::anonymous() && users.iter().all(|known| known.name != name) {
         say!(
@@ -391,7 +392,7 @@ pub(super) fn describe(acl: &AclBinding) -> String {
     format!("{permission} {principal} {operation} on {resource_type} `{}` from {host}", pattern(acl))
 }
 
-/// Returns the name of the resource as in `dmq allow`.
+/// Returns the resource name in the syntax of `dmq allow`.
 fn pattern(acl: &AclBinding) -> String {
     let suffix = if acl.pattern_type == PatternType::Prefixed { "*" } else { "" };
     format!("{}{suffix}", acl.resource_name)

@@ -18,10 +18,10 @@ use crate::{
     output::Format,
 };
 
-/// Number of entries without `--count` and `--since`.
+/// Number of entries to show if neither `--count` nor `--since` is given.
 const COUNT_DEFAULT: u32 = 20;
 
-/// The number of further entries that are read, because the log is not sorted by time.
+/// Number of extra entries to read, because the log is not strictly ordered by time.
 const UNSORTED_MAX: i64 = 500;
 
 /// `dmq audit` does the same as `dmq audit tail`.
@@ -78,7 +78,7 @@ impl TailArgs {
         find_topic(&cluster, AUDIT_TOPIC).await.map_err(explain_missing_log)?;
         let end = offset(&cluster, OffsetSpec::Latest).await?.unwrap_or_default();
         let start = offset(&cluster, since.map_or(OffsetSpec::Earliest, OffsetSpec::Timestamp)).await?;
-        // Without a start, all entries are older than `--since`.
+        // A missing start offset means that all entries are older than `--since`.
         let start = start.unwrap_or(end);
         let count = count.or_else(|| since.is_none().then_some(COUNT_DEFAULT));
         let (from, omitted) = first_entry(start, end, count);
@@ -100,8 +100,8 @@ impl TailArgs {
     }
 }
 
-/// Returns where to start so that the log contains the latest `count` entries, and how many of the
-/// oldest ones to omit.
+/// Returns the offset from which to read in order to get the latest `count` entries, and how many
+/// of the oldest entries read to omit.
 fn first_entry(start: Offset, end: Offset, count: Option<u32>) -> (Offset, u64) {
     let Some(count) = count.map(i64::from) else { return (start, 0) };
     let from = start.max(Offset(end.0.saturating_sub(count.saturating_add(UNSORTED_MAX))));
@@ -117,7 +117,7 @@ async fn offset(cluster: &Cluster, spec: OffsetSpec) -> Result<Option<Offset>, F
     Ok(offsets.get(&partition()).copied().flatten())
 }
 
-/// Explains why the topic of the audit log does not exist, and suggests an alternative.
+/// Explains why the audit log topic does not exist, and suggests an alternative.
 fn explain_missing_log(failure: Failure) -> Failure {
     if !failure.message.contains("does not exist") {
         return failure;
@@ -127,7 +127,7 @@ fn explain_missing_log(failure: Failure) -> Failure {
     Failure { message: message.to_owned(), ..failure }
 }
 
-/// Adds the records before `end`, or all.
+/// Adds the records before `end` to the timeline, or all records if `end` is `None`.
 fn add_entries(
     timeline: &mut Timeline,
     fetched: &FetchedRecords,

@@ -46,7 +46,7 @@ pub(crate) enum BackupCommand {
         /// Back up only this topic; can be repeated
         #[arg(long = "topic", value_name = "NAME")]
         topics: Vec<String>,
-        /// Back up this cluster, which can be Apache Kafka; without users and ACLs
+        /// Back up the cluster with these brokers, which can be Apache Kafka; omits users and ACLs
         #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
         bootstrap: Vec<Address>,
         /// Copy all records again, for example after `verify` has found damage
@@ -66,7 +66,7 @@ pub(crate) enum BackupCommand {
     Verify {
         #[command(flatten)]
         storage: StorageArgs,
-        /// Backup id
+        /// Backup ID
         #[arg(default_value = "latest")]
         id: String,
         /// Check only the object sizes
@@ -103,7 +103,7 @@ pub(crate) struct StorageArgs {
 pub(crate) struct RestoreArgs {
     #[command(flatten)]
     storage: StorageArgs,
-    /// Backup id; `latest` is the newest backup of all topics
+    /// Backup ID; `latest` is the newest backup of all topics
     #[arg(default_value = "latest")]
     id: String,
     /// Restore only this topic; can be repeated [default: all topics, jobs, keys, settings, users,
@@ -158,7 +158,7 @@ impl StorageArgs {
 
 /// Opens object storage with credentials from the environment.
 pub(super) fn open_storage(url: &str) -> Result<ObjectStorage, Failure> {
-    // `std::env::vars` panics if another variable is not UTF-8.
+    // `std::env::vars` panics if any variable, even an unrelated one, is not valid UTF-8.
     let variables = std::env::vars_os();
     let options = variables.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     ObjectStorage::open(url, options).map_err(Failure::usage)
@@ -189,7 +189,7 @@ impl BackupCommand {
                 for id in manifest::ids(&storage).await.map_err(failure)? {
                     match Manifest::read(&storage, &id).await {
                         Ok(manifest) => backups.push(BackupReport::new(&manifest, None)),
-                        // The others can still be restored.
+                        // Keep listing: the other backups can still be restored.
                         Err(error @ BackupError::File { .. }) => say!("{error}"),
                         Err(error) => return Err(failure(error)),
                     }

@@ -35,12 +35,12 @@ pub(crate) enum BrokerCommand {
     },
     /// Show the state of a broker, as reported by the controller and by the broker
     Describe {
-        /// Id of the broker
+        /// ID of the broker to describe
         id: BrokerId,
     },
     /// Show or change the settings of a broker; changes apply without a restart
     Config {
-        /// Id of the broker
+        /// ID of the broker to configure
         id: BrokerId,
         #[command(flatten)]
         change: ConfigArgs,
@@ -52,7 +52,7 @@ pub(crate) enum BrokerCommand {
     /// The moves start immediately; use --dry-run to preview them. After Ctrl-C, moves in progress
     /// continue without the --throttle limit. Run the command again to start the remaining moves.
     Drain {
-        /// Id of the broker
+        /// ID of the broker to drain
         id: BrokerId,
         #[command(flatten)]
         moves: MoveArgs,
@@ -60,7 +60,7 @@ pub(crate) enum BrokerCommand {
     /// Unregister a stopped broker that has no replicas
     #[command(visible_alias = "rm")]
     Remove {
-        /// Id of the broker
+        /// ID of the broker to remove
         id: BrokerId,
     },
 }
@@ -114,7 +114,8 @@ impl BrokerCommand {
     }
 }
 
-/// Adds the command that stops a broker which is still running.
+/// Converts a failed removal to an error. If the broker is still running, adds the command that
+/// stops it.
 async fn removal_failure(error: CallError, id: BrokerId, client: &MetadataClient) -> Failure {
     let is_running =
         matches!(&error, CallError::Problem(problem) if problem.code == ErrorCode::BrokerRunning);

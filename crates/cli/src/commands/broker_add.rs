@@ -13,13 +13,13 @@ use crate::{connection::ConnectionArgs, exit::Failure, output::say};
 /// How long the new broker may take to become ready.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
 
-/// The id before that of the first broker.
+/// The base for broker ids: the first broker gets this value plus one.
 const IDS_START: i32 = 100;
 
 /// The new broker.
 #[derive(Debug, Args)]
 pub(crate) struct AddArgs {
-    /// Id of the new broker [default: the next one]
+    /// ID of the new broker [default: the highest existing id plus one]
     id: Option<BrokerId>,
     /// REST API port [default: 8084 for broker 104, and so on]
     #[arg(long, value_name = "PORT")]
@@ -30,7 +30,7 @@ pub(crate) struct AddArgs {
 }
 
 impl AddArgs {
-    /// Starts the broker. Without a running `dmq up`, explains how to add one.
+    /// Starts the broker. If `dmq up` is not running, explains how to add a broker manually.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let Some(up) = UpCluster::find_connected(connection) else {
             let id = match self.id {

@@ -14,14 +14,14 @@ use crate::{
 /// Worker threads of the broker's runtime.
 const WORKER_THREADS: usize = 2;
 
-/// Runs the broker until it exits. Without `--services`, it belongs to the cluster that `dmq up`
-/// runs in the working directory, or to that of `services.json`.
+/// Runs the broker until it exits. Without `--services`, the broker joins the cluster that `dmq up`
+/// runs in the working directory, or the one described in `services.json`.
 pub(crate) fn run(mut options: Options, log: &LogOptions, connection: &ConnectionArgs) -> ExitCode {
     if let Err(failure) = refuse_directory_of_server(connection) {
         return failure.report();
     }
     options.services = options.services.or_else(find_default_file);
-    // The error for a missing file names the file of a stopped `dmq up`.
+    // If the file is missing, the error points to the services file left by a stopped `dmq up`.
     let has_run = Path::new(CLUSTER_DIRECTORY).join(SERVICES_FILE).exists();
     if options.services.is_none() && !has_run {
         return Failure::usage(format!(

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 /// Maximum length of JSON in a table cell, in characters.
 const CELL_CHARS_MAX: usize = 100;
 
-/// The API's name of an enum variant, such as `ONLINE` or `LEADER`.
+/// The name that the API uses for an enum variant, such as `ONLINE` or `LEADER`.
 pub(super) fn name_of<T: Serialize>(value: &T) -> String {
     match serde_json::to_value(value) {
         Ok(Value::String(name)) => name,
@@ -34,7 +34,7 @@ fn describe_fields(fields: &Map<String, Value>) -> String {
     fields.collect::<Vec<_>>().join(", ")
 }
 
-/// Formats a value. The result is empty if the value is.
+/// Formats a value. Returns an empty string for an empty value.
 fn describe_value(value: &Value) -> String {
     let in_brackets = |open: char, text: String, close: char| {
         if text.is_empty() { text } else { format!("{open}{text}{close}") }
@@ -52,7 +52,7 @@ fn describe_value(value: &Value) -> String {
     }
 }
 
-/// Formats a number of bytes with one decimal: `12.3 GiB`.
+/// Formats a number of bytes with one decimal place: `12.3 GiB`.
 pub(super) fn byte_size(bytes: u64) -> String {
     if bytes < 1024 {
         return format!("{bytes} B");

@@ -33,7 +33,7 @@ pub(crate) enum CertCommand {
 pub(crate) struct NodeCommand {
     /// The process, such as `broker-103` or `metadata-2`
     member: ClusterMember,
-    /// Host name or IP address at which clients reach the node; can be repeated
+    /// Host name or IP address that clients use to reach the node; can be repeated
     #[arg(long = "host", value_name = "HOST", required = true, value_parser = check_host)]
     hosts: Vec<String>,
     /// Directory of the CA [default: `security.directory` in services.json, else data/security]
@@ -90,8 +90,8 @@ impl RevokeCommand {
     }
 }
 
-/// Revokes all certificates that can be revoked. Returns their subjects, and the errors of the
-/// others.
+/// Revokes all certificates that can be revoked. Returns their subjects, and an error for each of
+/// the others.
 fn revoke_each(ca: &Path, certificates: &[PathBuf]) -> (Vec<String>, Vec<String>) {
     let (mut revoked, mut errors) = (Vec::new(), Vec::new());
     for certificate in certificates {
@@ -109,7 +109,7 @@ fn revoke_each(ca: &Path, certificates: &[PathBuf]) -> (Vec<String>, Vec<String>
 struct RevokedCertificates {
     /// The subjects of the certificates.
     revoked: Vec<String>,
-    /// The list that the nodes need.
+    /// The revocation list that the nodes need.
     file: PathBuf,
 }
 
@@ -150,7 +150,7 @@ fn security_directory(connection: &ConnectionArgs) -> Result<PathBuf, Failure> {
     Ok(PathBuf::from(file.map_or_else(SecurityConfig::default, |file| file.security()).directory))
 }
 
-/// Copies a file without secrets if it exists.
+/// Copies a non-secret file, if it exists.
 fn copy(from: &Path, to: &Path, name: &str) -> Result<(), Failure> {
     match std::fs::read_to_string(from.join(name)) {
         Ok(text) => certificates::write(&to.join(name), &text, 0o644).map_err(Failure::failed),

@@ -1,5 +1,5 @@
-//! `dmq cluster clients` and `dmq topic producers`: the connected Kafka clients, those that write
-//! to a topic, and the one that wrote a record.
+//! `dmq cluster clients` and `dmq topic producers`: list the connected Kafka clients, the producers
+//! of a topic, or the producer of a single record.
 
 use std::{
     io::{self, Write},

@@ -1,4 +1,4 @@
-//! `dmq cluster`: the status of the cluster, settings of all brokers, and upgrades.
+//! `dmq cluster`: cluster status, cluster-wide broker settings, and upgrades.
 
 use clap::Subcommand;
 

@@ -18,25 +18,25 @@ use crate::{
     services::DEFAULT_FILE,
 };
 
-/// More metadata nodes make changes slower. Five tolerate the failure of two.
+/// Additional metadata nodes slow down changes. Five nodes tolerate two failures.
 const METADATA_NODES_MAX: usize = 5;
 
 /// The port of each metadata node.
 const METADATA_PORT: u16 = 9091;
 
-/// The section `security` of an encrypted cluster.
+/// The `security` section for an encrypted cluster.
 const SECURE: &str = r#"{
     "mode": "required", "directory": "/etc/dmq/security",
     "authorization": "enforce", "superUsers": "User:admin"
   }"#;
 
-/// The section `security` of a cluster without encryption.
+/// The `security` section for a cluster without encryption.
 const INSECURE: &str = r#"{"mode": "off"}"#;
 
 /// The machines of the new cluster.
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
-    /// Host names or IP addresses at which clients and the other machines reach each machine
+    /// Host names or IP addresses that clients and the other machines use to reach each machine
     #[arg(
         value_name = "HOST",
         required_unless_present = "more_hosts",
@@ -93,7 +93,8 @@ impl InitArgs {
         self.file == Path::new("-")
     }
 
-    /// Each machine has a broker. An odd number of them also has a metadata node.
+    /// Assigns processes to machines. Every machine runs a broker, and an odd number of them also
+    /// run a metadata node.
     fn machines(&self) -> Vec<Machine<'_>> {
         let hosts: Vec<&str> = self.hosts.iter().chain(&self.more_hosts).map(String::as_str).collect();
         let largest = hosts.len().min(METADATA_NODES_MAX);
@@ -104,7 +105,7 @@ impl InitArgs {
         machines.map(|(host, (node, broker))| Machine { host, node, broker }).collect()
     }
 
-    /// The text of the `services.json`.
+    /// The contents of `services.json`.
     fn services(&self) -> String {
         let machines = self.machines();
         let nodes = machines.iter().filter_map(|machine| {

@@ -1,5 +1,5 @@
 //! `dmq cluster status`: the metadata nodes, the brokers, and the problems of the cluster with
-//! suggested commands. The crate [`explain`] has the rules.
+//! suggested commands. The diagnostic rules are in the [`explain`] crate.
 
 use std::{
     cmp::Reverse,
@@ -42,11 +42,11 @@ const GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of concurrent requests to brokers.
 const CONCURRENT_REQUESTS: usize = 32;
 
-/// Maximum number of consumer groups whose lag is explained. Further ones are counted.
+/// Maximum number of consumer groups whose lag is explained. Any others are only counted.
 const EXPLAINED_GROUPS_MAX: usize = 5;
 
-/// Shows the state of the cluster. Fails without a controller, and if there are problems other than
-/// warnings.
+/// Shows the state of the cluster. Fails if the cluster has no controller or has problems other
+/// than warnings.
 pub(super) async fn show(watch: WatchArgs, connection: &ConnectionArgs) -> Result<(), Failure> {
     let mut health = Ok(());
     let fetch = async || {
@@ -59,7 +59,7 @@ pub(super) async fn show(watch: WatchArgs, connection: &ConnectionArgs) -> Resul
     health
 }
 
-/// Adds the certificate of the CA to commands that call `curl`.
+/// Adds the CA certificate to commands that call `curl`.
 fn encrypt_requests(commands: &mut [String], ca_file: &Path) {
     let curl = format!("curl --cacert {} ", shell_word(&ca_file.display().to_string()));
     for command in commands.iter_mut().filter(|command| command.starts_with("curl ")) {
@@ -80,7 +80,7 @@ async fn observe_readiness(
     let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
     let requests = online.map(|broker| async move {
         let url = format!("{}{}?verbose=true", broker.url(), paths::READYZ);
-        // A broker that is not ready responds with the status 503 and its checks.
+        // A broker that is not ready responds with status 503 and the results of its checks.
         let readiness = match http.send(HttpRequest::get(url).timeout(READINESS_TIMEOUT)).await {
             Ok(response) => response.json::<Readiness>().map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
@@ -90,7 +90,7 @@ async fn observe_readiness(
     stream::iter(requests).buffered(CONCURRENT_REQUESTS).collect().await
 }
 
-/// Finds the consumer groups that are behind, and requests the details of the slowest ones.
+/// Finds the consumer groups that are behind, and requests the details of those furthest behind.
 async fn observe_groups(http: &HttpClient, brokers: &[BrokerInfo]) -> ObservedGroups {
     // Without an ONLINE broker, the lag of groups is unknown and not relevant.
     let Ok(brokers) = Brokers::online(http.clone(), brokers) else { return ObservedGroups::default() };
@@ -111,18 +111,18 @@ async fn observe_groups(http: &HttpClient, brokers: &[BrokerInfo]) -> ObservedGr
     ObservedGroups { behind, others: listed.len().saturating_sub(EXPLAINED_GROUPS_MAX), error: None }
 }
 
-/// The state of a cluster, from the responses of its processes.
+/// The state of a cluster, as reported by its processes.
 pub(super) struct CollectedCluster {
     nodes: QuorumView,
     image: ClusterImage,
     readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
     groups: ObservedGroups,
-    /// The highest feature level that the metadata node with the newest state supports.
+    /// The highest feature level supported by the most up-to-date metadata node.
     max_feature_level: Option<u16>,
 }
 
 impl CollectedCluster {
-    /// Requests the state of all processes. The lag of the consumer groups is optional, because it
+    /// Requests the state of all processes. Consumer group lag is optional, because collecting it
     /// can take seconds.
     pub(super) async fn collect(connection: &ConnectionArgs, has_groups: bool) -> Result<Self, Failure> {
         let http = connection.http();
@@ -158,7 +158,8 @@ impl CollectedCluster {
         &self.image.brokers
     }
 
-    /// Returns the problems of the cluster. Their commands suit the cluster of a `dmq up`.
+    /// Returns the cluster's problems. If `dmq up` runs the cluster, the suggested commands are
+    /// adapted to it.
     pub(super) fn problems(&self, connection: &ConnectionArgs) -> Vec<Problem> {
         let mut problems = self.explain(explain::problems);
         if !problems.is_empty()
@@ -173,7 +174,7 @@ impl CollectedCluster {
         problems
     }
 
-    /// Applies a rule of the crate [`explain`].
+    /// Applies a rule from the [`explain`] crate.
     pub(super) fn explain<T>(&self, rule: impl FnOnce(&ClusterObservation<'_>) -> T) -> T {
         rule(&ClusterObservation {
             now_ms: clock::unix_ms(),
@@ -208,7 +209,7 @@ struct ClusterView {
 }
 
 impl ClusterView {
-    /// Fails without a controller or if there are problems, which the output contains.
+    /// Fails if the cluster has no controller or has problems. The output already describes them.
     fn check(&self) -> Result<(), Failure> {
         if self.controller.is_none() {
             return Err(Failure::new(Exit::Unavailable, "there is no controller, so nothing can be changed"));

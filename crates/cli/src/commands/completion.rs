@@ -1,4 +1,5 @@
-//! `dmq completion` and `dmq man`: files for shells and `man`, generated from the command line.
+//! `dmq completion` and `dmq man`: generate shell completions and man pages from the command-line
+//! definition.
 
 use std::{
     fs,
@@ -15,7 +16,7 @@ use crate::{
     output::{ignore_closed_pipe, say},
 };
 
-/// The shell that gets completions.
+/// The shell to generate completions for.
 #[derive(Debug, Args)]
 pub(crate) struct CompletionCommand {
     /// Shell to generate the script for

@@ -27,10 +27,10 @@ use crate::{
     output::{Render, Table, count, say},
 };
 
-/// The setting whose value in force is limited to the number of replicas.
+/// The setting whose effective value is capped at the number of replicas.
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// The changes. Without any, the current settings are shown.
+/// The requested changes. If there are none, the current settings are shown.
 #[derive(Debug, Args)]
 pub(crate) struct ConfigArgs {
     /// Setting to change; can be repeated. Times and sizes can have a unit: 7d, 1GiB
@@ -41,11 +41,11 @@ pub(crate) struct ConfigArgs {
     resets: Vec<String>,
 }
 
-/// The owner of the settings.
+/// The entity that the settings belong to.
 pub(crate) enum ConfigOwner {
     /// A topic. Without changes, its effective settings are shown.
     Topic(String),
-    /// One broker, or all.
+    /// One broker, or all brokers if `None`.
     Brokers(Option<BrokerId>),
     /// A consumer group.
     Group(String),
@@ -114,7 +114,7 @@ fn min_insync_warning(configs: &BTreeMap<String, String>, brokers: usize) -> Opt
     })
 }
 
-/// Combines changes and resets of settings. A reset setting has the value `None`.
+/// Merges new values and resets into one set of changes. A reset is represented by `None`.
 pub(super) fn merge_changes(
     family: SettingFamily,
     configs: Vec<(String, String)>,
@@ -133,8 +133,9 @@ pub(super) fn merge_changes(
     Ok(changes)
 }
 
-/// Converts Kafka's settings in hours or minutes to those in milliseconds, with a unit in the
-/// value: `log.retention.hours=48` is `log.retention.ms=48h`. `None` if it does not exist.
+/// Converts a Kafka setting in hours or minutes to its `.ms` equivalent, keeping the unit in the
+/// value: `log.retention.hours=48` becomes `log.retention.ms=48h`. Returns `None` if no such
+/// conversion applies.
 pub(crate) fn convert_to_ms(family: SettingFamily, name: &str, value: &str) -> Option<(String, String)> {
     let in_hours = name.strip_suffix(".hours").map(|start| (start, "h"));
     let (start, unit) = in_hours.or_else(|| name.strip_suffix(".minutes").map(|start| (start, "m")))?;
@@ -148,7 +149,7 @@ pub(crate) fn convert_to_ms(family: SettingFamily, name: &str, value: &str) -> O
     Some((setting.name.to_owned(), value))
 }
 
-/// Completes a short name such as `retention`, and converts `7d` or `1GiB` to the number that the
+/// Expands a short name such as `retention`, and converts `7d` or `1GiB` to the number that the
 /// cluster stores. Leaves unknown names and invalid values to the controller, which may be newer.
 pub(super) fn complete_setting(family: SettingFamily, (name, value): (String, String)) -> (String, String) {
     if let Some((known, converted)) = convert_to_ms(family, &name, &value) {

@@ -94,7 +94,7 @@ impl ObservedCluster {
         let tls = anonymous_tls(connection)?;
         let security = match connection.cluster()? {
             ConfiguredCluster::Services(file) => file.security(),
-            // An encrypted cluster has decided about its security.
+            // If TLS is in use, the cluster's security mode must have been set explicitly.
             ConfiguredCluster::Context(_) | ConfiguredCluster::Default => {
                 SecurityConfig { is_mode_set: tls.is_some(), ..SecurityConfig::default() }
             }

@@ -1,4 +1,4 @@
-//! `dmq context`: names for clusters, to switch between them.
+//! `dmq context`: name clusters and switch between them.
 
 use std::io::{self, Write};
 

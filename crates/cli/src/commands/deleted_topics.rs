@@ -68,7 +68,8 @@ impl DeleteArgs {
     }
 }
 
-/// Deletes the records of topics that were deleted before. Returns whether there are some.
+/// Purges the records of previously deleted topics that match `name`. Returns whether there were
+/// any.
 async fn purge_deleted(client: &MetadataClient, name: &str) -> Result<bool, Failure> {
     let deleted = client.call(&api::deleted_topics()).await?;
     let mut is_found = false;

@@ -1,4 +1,5 @@
-//! `dmq doctor`: the problems of the cluster, and whether Kafka clients on this machine can use it.
+//! `dmq doctor`: diagnoses cluster problems and checks whether Kafka clients on this machine can
+//! connect.
 
 use std::{
     io::{self, Write},
@@ -24,14 +25,14 @@ use crate::{
 /// How long a Kafka listener may take to respond.
 const LISTENER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A larger difference between the clocks is a problem, in ms.
+/// Maximum acceptable clock skew, in ms.
 const CLOCK_DIFFERENCE_MAX: u64 = 2_000;
 
 /// The result of one check.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Finding {
-    /// `None` if everything is as it should be.
+    /// `None` if the check found no problem.
     severity: Option<Severity>,
     text: String,
     /// Commands that solve the problem or show its details.
@@ -70,7 +71,7 @@ fn of_problem(Problem { severity, text, next, .. }: Problem) -> Finding {
     Finding { severity: Some(severity), text, next }
 }
 
-/// Compares the clock of this machine with that of the controller.
+/// Compares this machine's clock with the controller's.
 fn of_clocks(here: u64, there: u64) -> Finding {
     let difference = here.abs_diff(there);
     if difference <= CLOCK_DIFFERENCE_MAX {
@@ -95,7 +96,7 @@ async fn check_listeners(broker: &BrokerInfo) -> Option<Finding> {
     of_listeners(broker.broker_id, join_all(checks).await)
 }
 
-/// Clients need only one listener. The others can be for other networks.
+/// One reachable listener is enough, since the others may serve other networks.
 fn of_listeners(broker: BrokerId, results: Vec<(Endpoint, Result<(), String>)>) -> Option<Finding> {
     let reached = results.iter().filter(|(_, result)| result.is_ok());
     let reached: Vec<String> = reached.map(|(address, _)| address.to_string()).collect();

@@ -33,7 +33,7 @@ struct EffectiveConfig {
     name: String,
     value: String,
     source: &'static str,
-    /// The value that the topic uses, if it is not `value`.
+    /// The effective value, if it differs from `value`.
     #[serde(skip_serializing_if = "Option::is_none")]
     in_force: Option<String>,
 }
@@ -57,7 +57,7 @@ impl EffectiveConfigs {
         Ok(effective)
     }
 
-    /// Adds the value in force if the topic requires more in-sync replicas than it has. As in
+    /// Adds the effective value if `min.insync.replicas` exceeds the number of replicas. As in
     /// Kafka, its partitions then require all of them.
     fn limit_min_insync_replicas(&mut self, replicas: usize) {
         for config in self.configs.iter_mut().filter(|config| config.name == MIN_INSYNC_REPLICAS) {
@@ -68,7 +68,7 @@ impl EffectiveConfigs {
     }
 
     /// Combines the topic's `own` settings with the defaults that a broker reported. The broker may
-    /// not have received the newest changes of the topic yet.
+    /// not have received the topic's latest changes yet.
     fn new(topic_name: &str, own: &Configs, reported: TopicConfigs) -> Self {
         let has_effect = |name: &str| topic_config::setting(name).is_none_or(|setting| !setting.is_fixed());
         let effective = |(name, values): (String, Vec<ConfigValue>)| {
@@ -94,7 +94,7 @@ fn source_name(source: ConfigSource) -> &'static str {
     }
 }
 
-/// Adds the value in a larger unit: `604800000 (7d)`.
+/// Appends the value in a larger unit: `604800000 (7d)`.
 pub(super) fn describe_value(family: SettingFamily, name: &str, value: &str) -> String {
     let unit = family.setting(name).and_then(|setting| setting.unit());
     let number = value.trim().parse().ok();

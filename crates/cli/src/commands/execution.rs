@@ -1,6 +1,6 @@
 //! The flags `--execute` and `--dry-run`. Commands that change many records, jobs or offsets only
-//! show their plan by default. Commands that change the cluster execute it. Both kinds accept both
-//! flags.
+//! show their plan by default. Commands that change the cluster execute their plan by default. Both
+//! kinds accept both flags.
 
 use std::env;
 
@@ -9,7 +9,7 @@ use explain::text::shell_word;
 
 use crate::output::say;
 
-/// Selects between the plan and its execution.
+/// Selects whether the plan is only shown or also executed.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct ExecutionArgs {
     /// Execute the plan instead of showing it
@@ -45,7 +45,7 @@ impl DryRunArgs {
     }
 }
 
-/// Prints the command that executes the plan of this process.
+/// Prints the current command line with `--execute` added.
 pub(crate) fn print_execution() {
     let args = env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
     say!("This command executes the plan:\n  {}", execution(args));
@@ -54,7 +54,7 @@ pub(crate) fn print_execution() {
 /// Adds `--execute` to the arguments of a command.
 fn execution(args: impl Iterator<Item = String>) -> String {
     let mut words: Vec<String> = args.filter(|arg| arg != "--dry-run").map(|arg| shell_word(&arg)).collect();
-    // All arguments after `--` are names.
+    // Everything after `--` is positional, so the flag must come before it.
     let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
     words.insert(end, "--execute".to_owned());
     format!("dmq {}", words.join(" "))

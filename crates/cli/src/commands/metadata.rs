@@ -1,5 +1,5 @@
-//! `dmq metadata`: the metadata of the cluster at any time, and its changes with time and author.
-//! `diff` and `recover` have their own files.
+//! `dmq metadata`: shows the cluster metadata at any point in time, and the history of changes with
+//! their times and authors. `diff` and `recover` have their own files.
 
 use std::{
     io::{self, Write},
@@ -29,14 +29,14 @@ use crate::{
     watch::WatchArgs,
 };
 
-/// Maximum number of results without `--limit` and `--since`.
+/// Maximum number of results if neither `--limit` nor `--since` is given.
 const LIMIT_DEFAULT: u32 = 20;
 
-/// Maximum number of results with `--since` and without `--limit`.
+/// Maximum number of results if `--since` is given without `--limit`.
 const LIMIT_SINCE: u32 = 200;
 
-/// Kinds of events that are omitted by default if the cluster caused them itself: changes of
-/// leaders and in-sync replicas, and the allocation of producer ids.
+/// Kinds of events that are omitted by default if the cluster caused them itself: leader and ISR
+/// changes, and the allocation of producer ids.
 const ROUTINE_KINDS: [&str; 2] = ["PARTITIONS_CHANGED", "PRODUCER_IDS_ALLOCATED"];
 
 /// Maximum number of pages to read while routine changes are omitted.
@@ -97,9 +97,9 @@ pub(crate) struct HistoryArgs {
 /// A moment in the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Moment {
-    /// When the metadata had this version.
+    /// The moment at which the metadata had this version.
     Version(MetadataVersion),
-    /// In Unix milliseconds.
+    /// A timestamp, in Unix milliseconds.
     Time(u64),
 }
 
@@ -127,7 +127,7 @@ impl MetadataCommand {
                     Some(Moment::Time(time)) => query.at = Some(time),
                     None => {}
                 }
-                // A past image can take seconds.
+                // Building a past image can take seconds.
                 let call = api::cluster_image(&query).timeout(connection.retry_time());
                 connection.output.emit(&Image(connection.client()?.call(&call).await?))
             }
@@ -179,12 +179,12 @@ impl HistoryArgs {
         has_more
     }
 
-    /// Reads the history page by page until there are more results than the limit. The flag is true
-    /// if routine changes were omitted.
+    /// Reads the history page by page until there are more results than the limit. The returned
+    /// flag is true if routine changes were omitted.
     async fn fetch(&self, client: &MetadataClient) -> Result<(Vec<HistoryEntry>, bool), Failure> {
         let limit = usize::try_from(self.limit()).unwrap_or(usize::MAX);
-        // This command omits routine changes. It also compares the times itself, because it can
-        // stop at the first older event.
+        // Routine changes are filtered out on the client. So are times, because the client can stop
+        // at the first event that is too old.
         let page_size = if self.all { (self.limit() + 1).min(HISTORY_LIMIT_MAX) } else { HISTORY_LIMIT_MAX };
         let mut query = HistoryQuery {
             topic: self.topic.clone(),
@@ -223,7 +223,7 @@ impl HistoryArgs {
     }
 }
 
-/// Whether the cluster caused the event itself, and people rarely need it.
+/// Whether this is an automatic change that is rarely of interest.
 fn is_routine(entry: &HistoryEntry) -> bool {
     let is_automatic = ["broker:", "controller:"].iter().any(|prefix| entry.author.starts_with(prefix));
     is_automatic && ROUTINE_KINDS.contains(&entry.kind.as_str())
@@ -231,8 +231,8 @@ fn is_routine(entry: &HistoryEntry) -> bool {
 
 /// Returns the version at which the next page continues, or `None` if this page is the last one.
 ///
-/// A command can cause several events with the same version. The last ones of a full page may be
-/// incomplete. They are removed, so that the next page starts with all of them.
+/// A command can cause several events with the same version. A full page may end in the middle of
+/// such a group, so its last group is removed and read again in full with the next page.
 fn split_page(page: &mut Vec<HistoryEntry>, page_size: u32) -> Option<MetadataVersion> {
     if page.len() < usize::try_from(page_size).unwrap_or(usize::MAX) {
         return None;
@@ -296,7 +296,7 @@ impl History {
     }
 }
 
-/// Summarizes an event. Its kind has its own column.
+/// Summarizes an event without its kind, which has its own column.
 fn summary_without_kind(event: &Value) -> String {
     let mut event = event.clone();
     if let Some(fields) = event.as_object_mut() {

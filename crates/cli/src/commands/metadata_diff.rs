@@ -14,7 +14,7 @@ use crate::{
     output::{Render, Table, count, or_dash},
 };
 
-/// The two moments.
+/// The two points in time to compare.
 #[derive(Debug, Args)]
 pub(crate) struct DiffArgs {
     /// The earlier time or version: 15m (ago), yesterday 14:30, 2026-12-01T10:00 (local time; add Z
@@ -28,7 +28,7 @@ pub(crate) struct DiffArgs {
 
 impl DiffArgs {
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        // Past states can take seconds.
+        // Reconstructing past states can take seconds.
         let call = api::metadata_diff(&self.query()).timeout(connection.retry_time());
         connection.output.emit(&Diff(connection.client()?.call(&call).await?))
     }

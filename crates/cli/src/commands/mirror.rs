@@ -1,4 +1,5 @@
-//! `dmq mirror`: copies the topics and groups of another cluster, and moves the clients here.
+//! `dmq mirror`: copies the topics and groups of another cluster, and migrates its clients to this
+//! cluster.
 
 use std::{
     io::{self, Write},
@@ -214,7 +215,8 @@ impl PromoteArgs {
         let is_ready = checks.iter().all(|check| check.is_met);
         connection.output.emit(&CheckList(checks.into_iter().map(CheckReport::from).collect()))?;
         if !is_ready && !self.force {
-            // After an interruption, no process copies the topics, so they would never be ready.
+            // After an interrupted promotion, no process copies the topics, so they would never
+            // become ready unless the promotion is canceled.
             if !self.dry_run && promotion.cancel().await.map_err(failure)? {
                 return Err(Failure::failed("the topics are not ready; the mirror copies them again"));
             }

@@ -1,4 +1,4 @@
-//! `dmq node`: brokers and metadata nodes by their ids.
+//! `dmq node`: commands that address a broker or a metadata node by its id.
 
 use std::io::{self, Write};
 
@@ -21,7 +21,7 @@ pub(crate) enum NodeCommand {
     /// The exit code is 0 if it can be stopped, and 1 if not. Scripts can wait for it before they
     /// restart a machine: `until dmq node can-stop 102; do sleep 1; done`.
     CanStop {
-        /// Id of the broker or metadata node
+        /// ID of the broker or metadata node
         id: u64,
     },
     /// Show the recent log lines of a process, oldest first
@@ -55,7 +55,7 @@ impl NodeCommand {
     }
 }
 
-/// The processes with one id. A broker and a metadata node can have the same.
+/// The results for all processes with the given id. A broker and a metadata node can share an id.
 #[derive(Serialize)]
 #[serde(transparent)]
 struct StopChecks(Vec<StopCheck>);

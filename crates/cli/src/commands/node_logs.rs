@@ -18,7 +18,7 @@ use crate::{
 /// The lines to show.
 #[derive(Debug, Args)]
 pub(crate) struct NodeLogsArgs {
-    /// Id of the broker or metadata node
+    /// ID of the broker or metadata node
     id: u64,
     /// Show only lines at this level or above: error, warn, info, debug or trace
     #[arg(long, default_value = "trace", value_parser = parse_level)]
@@ -72,7 +72,7 @@ struct LogLines(Vec<LogLine>);
 impl Render for LogLines {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         for line in &self.0 {
-            // Control characters in values would change the terminal.
+            // Control characters in values could corrupt the terminal.
             let text = line.text().replace(char::is_control, "?");
             writeln!(out, "{} {:5} {text}", super::utc(line.time), super::name_of(&line.level))?;
         }

@@ -22,8 +22,8 @@ use crate::{
     output::{Format, Render, Table, say},
 };
 
-/// Samples per second of each thread that runs. Not a round number, so that periodic work is not
-/// always or never sampled.
+/// Samples per second for each running thread. It is not a round number, to avoid sampling in
+/// lockstep with periodic work.
 const FREQUENCY: &str = "99";
 
 /// The maximum number of functions in the result.
@@ -127,8 +127,8 @@ async fn read_output(mut perf: Command) -> Result<String, Failure> {
     Err(Failure::failed(format!("`perf` failed ({}): {}", output.status, reason.trim())))
 }
 
-/// Counts the samples of each stack: the thread and the functions, from the outermost to the
-/// innermost, with semicolons between them.
+/// Counts the samples per stack. A stack is the thread name followed by the functions from
+/// outermost to innermost, separated by semicolons.
 fn fold(script: &str) -> BTreeMap<String, u64> {
     let mut stacks = BTreeMap::new();
     // The first line of a sample is the thread. The innermost function follows.
@@ -151,14 +151,14 @@ struct Profile {
     functions: Vec<FunctionShare>,
 }
 
-/// The CPU time of a function, in percent of the whole profile.
+/// The CPU time of a function, as a percentage of the whole profile.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct FunctionShare {
     function: String,
-    /// Without the functions that it calls.
+    /// Excludes time spent in callees.
     self_percent: f64,
-    /// With the functions that it calls.
+    /// Includes time spent in callees.
     total_percent: f64,
 }
 

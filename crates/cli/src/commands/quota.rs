@@ -1,5 +1,5 @@
-//! `dmq quota`: quotas of users, client ids and addresses. `kafka-configs.sh` shows and changes the
-//! same ones.
+//! `dmq quota`: quotas of users, client ids and addresses. `kafka-configs.sh` can show and change
+//! them too.
 
 use std::{
     collections::BTreeMap,
@@ -53,10 +53,10 @@ pub(crate) struct ClientArgs {
     /// User, without `User:`; `<default>` means all users without a quota of their own
     #[arg(long = "for", value_name = "USER")]
     user: Option<String>,
-    /// Client id, or `<default>`; with --for, the quota applies to this client id of the user
+    /// Client ID to which the quota applies, or `<default>`; with --for, only for that user
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
-    /// Address of clients, or `<default>`
+    /// Client IP address to which the quota applies, or `<default>`
     #[arg(long, value_name = "ADDRESS")]
     ip: Option<String>,
 }
@@ -97,7 +97,8 @@ impl QuotaCommand {
     }
 }
 
-/// Returns the changes that delete the quotas `keys` of an entity, or all if `keys` is empty.
+/// Returns the changes that delete the quotas `keys` of an entity, or all of its quotas if `keys`
+/// is empty.
 fn deletions(entity: &QuotaEntity, keys: Vec<QuotaKey>) -> BTreeMap<QuotaKey, Option<QuotaValue>> {
     let applies = |key: &QuotaKey| entity.check_keys([*key]).is_ok();
     let keys = if keys.is_empty() { QuotaKey::VALUES.into_iter().filter(applies).collect() } else { keys };

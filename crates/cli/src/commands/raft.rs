@@ -29,7 +29,7 @@ use crate::{
     watch::WatchArgs,
 };
 
-/// How long to wait for a leader before reporting that no node leads. An election takes less time.
+/// How long to wait for a leader before reporting that there is none. An election takes less time.
 const ELECTION_MAX: Duration = Duration::from_secs(2);
 
 /// Commands for the quorum.
@@ -45,7 +45,7 @@ pub(crate) enum RaftCommand {
         /// Maximum number of results
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
-        /// Id of the node to query [default: the first that responds]
+        /// ID of the node to query [default: the first that responds]
         #[arg(long, value_name = "ID")]
         node: Option<NodeId>,
     },
@@ -64,7 +64,7 @@ pub(crate) enum RaftCommand {
 /// Which databases to repair.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ResetTermArgs {
-    /// Id of a stopped node; can be repeated
+    /// ID of a stopped node; can be repeated
     #[arg(long = "id", value_name = "ID", required = true)]
     ids: Vec<NodeId>,
     /// New term [default: the lowest one that the database can use]
@@ -87,7 +87,7 @@ impl ResetTermArgs {
     }
 }
 
-/// Options of a stopped node, for changes of its database.
+/// Returns the options needed to modify the database of a stopped node.
 pub(super) fn stopped_node(
     connection: &ConnectionArgs,
     id: NodeId,
@@ -104,7 +104,7 @@ pub(super) fn stopped_node(
     }
 }
 
-/// Converts an error with the database of a stopped node.
+/// Converts a database error of a stopped node to a `Failure`.
 pub(super) fn database_failure(id: NodeId, error: &StartError) -> Failure {
     let exit = match error.exit_code() {
         2 => Exit::Usage,
@@ -125,7 +125,7 @@ pub(crate) enum MembersCommand {
     },
     /// Add a node; it becomes a voter when it has caught up
     Add {
-        /// Id of the new node, which must never have been used before
+        /// ID of the new node, which must never have been used before
         id: NodeId,
         /// Base URL of the node's REST API
         url: String,
@@ -136,12 +136,12 @@ pub(crate) enum MembersCommand {
     /// Remove a node
     #[command(visible_alias = "rm")]
     Remove {
-        /// Id of the node
+        /// ID of the node to remove
         id: NodeId,
     },
     /// Transfer leadership
     Transfer {
-        /// Id of the new leader [default: the voter with the most complete log]
+        /// ID of the new leader [default: the voter with the most complete log]
         id: Option<NodeId>,
     },
 }
@@ -205,7 +205,7 @@ impl MembersCommand {
     }
 }
 
-/// The Raft status of a node, or the error of the request.
+/// The Raft status of a node, or the error that the request returned.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct NodeView {
@@ -214,9 +214,9 @@ pub(crate) struct NodeView {
     pub(crate) node_id: Option<NodeId>,
     /// Base URL.
     pub(crate) url: String,
-    /// Its status; `None` after an error.
+    /// The node's status; `None` if the request failed.
     pub(crate) status: Option<RaftStatus>,
-    /// The error of the request.
+    /// Why the request failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
 }
@@ -229,7 +229,7 @@ impl NodeView {
         }
     }
 
-    /// Its state, such as `LEADER` or `FOLLOWER`, or `NO RESPONSE`.
+    /// The node's state, such as `LEADER` or `FOLLOWER`, or `NO RESPONSE`.
     pub(crate) fn state(&self) -> String {
         self.status.as_ref().map_or_else(|| "NO RESPONSE".to_owned(), |status| super::name_of(&status.state))
     }
@@ -243,9 +243,8 @@ pub(crate) struct QuorumView(pub(crate) Vec<NodeView>);
 impl QuorumView {
     /// Requests the status of all members of the quorum.
     ///
-    /// `urls` are the addresses to start with. They can be default addresses that no node uses, so
-    /// the result contains the members that a node reports. If no node responds, it contains all
-    /// `urls`.
+    /// `urls` are the seed addresses. They may be defaults that no node uses, so the result lists
+    /// the members that a node reports instead. If no node responds, it lists all `urls`.
     pub(crate) async fn fetch(http: &HttpClient, urls: &[String]) -> Self {
         let requests = urls.iter().map(|url| NodeView::fetch(http, None, url.clone()));
         let found = Self(join_all(requests).await);
@@ -283,7 +282,7 @@ impl QuorumView {
         statuses.max_by_key(|(status, _)| (status.is_leader, status.last_applied))
     }
 
-    /// The leader with the highest term, if any node claims to lead.
+    /// The leader with the highest term, if any node claims to be the leader.
     pub(crate) fn leader(&self) -> Option<&RaftStatus> {
         self.0
             .iter()
@@ -300,7 +299,7 @@ impl QuorumView {
         })
     }
 
-    /// Fails if no node leads.
+    /// Fails if the quorum has no leader.
     fn check_leader(&self) -> Result<(), Failure> {
         match self.leader() {
             Some(_) => Ok(()),

@@ -26,13 +26,14 @@ use crate::{
     services::DEFAULT_FILE,
 };
 
-/// Maximum time of a request to a broker. After a crash, it has to read the ends of its logs.
+/// Timeout for a request to a broker. It is long because after a crash, the broker has to read the
+/// end of each log.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The new quorum, and where to find the metadata.
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// Id of the new quorum's first node, as in services.json. It must be higher than any id used
+    /// ID of the new quorum's first node, as in services.json. It must be higher than any id used
     /// before
     #[arg(long, value_name = "ID")]
     id: NodeId,
@@ -76,7 +77,7 @@ impl FromStr for StoppedNode {
     }
 }
 
-/// The knowledge about the previous quorum.
+/// Everything that is known about the previous quorum.
 #[derive(Default)]
 struct Survivors {
     /// Copies of the metadata, with a description of their origin.
@@ -87,7 +88,7 @@ struct Survivors {
     asked: BTreeSet<String>,
     /// The brokers that responded.
     brokers: BTreeMap<BrokerId, BrokerLogs>,
-    /// The broker with the newest copy: its version and its URL.
+    /// The metadata version and URL of the broker with the newest copy.
     newest_broker: Option<(MetadataVersion, String)>,
     /// The highest known version.
     version: MetadataVersion,
@@ -106,7 +107,8 @@ impl RecoverArgs {
         let http = connection.http();
         let mut survivors = self.find_survivors(connection).await?;
         if let Some(state) = survivors.newest_state() {
-            // It can name brokers that are not in `services.json` and have a newer copy.
+            // This state can list brokers that are not in `services.json` and that hold a newer
+            // copy.
             survivors.ask_others(&http, &state).await;
             survivors.copy_from_broker(&http).await;
         }
@@ -127,7 +129,7 @@ impl RecoverArgs {
             return Err(Failure::usage(format!("node id {id} may have been used before; {advice}")));
         }
         let brokers: Vec<BrokerLogs> = std::mem::take(&mut survivors.brokers).into_values().collect();
-        // Ids below 2^53 can be read by JavaScript.
+        // JavaScript can represent ids below 2^53 exactly.
         let first_producer_id = fastrand::i64(0..1 << 53);
         let recovered = state.recover(survivors.version, first_producer_id, &brokers);
         let recovered = recovered.map_err(Failure::failed)?;
@@ -236,7 +238,8 @@ impl Survivors {
         newest.map(|(_, state)| state.clone())
     }
 
-    /// Adds the newest metadata of a broker, if no other copy is as new.
+    /// Fetches the metadata from the most up-to-date broker, unless another copy is at least as
+    /// new.
     async fn copy_from_broker(&mut self, http: &HttpClient) {
         let Some((version, url)) = &self.newest_broker else { return };
         if self.copies.iter().any(|(_, state)| state.version() >= *version) {
@@ -258,7 +261,7 @@ impl Survivors {
     }
 }
 
-/// Fails if a metadata node runs. It could still be a part of the previous quorum.
+/// Fails if any metadata node is running, because it could still be part of the previous quorum.
 async fn check_stopped(connection: &ConnectionArgs) -> Result<(), Failure> {
     let nodes = QuorumView::fetch(&connection.http(), &connection.nodes()?).await;
     let Some(running) = nodes.0.iter().find(|node| node.status.is_some()) else { return Ok(()) };

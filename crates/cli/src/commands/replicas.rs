@@ -47,7 +47,7 @@ pub(crate) enum ReplicaCommand {
     },
 }
 
-/// The partitions that get new leaders.
+/// The partitions for which to elect leaders.
 #[derive(Debug, Args)]
 pub(crate) struct ElectArgs {
     /// Partitions (`orders:0`) or topics (`orders`) [default: all]

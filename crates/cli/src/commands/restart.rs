@@ -31,10 +31,10 @@ use crate::{
 /// How long the cluster may take to recover from the restart of one process.
 const RECOVERY_DEADLINE: Duration = Duration::from_secs(300);
 
-/// How long the metadata nodes may take to agree on a leader in one check.
+/// How long a single health check waits for the metadata nodes to agree on a leader.
 const LEADER_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Pause between two messages about a missing condition.
+/// Interval between messages about an unmet condition.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The location of the cluster.
@@ -131,7 +131,7 @@ async fn select_members(cluster: &UpCluster) -> Result<Vec<Member>, Failure> {
     if stopped.is_empty() { Ok(members) } else { Err(Failure::failed(stopped.join("\n     "))) }
 }
 
-/// Whether the metadata does not contain this process. A broker that is running registers itself.
+/// Whether this process is absent from the metadata. A running broker would have registered itself.
 fn is_removed(image: &ClusterImage, member: &Member) -> bool {
     match member.role {
         Role::Broker => {
@@ -143,7 +143,7 @@ fn is_removed(image: &ClusterImage, member: &Member) -> bool {
     }
 }
 
-/// The command line of a process without secrets.
+/// The command line of a process with secrets redacted.
 fn shown_command(pid: u32) -> String {
     let arguments = command_line(pid).into_iter();
     let shown = arguments.map(|it| if it.contains("://") { redact_url(&it) } else { it });
@@ -167,7 +167,7 @@ async fn wait_until_healthy(observer: &Observer, members: &[Member]) -> Result<L
     })
 }
 
-/// Returns the controller of a healthy cluster, or the missing condition.
+/// Returns the controller of a healthy cluster, or the unmet condition.
 async fn check_health(observer: &Observer, members: &[Member]) -> Result<Leadership, String> {
     for member in members {
         let ready = api::readyz().send(observer.http(), &member.url).await;
@@ -178,7 +178,7 @@ async fn check_health(observer: &Observer, members: &[Member]) -> Result<Leaders
     find_missing_replica(&image, members).map_or(Ok(leader), Err)
 }
 
-/// Prints the missing condition during a long wait.
+/// Prints the unmet condition during a long wait.
 struct WaitProgress {
     /// Nothing is printed before this time.
     next: Instant,
@@ -186,7 +186,7 @@ struct WaitProgress {
 }
 
 impl WaitProgress {
-    /// Prints a missing condition, unless it was the last one printed.
+    /// Prints an unmet condition, unless it was the last one printed.
     fn report(&mut self, missing: &str) {
         let now = Instant::now();
         if now >= self.next && self.last != missing {
@@ -220,7 +220,7 @@ fn find_missing_replica(image: &ClusterImage, members: &[Member]) -> Option<Stri
     ))
 }
 
-/// The processes of a cluster in the order of their restarts.
+/// The processes of a cluster in restart order.
 #[derive(Serialize)]
 #[serde(transparent)]
 struct RestartSteps(Vec<RestartStep>);

@@ -6,10 +6,10 @@ use chrono::{DateTime, FixedOffset, Local, NaiveDate, NaiveTime, TimeDelta, Time
 use runtime::clock;
 use settings::parse_duration_ms;
 
-/// The forms of a time on the command line, for error messages.
+/// The accepted time formats, for error messages.
 pub(super) const TIME_FORMS: &str = "15m (ago), yesterday, or 2026-12-01T10:00 (local time; add Z for UTC)";
 
-/// Formats the time since a moment, which is given in Unix milliseconds.
+/// Formats the time elapsed since a Unix timestamp in milliseconds.
 pub(super) fn age(time_ms: u64) -> String {
     let age_ms = clock::unix_ms().saturating_sub(time_ms);
     if age_ms < 10_000 { format!("{age_ms} ms ago") } else { format!("{} s ago", age_ms / 1000) }
@@ -21,7 +21,8 @@ pub(super) fn utc(time_ms: u64) -> String {
     time.map_or_else(|| time_ms.to_string(), |time| time.format("%Y-%m-%d %H:%M:%S%.3f").to_string())
 }
 
-/// Formats Unix milliseconds like [`utc`]. Times before 1970 (-1: no time) stay numbers.
+/// Formats Unix milliseconds like [`utc`]. Negative values, such as -1 for no timestamp, are
+/// printed as numbers.
 pub(super) fn utc_or_number(time_ms: i64) -> String {
     u64::try_from(time_ms).map_or_else(|_| time_ms.to_string(), utc)
 }
@@ -61,7 +62,7 @@ fn parse_time_at(now_ms: i64, local: &impl TimeZone, text: &str) -> Option<i64> 
     if let Some(text) = text.strip_suffix('Z') {
         return parse_in_zone(now_ms, &Utc, text);
     }
-    // A date contains `-`, too, but before the first colon.
+    // Dates also contain `-`, but only before the first colon.
     let sign = text.rfind(['+', '-']).filter(|sign| text.find(':').is_some_and(|colon| colon < *sign));
     match sign.and_then(|sign| text.split_at_checked(sign)) {
         Some((text, offset)) => parse_in_zone(now_ms, &parse_offset(offset)?, text),
@@ -75,7 +76,7 @@ fn parse_offset(text: &str) -> Option<FixedOffset> {
     if text.len() == length { text.parse().ok() } else { None }
 }
 
-/// Parses a date, a time of today, or both.
+/// Parses a date, a time of day (meaning today), or both.
 fn parse_in_zone(now_ms: i64, zone: &impl TimeZone, text: &str) -> Option<i64> {
     let (date, time) = match text.split_once(['T', ' ']) {
         Some((date, time)) => (date, Some(time)),
@@ -95,7 +96,7 @@ fn parse_in_zone(now_ms: i64, zone: &impl TimeZone, text: &str) -> Option<i64> {
         None => NaiveTime::MIN,
     };
     let local = date.and_time(time);
-    // Clocks skip an hour when summer time begins.
+    // Clocks skip an hour when daylight saving time begins.
     let after_gap = || zone.from_local_datetime(&local.checked_add_signed(TimeDelta::hours(1))?).earliest();
     let time_ms = zone.from_local_datetime(&local).earliest().or_else(after_gap)?.timestamp_millis();
     (time_ms >= 0).then_some(time_ms)

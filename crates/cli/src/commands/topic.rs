@@ -196,7 +196,8 @@ impl CreateArgs {
     }
 }
 
-/// Warns if a topic requires more in-sync replicas than it has. Its partitions then require all.
+/// Warns if a topic requires more in-sync replicas than it has. Its partitions then require all
+/// replicas to be in sync.
 pub(super) fn warn_about_min_insync_replicas(topic: &TopicInfo) {
     let replicas = topic.partitions.iter().map(Partition::settled_replicas).min();
     if let Some(warning) = replicas.and_then(|replicas| min_insync_warning(&topic.configs, replicas)) {

@@ -92,7 +92,7 @@ impl TrimArgs {
         Err(failure)
     }
 
-    /// Returns the partitions of `--partition`, or all.
+    /// Returns the partitions selected by `--partition`, or all partitions by default.
     fn find_partitions(&self, topic: &TopicInfo) -> Result<Vec<TopicPartition>, Failure> {
         let is_unknown = |id: &&i32| topic.partitions.iter().all(|partition| partition.id.0 != **id);
         if let Some(id) = self.partitions.iter().find(is_unknown) {
@@ -106,7 +106,8 @@ impl TrimArgs {
 
     async fn plan(&self, cluster: &Cluster, partitions: Vec<TopicPartition>) -> Result<TrimPlan, Failure> {
         let starts = find_offsets(cluster, &partitions, OffsetSpec::Earliest).await?;
-        // Read before the offsets of the time. Records that are written in between are kept.
+        // Read the end offsets before looking up the timestamp, so that records written in between
+        // are kept.
         let ends = find_offsets(cluster, &partitions, OffsetSpec::Latest).await?;
         let times = match self.before {
             Some(time_ms) => find_offsets(cluster, &partitions, OffsetSpec::Timestamp(time_ms)).await?,
@@ -142,7 +143,7 @@ async fn find_offsets(
     Ok(cluster.offsets(specs).await?)
 }
 
-/// The partitions whose first records are deleted.
+/// The partitions to trim.
 #[derive(Serialize)]
 #[serde(transparent)]
 struct TrimPlan(Vec<PartitionTrim>);
@@ -163,12 +164,13 @@ fn partition_id<S: serde::Serializer>(partition: &TopicPartition, serializer: S)
 }
 
 impl TrimPlan {
-    /// The number of deleted offsets. Compacted topics have fewer records.
+    /// The number of deleted offsets. In a compacted topic, the number of deleted records can be
+    /// lower.
     fn records(&self) -> i64 {
         self.0.iter().fold(0, |total, trim| total.saturating_add(trim.new_start - trim.start))
     }
 
-    /// Deletes the records. Returns the trimmed partitions, and the errors of the others.
+    /// Deletes the records. Returns the trimmed partitions, and the errors for those that failed.
     async fn execute(self, cluster: &Cluster) -> (Self, Vec<Failure>) {
         let (mut trimmed, mut errors) = (Vec::new(), Vec::new());
         for trims in self.0.chunks(PARTITIONS_AT_ONCE) {

@@ -1,4 +1,4 @@
-//! `dmq cluster upgrade`: shows whether the cluster can return to the earlier release, and
+//! `dmq cluster upgrade`: shows whether the cluster can be rolled back to the earlier release, and
 //! finalizes an upgrade.
 
 use std::{
@@ -32,7 +32,7 @@ pub(crate) enum UpgradeCommand {
     Finalize,
 }
 
-/// Options of the earlier name of these commands.
+/// Options of `dmq cluster feature-level`, the former name of these commands.
 #[derive(Debug, Args)]
 pub(crate) struct FeatureLevelArgs {
     /// Same as `dmq cluster upgrade finalize`
@@ -41,7 +41,7 @@ pub(crate) struct FeatureLevelArgs {
 }
 
 impl FeatureLevelArgs {
-    /// Returns the command with the current name.
+    /// Returns the equivalent `dmq cluster upgrade` command.
     pub(crate) fn command(&self) -> UpgradeCommand {
         if self.raise { UpgradeCommand::Finalize } else { UpgradeCommand::Status }
     }

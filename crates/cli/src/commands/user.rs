@@ -57,8 +57,8 @@ pub(crate) struct AddUserArgs {
     new_password_file: Option<PathBuf>,
 }
 
-/// Returns the global option `--password-file` with another name. It has the same id, so that it
-/// replaces the global option in the command.
+/// Returns the global option `--password-file` under another name. It keeps the same argument id,
+/// so it replaces the global option in this command.
 fn login_password_file() -> Arg {
     Arg::new("password_file")
         .long("login-password-file")
@@ -142,8 +142,8 @@ impl TokenCommand {
 }
 
 impl AddUserArgs {
-    /// Reads the password. `None`: the cluster generates one. It is not an argument, because other
-    /// users of the machine can see these.
+    /// Reads the password, or returns `None` to let the cluster generate one. It cannot be passed
+    /// as an argument, because other users of the machine can see command lines.
     fn password(&self) -> Result<Option<Password>, Failure> {
         let password = match &self.new_password_file {
             Some(path) => open_password_file(path).and_then(|file| read_password(file, "the file"))?,
@@ -158,7 +158,7 @@ fn open_password_file(path: &Path) -> Result<File, Failure> {
     File::open(path).map_err(|error| Failure::usage(format!("--password-file {}: {error}", path.display())))
 }
 
-/// Reads a password without the end of its line.
+/// Reads a password and strips the line terminator.
 fn read_password(input: impl Read, origin: &str) -> Result<String, Failure> {
     let mut text = String::new();
     let read = input.take(PASSWORD_BYTES_MAX + 1).read_to_string(&mut text);

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::{connection::ConnectionArgs, exit::Failure, output::Render};
 
-/// The commit, if the build set `DMQ_COMMIT`. Only this crate is compiled again when it changes.
+/// The commit, if the build set `DMQ_COMMIT`. Only this crate is recompiled when it changes.
 const COMMIT: Option<&str> = option_env!("DMQ_COMMIT");
 
 /// Returns the version and the commit, for `--version`.

@@ -1,5 +1,5 @@
-//! `dmq acl would-refuse`: the requests that the mode `enforce` would refuse, with the commands
-//! that allow them.
+//! `dmq acl would-refuse`: the requests that `enforce` mode would refuse, with the commands that
+//! allow them.
 
 use std::{
     collections::BTreeMap,

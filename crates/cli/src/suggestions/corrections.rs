@@ -1,5 +1,5 @@
-//! Corrects commands that resemble those of `dmq`: with words in another order, or options of other
-//! tools.
+//! Corrects commands that are almost valid, but have their words in a different order or use
+//! options from other tools.
 
 use std::{iter, path::Path};
 
@@ -9,7 +9,7 @@ use settings::SettingFamily;
 use super::{is_name, is_valid, option_value, script_name};
 use crate::{args::CommandLine, commands::configs::convert_to_ms};
 
-/// Verbs with similar meanings. `dmq` has some of them for each noun.
+/// Verbs with similar meanings. Each `dmq` noun supports only some of them.
 const SIMILAR_VERBS: [&[&str]; 5] = [
     &["describe", "get", "show", "info"],
     &["list", "ls", "get", "show"],
@@ -96,7 +96,7 @@ pub(super) fn correct_hosts(words: &[&str]) -> Option<String> {
     };
     let hosts: Vec<&str> =
         hosts.iter().flat_map(|hosts| hosts.split(',')).filter(|host| !host.is_empty()).collect();
-    // A single word can be the name of a cluster, and a number that of its nodes.
+    // A single word could be a cluster name, and a number could be a node count.
     let is_list = hosts.len() > 1 && hosts.iter().all(|host| host.parse::<u16>().is_err());
     is_list.then(|| format!("dmq cluster init {}", hosts.join(" ")))
 }
@@ -106,7 +106,7 @@ pub(super) fn correct_password(words: &[&str]) -> Option<String> {
     let is_password = |word: &&str| matches!(word.split('=').next(), Some("--password" | "-p"));
     match words {
         ["user" | "users", "add" | "create" | "new", args @ ..] if args.iter().any(is_password) => {
-            // Only the first argument is certainly not the password.
+            // Only the first argument is safe to print, since any other could be the password.
             let name = args.first().copied().filter(|name| is_name(name)).unwrap_or("USER");
             Some(format!(
                 "use --password-stdin or --password-file FILE, or omit the password to generate one: \
@@ -233,7 +233,7 @@ fn omit_broker_id(words: &[&str]) -> Option<String> {
     Some(format!("dmq {}", rest.join(" ")))
 }
 
-/// Returns the words without the option and its value, and the value.
+/// Removes an option and its value. Returns the remaining words and the value.
 fn remove_option<'a>(words: &[&'a str], option: &str) -> Option<(Vec<&'a str>, &'a str)> {
     let value = option_value(words, option)?;
     let at = words.iter().position(|word| word.split('=').next() == Some(option))?;
@@ -259,7 +259,8 @@ fn correct_acl(words: &[&str]) -> Option<String> {
         || ["--allow-principal", "--principal"].iter().find_map(|option| option_value(args, option));
     let principal = denied.or_else(allowed);
     let is_change = match (noun, verb) {
-        // `dmq` has these commands. Other errors in them are typing errors.
+        // These are real `dmq` commands. Unless a Kafka-style principal is given, the error is just
+        // a typo.
         ("acl" | "acls", "add") | ("allow" | "deny", _) => principal.is_some(),
         ("acl" | "acls", "create" | "new") => true,
         ("acl" | "acls", _) => is_removal || has(&["--add", "--producer", "--consumer"]),

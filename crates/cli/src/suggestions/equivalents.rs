@@ -3,11 +3,11 @@
 /// The first words of unknown commands, and the equivalent `dmq` command. The first match applies.
 /// `|` separates alternatives, an option can follow later, and `NAME` is any name.
 ///
-/// The parent module replaces placeholders such as `TOPIC`, and examples, by the arguments of the
-/// user.
+/// The parent module replaces placeholders such as `TOPIC`, and example values, with the user's
+/// arguments.
 pub(super) const COMMANDS: &[(&str, &str)] = &[
-    // Kafka's scripts, such as `kafka-topics.sh --create --topic orders`. The first entry is of
-    // `rpk`: it must precede `topic --delete`.
+    // Kafka's scripts, such as `kafka-topics.sh --create --topic orders`. The first entry is an
+    // `rpk` command, listed here because it must precede `topic --delete`.
     ("topic alter-config --delete", "dmq topic config TOPIC --reset retention.ms"),
     (
         "topics|topic --under-replicated-partitions|--unavailable-partitions|--under-replicated",
@@ -45,9 +45,9 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("reassign-partitions --generate", "dmq cluster rebalance --dry-run"),
     ("reassign-partitions", "dmq topic reassign TOPIC:0=101,102"),
     ("leader-election", "dmq topic elect"),
-    // These scripts have commands that can follow an option.
+    // In these scripts, the subcommand can come after an option.
     ("transactions --describe|describe", "dmq transaction describe TRANSACTIONAL-ID"),
-    // It prints the command that aborts each transaction.
+    // `find-hanging` prints the command that aborts each transaction.
     ("transactions --abort|abort --topic", "dmq transaction find-hanging --topic TOPIC"),
     ("transactions --abort|abort", "dmq transaction abort TRANSACTIONAL-ID"),
     ("transactions --find-hanging|find-hanging", "dmq transaction find-hanging"),

@@ -1,12 +1,12 @@
-//! Checks the similar words that the parser suggests.
+//! Filters the parser's suggestions of similar words.
 //!
 //! The parser also suggests words that only share some letters, such as `deny` for `deploy`. These
-//! tips are removed unless the word is probably a typing error.
+//! tips are removed unless the word is probably a typo.
 
 use clap::error::{ContextKind, ContextValue};
 
 /// Commands that delete or move data, or change permissions. They are suggested only for words with
-/// a single typing error.
+/// a single typo.
 const RISKY_COMMANDS: [&str; 23] = [
     "abort",
     "acl",
@@ -33,7 +33,7 @@ const RISKY_COMMANDS: [&str; 23] = [
     "user",
 ];
 
-/// The maximum number of typing errors in a long word.
+/// The maximum number of typos allowed in a long word.
 const ERRORS_MAX: usize = 3;
 
 /// Removes suggested commands and options that are not similar enough.
@@ -51,7 +51,7 @@ pub(super) fn remove_dissimilar(error: &mut clap::Error) {
         && !is_typing_error(typed.trim_start_matches('-'), option.trim_start_matches('-'))
     {
         error.remove(ContextKind::SuggestedArg);
-        // The usage contains the similar option.
+        // The usage line also mentions the suggested option.
         error.remove(ContextKind::Usage);
     }
 }
@@ -63,7 +63,8 @@ fn text(error: &clap::Error, kind: ContextKind) -> Option<String> {
     }
 }
 
-/// Whether the user probably meant `known`: it has few typing errors, or is abbreviated.
+/// Whether the user probably meant `known`: `typed` differs from it by only a few typos, or
+/// abbreviates it.
 fn is_typing_error(typed: &str, known: &str) -> bool {
     if RISKY_COMMANDS.contains(&known) {
         return has_errors(typed.as_bytes(), known.as_bytes(), 1);
@@ -73,7 +74,7 @@ fn is_typing_error(typed: &str, known: &str) -> bool {
     is_abbreviated || has_errors(typed.as_bytes(), known.as_bytes(), errors)
 }
 
-/// Whether at most `errors` letters are missing, added, wrong or exchanged with the next one.
+/// Whether at most `errors` letters are missing, added, wrong or transposed.
 fn has_errors(typed: &[u8], known: &[u8], errors: usize) -> bool {
     let has_fewer = |typed, known| errors > 0 && has_errors(typed, known, errors - 1);
     match (typed, known) {

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// The maximum difference in time between an entry and an earlier one in the log, except after an
-/// outage. Processes send their entries every five seconds.
+/// How far out of order an entry's timestamp can be in the log, except after an outage. Processes
+/// send their entries every five seconds.
 const DELAY_MAX_MS: u64 = 60_000;
 
-/// Entries that are not printed yet, because the log can still contain earlier ones.
+/// Entries that are held back because older entries may still follow in the log.
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
-    /// By time and by number, because entries can have the same time.
+    /// Keyed by timestamp and sequence number, because timestamps are not unique.
     waiting: BTreeMap<(u64, u64), Vec<u8>>,
-    /// The number of entries so far.
+    /// The number of entries added so far.
     added: u64,
     /// The number of entries to omit. They are older than the requested ones.
     omitted: u64,
@@ -21,12 +21,12 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    /// Creates a timeline that omits its first entries.
+    /// Creates a timeline that skips the `omitted` oldest entries.
     pub(super) fn without_first(omitted: u64) -> Self {
         Self { omitted, ..Self::default() }
     }
 
-    /// Adds an entry, which is the JSON of an event.
+    /// Adds an entry: a JSON-encoded event.
     pub(super) fn add(&mut self, entry: &[u8]) {
         let event: Value = serde_json::from_slice(entry).unwrap_or_default();
         let time_ms = event.get("time").and_then(Value::as_u64).unwrap_or_default();
@@ -35,7 +35,8 @@ impl Timeline {
         self.added += 1;
     }
 
-    /// Removes and returns the entries that precede all later ones. With `is_end`, returns all.
+    /// Removes and returns the entries that are too old for any future entry to precede them. If
+    /// `is_end` is set, returns all entries.
     pub(super) fn take(&mut self, is_end: bool) -> Vec<Vec<u8>> {
         let later = if is_end {
             BTreeMap::new()

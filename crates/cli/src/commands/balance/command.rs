@@ -65,7 +65,7 @@ impl MoveArgs {
         }
     }
 
-    /// Moves the replicas with a limited rate. Restores the previous limit, even after an error or
+    /// Moves the replicas at a limited rate. Restores the previous limit, even after an error or
     /// Ctrl-C.
     async fn carry_out(
         &self,
@@ -86,7 +86,7 @@ impl MoveArgs {
     }
 }
 
-/// Refuses to drain a broker to which automatic balancing would move replicas again.
+/// Refuses to drain a broker if automatic balancing would move replicas back to it.
 async fn check_automatic_balancing(client: &MetadataClient, broker: BrokerId) -> Result<(), Failure> {
     let setting = broker_config::AUTO_BALANCE_ENABLE;
     let name = setting.name();
@@ -101,7 +101,7 @@ async fn check_automatic_balancing(client: &MetadataClient, broker: BrokerId) ->
 }
 
 /// Checks that the broker is empty. New topics may have been placed on it during the moves.
-/// `process` is its process id if it runs on this machine.
+/// `process` is the broker's process id if the broker runs on this machine.
 fn check_drained(broker: BrokerId, replicas: usize, process: Option<u32>) -> Result<(), Failure> {
     if replicas > 0 {
         let replicas = count(replicas, "replica");

@@ -1,8 +1,8 @@
 //! `dmq broker drain` and `dmq cluster rebalance`: move replicas between brokers.
 //!
-//! [`metadata_core::balance`] plans the moves. A command starts some of them at a time and waits
-//! until they are complete. It does not store any state: after an interruption, the next run plans
-//! the remaining moves from the state of the cluster.
+//! [`metadata_core::balance`] plans the moves. A command starts them in batches and waits for each
+//! batch to complete. It does not store any state: after an interruption, the next run plans the
+//! remaining moves from the state of the cluster.
 //!
 //! | module | contents |
 //! |---|---|

@@ -27,14 +27,14 @@ use crate::{
 /// The number of partitions that move at the same time. An interruption affects only these moves.
 const CONCURRENT_MOVES: usize = 50;
 
-/// Pause between two requests for the moves in progress.
+/// Interval at which the moves in progress are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Carries out plans.
 pub(super) struct Mover<'a> {
     pub(super) client: &'a MetadataClient,
     pub(super) disks: &'a DiskReader,
-    /// Ends the command between two requests, so that no change is in progress at its end.
+    /// Checked only between requests, so that the command never exits with a change in flight.
     pub(super) shutdown: &'a Shutdown,
 }
 
@@ -67,7 +67,7 @@ impl Mover<'_> {
             self.wait_until_moved(&started, &mut progress, later).await?;
             progress.add_moved(batch.len());
         }
-        // The new replicas take over the partitions that they should lead.
+        // Transfer leadership to the new replicas that are preferred leaders.
         self.client.call(&api::elect_leaders(&ElectLeadersRequest::default())).await?;
         say!("{}", progress.describe_end());
         Ok(())
@@ -83,7 +83,7 @@ impl Mover<'_> {
         ))
     }
 
-    /// Starts some moves. Skips partitions that were deleted in the meantime.
+    /// Starts a batch of moves. Skips partitions that were deleted in the meantime.
     async fn start(&self, batch: &[PlannedMove]) -> Result<BTreeSet<PartitionKey>, Failure> {
         let reassignments = batch.iter().map(|planned| ReassignmentRequest {
             topic_name: planned.topic_name.clone(),
@@ -106,7 +106,7 @@ impl Mover<'_> {
         Ok(started)
     }
 
-    /// Returns those of these partitions that are being moved.
+    /// Returns the reassignments in progress for the given partitions.
     async fn moves_in_progress(
         &self,
         partitions: &BTreeSet<PartitionKey>,

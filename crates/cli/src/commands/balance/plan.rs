@@ -32,7 +32,7 @@ pub(crate) enum Goal {
 /// A topic and a partition.
 pub(super) type PartitionKey = (TopicName, PartitionId);
 
-/// The brokers and partitions at one moment.
+/// A point-in-time view of the brokers and partitions.
 pub(super) struct ClusterSnapshot {
     brokers: Vec<BrokerCapacity>,
     partitions: Vec<PartitionSize>,
@@ -88,12 +88,12 @@ impl ClusterSnapshot {
         explain_racks(&self.brokers, &self.partitions)
     }
 
-    /// The reader with which the disk usage was read.
+    /// The reader that fetched the disk usage.
     pub(super) fn disks(&self) -> &DiskReader {
         &self.disks
     }
 
-    /// The number of replicas on a broker after all moves in progress.
+    /// The number of replicas on a broker once all moves in progress have completed.
     pub(super) fn replicas_on(&self, broker: BrokerId) -> usize {
         self.partitions.iter().filter(|partition| partition.replicas.contains(&broker)).count()
     }
@@ -122,7 +122,7 @@ impl ClusterSnapshot {
     }
 }
 
-/// The replicas of a partition after its current move.
+/// The replicas that a partition will have once its current move completes.
 fn final_replicas(partition: &Partition) -> &[BrokerId] {
     partition.reassignment.as_ref().map_or(&partition.replicas, |moving| &moving.target)
 }

@@ -18,15 +18,15 @@ pub(super) struct Progress {
     partitions: usize,
     /// The number of partitions in completed batches.
     moved: usize,
-    /// The number of bytes to copy. It grows with the partitions.
+    /// The number of bytes to copy. It increases if the partitions grow during the moves.
     bytes: u64,
-    /// The number of bytes that were missing in the first report, and its time. The rate is
-    /// measured from there.
+    /// The start time and the number of bytes left at that time, set by the first report. This is
+    /// the baseline for the copy rate.
     first: Option<(Instant, u64)>,
 }
 
 impl Progress {
-    /// Starts the measurement of a plan.
+    /// Starts tracking the progress of a plan.
     pub(super) fn start(partitions: usize, bytes: u64) -> Self {
         let now = Instant::now();
         Self { begun: now, next_report: now + REPORT_INTERVAL, partitions, moved: 0, bytes, first: None }
@@ -43,7 +43,7 @@ impl Progress {
     }
 
     /// Describes the progress. `finished` is the number of moved partitions in the current batch,
-    /// and `missing` the number of bytes that are still to copy.
+    /// and `missing` the number of bytes left to copy.
     pub(super) fn report(&mut self, finished: usize, missing: u64) -> String {
         let now = Instant::now();
         self.next_report = now + REPORT_INTERVAL;
@@ -69,7 +69,8 @@ impl Progress {
     }
 }
 
-/// The time for the missing bytes at the current rate; `None` if nothing was copied.
+/// The time needed to copy the missing bytes at the current rate; `None` if nothing has been copied
+/// yet.
 fn remaining_time(elapsed: Duration, copied: u64, missing: u64) -> Option<Duration> {
     if copied == 0 {
         return None;

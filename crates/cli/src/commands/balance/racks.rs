@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use metadata_core::balance::{BrokerCapacity, PartitionSize};
 
-/// Explains the effect of racks with different numbers of live brokers. `None` if all brokers can
-/// have the same number of replicas.
+/// Explains the imbalance caused by racks that have different numbers of live brokers. Returns
+/// `None` if all brokers can have the same number of replicas.
 pub(super) fn explain_racks(brokers: &[BrokerCapacity], partitions: &[PartitionSize]) -> Option<String> {
     let mut racks: BTreeMap<&str, usize> = BTreeMap::new();
     for broker in brokers.iter().filter(|broker| broker.is_live) {
@@ -13,8 +13,8 @@ pub(super) fn explain_racks(brokers: &[BrokerCapacity], partitions: &[PartitionS
     }
     let replicas = partitions.iter().map(|partition| partition.replicas.len()).max()?;
     let (smallest, brokers) = (racks.values().min()?, racks.values().sum::<usize>());
-    // With at least as many replicas as racks, each rack has a replica of each partition. A small
-    // rack therefore has more of them per broker than the average.
+    // If there are at least as many replicas as racks, every rack holds a replica of every
+    // partition. Brokers in a small rack therefore hold more replicas than average.
     if replicas < racks.len() || smallest * replicas >= brokers {
         return None;
     }

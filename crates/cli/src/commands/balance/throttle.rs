@@ -9,13 +9,13 @@ use metadata_client::{CallError, MetadataClient, api};
 use super::LINEARIZABLE;
 use crate::exit::Failure;
 
-/// The rate limit of each broker for throttled replicas.
+/// The broker setting that limits the replication rate of throttled replicas.
 const RATE: &str = "follower.replication.throttled.rate";
 
-/// The throttled replicas of a topic.
+/// The topic setting that lists the throttled replicas.
 const REPLICAS: &str = "follower.replication.throttled.replicas";
 
-/// The rate limit during the moves. [`Throttle::restore`] ends it.
+/// The rate limit that applies during the moves, until [`Throttle::restore`] is called.
 pub(super) struct Throttle<'a> {
     client: &'a MetadataClient,
     /// Bytes per second for each broker that copies replicas; `None` for no limit.
@@ -42,7 +42,7 @@ impl<'a> Throttle<'a> {
         })
     }
 
-    /// Sets the limit of all brokers. It applies only to throttled replicas.
+    /// Sets the limit on all brokers. It applies only to throttled replicas.
     pub(super) async fn start(&self) -> Result<(), Failure> {
         self.change_rate(&self.previous_rate, &self.rate).await
     }
@@ -62,7 +62,7 @@ impl<'a> Throttle<'a> {
         }
         for (topic, mut replicas) in throttled {
             match self.previous_replicas.get(&topic).map(String::as_str) {
-                // All replicas are throttled.
+                // All replicas are already throttled.
                 Some("*") => continue,
                 Some("") | None => {}
                 Some(previous) => replicas.push(previous.to_owned()),
@@ -76,7 +76,7 @@ impl<'a> Throttle<'a> {
     /// Restores the settings that were in use before [`Throttle::start`].
     ///
     /// # Errors
-    /// The message contains the names of the settings.
+    /// Returns an error if the settings cannot be restored. The message names them.
     pub(super) async fn restore(self) -> Result<(), Failure> {
         self.restore_all().await.map_err(|Failure { exit, message, .. }| {
             Failure::new(

@@ -47,7 +47,7 @@ pub(crate) struct ConsumeBench {
     patience: u64,
 }
 
-/// Measure the time that records take from a producer to a consumer
+/// Measure the latency from producer to consumer
 #[derive(Debug, Args)]
 pub(crate) struct EndToEndBench {
     #[command(flatten)]
@@ -62,7 +62,7 @@ pub(crate) struct EndToEndBench {
     load: LoadArgs,
 }
 
-/// The topic that is measured.
+/// The topic that the benchmark uses.
 #[derive(Debug, Args)]
 struct TopicArgs {
     #[command(flatten)]
@@ -70,7 +70,7 @@ struct TopicArgs {
     /// Topic, created if missing [default: a new topic that is deleted at the end]
     #[arg(long, short)]
     topic: Option<String>,
-    /// Partitions of a new topic
+    /// Number of partitions for a new topic
     #[arg(long, default_value_t = 6)]
     partitions: i32,
     /// Replicas per partition of a new topic
@@ -111,7 +111,7 @@ struct LoadArgs {
 }
 
 impl ProduceBench {
-    /// Runs the benchmark. Exit code 1: records were not acknowledged.
+    /// Runs the benchmark. Exits with code 1 if records were not acknowledged.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let bootstrap = self.topic.bootstrap(connection)?;
         let has_rate = self.load.rate.is_some();
@@ -126,7 +126,7 @@ impl ProduceBench {
 }
 
 impl ConsumeBench {
-    /// Runs the benchmark. Exit code 1: the topic has fewer records.
+    /// Runs the benchmark. Exits with code 1 if the topic has fewer records than requested.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let bootstrap = self.topic.bootstrap(connection)?;
         let options = ConsumeOptions {
@@ -140,14 +140,14 @@ impl ConsumeBench {
 }
 
 impl EndToEndBench {
-    /// Runs the benchmark. Exit code 1: records were not acknowledged, or did not arrive.
+    /// Runs the benchmark. Exits with code 1 if records were not acknowledged or did not arrive.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let bootstrap = self.topic.bootstrap(connection)?;
         let options = EndToEndOptions {
             topic: self.topic.options(),
             records: self.records,
             warm_up: self.warm_up,
-            // This benchmark always has a rate.
+            // This benchmark is always rate-limited.
             load: self.load.options(true),
         };
         emit(connection, &end_to_end(&bootstrap, options).await?)

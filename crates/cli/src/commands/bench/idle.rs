@@ -18,19 +18,19 @@ use crate::{
 /// Measure start time, memory and CPU time of an idle temporary cluster
 #[derive(Debug, Args)]
 pub(crate) struct IdleBench {
-    /// Metadata nodes
+    /// Number of metadata nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
     nodes: u64,
-    /// Brokers
+    /// Number of brokers
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(0..=50))]
     brokers: u64,
-    /// Duration of the CPU measurement
+    /// Duration of the CPU measurement, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
 }
 
 impl IdleBench {
-    /// Runs the benchmark. Exit code 1: a goal was missed.
+    /// Runs the benchmark. Exits with code 1 if a goal was missed.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let duration = Duration::from_secs(self.seconds);
         let options = IdleOptions { nodes: self.nodes, brokers: self.brokers, duration };

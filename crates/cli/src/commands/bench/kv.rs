@@ -7,7 +7,7 @@ use drill::bench::kv::{self, KvOptions, KvPart};
 
 use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure};
 
-/// Measure the key-value store of a running or temporary cluster. It creates keys below
+/// Measure the key-value store of a running or temporary cluster. It creates keys under
 /// `bench<number>/` and deletes them at the end
 #[derive(Debug, Args)]
 pub(crate) struct KvBench {

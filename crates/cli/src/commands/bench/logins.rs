@@ -5,7 +5,7 @@ use drill::bench::logins::{LoginsOptions, measure};
 
 use crate::{connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs};
 
-/// Measure new connections per second, with TLS and a login if the options name them
+/// Measure new connections per second, including TLS and login if configured
 #[derive(Debug, Args)]
 pub(crate) struct LoginsBench {
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `dmq bench`: measure a real cluster. The crate `drill` does the work.
+//! `dmq bench`: measure a real cluster. The benchmarks are implemented in the `drill` crate.
 
 mod data;
 mod groups;

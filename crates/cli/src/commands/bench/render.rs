@@ -1,4 +1,4 @@
-//! Reports of benchmarks as tables.
+//! Renders benchmark reports as tables.
 
 use std::io::{self, Write};
 

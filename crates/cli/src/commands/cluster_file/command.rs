@@ -163,7 +163,7 @@ async fn alter_roles(
     Ok(())
 }
 
-/// Adds all ACLs in the first request, so that clients never have only a part of them.
+/// Adds all new ACLs in the first request, so that clients never see only some of them.
 async fn alter_acls(acls: &ListDifference<AclBinding>, client: &MetadataClient) -> Result<(), CallError> {
     let filters: Vec<AclFilter> = acls.removed.iter().map(exactly).collect();
     let mut filters = filters.chunks(ACL_FILTERS_PER_REQUEST_MAX);

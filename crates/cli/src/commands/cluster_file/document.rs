@@ -27,10 +27,10 @@ const VERSION: u32 = 1;
 pub(super) struct ClusterDocument {
     /// The version of the format.
     version: u32,
-    /// Settings of all brokers.
+    /// Cluster-wide broker settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<SettingsSection>,
-    /// Topics by name, without internal ones.
+    /// Topics by name, excluding internal topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) topics: Option<BTreeMap<TopicName, TopicSection>>,
     /// Settings of consumer groups by group id.
@@ -60,7 +60,8 @@ pub(super) struct TopicSection {
     /// Number of partitions. Default: 1 for a new topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) partitions: Option<usize>,
-    /// Replicas per partition. Default for a new topic: 3, at most the number of brokers.
+    /// Replicas per partition. For a new topic, defaults to 3 or the number of brokers, if that is
+    /// lower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) replication_factor: Option<usize>,
     /// Settings that differ from the defaults.
@@ -78,12 +79,12 @@ pub(super) struct UserSection {
 }
 
 impl ClusterDocument {
-    /// Parses YAML, which includes JSON.
+    /// Parses YAML or JSON (a subset of YAML).
     ///
     /// # Errors
-    /// Returns an error if the text is invalid or has another version.
+    /// Returns an error if the text is invalid or its format version is not supported.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        /// The part that all versions have.
+        /// The part that is common to all format versions.
         #[derive(Deserialize)]
         struct Header {
             version: u32,
@@ -98,7 +99,7 @@ impl ClusterDocument {
         Ok(document)
     }
 
-    /// Completes short names and converts values with units: `retention: 7d` becomes
+    /// Expands short names and converts values with units: `retention: 7d` becomes
     /// `retention.ms: 604800000`.
     fn complete_settings(&mut self) -> Result<(), String> {
         let cluster = self.cluster.iter_mut().map(|section| (SettingFamily::Broker, &mut section.settings));
@@ -117,7 +118,7 @@ impl ClusterDocument {
         Ok(())
     }
 
-    /// Describes a cluster completely.
+    /// Creates a document that fully describes a cluster.
     pub(super) fn of(image: &ClusterImage) -> Self {
         let topics = image.topics.iter().filter(|topic| !topic.topic_name.is_internal());
         let topics = topics.map(|topic| (topic.topic_name.clone(), TopicSection::of(topic)));
@@ -147,7 +148,7 @@ impl TopicSection {
     }
 }
 
-/// The current number of replicas. Reassignments can change it after the creation of the topic.
+/// The current number of replicas. Reassignments can change it after the topic is created.
 pub(super) fn replication_factor(topic: &TopicInfo) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.settled_replicas())
 }

@@ -27,13 +27,13 @@ const REPLICATION_FACTOR: usize = 3;
 /// All differences between a cluster and a document.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Plan {
-    /// The changes in their order. Deletions come last.
+    /// The changes in the order in which they are applied. Deletions come last.
     pub(super) changes: Vec<Change>,
-    /// Differences that no change can remove.
+    /// Differences that cannot be reconciled.
     pub(super) conflicts: Vec<String>,
 }
 
-/// The change of one object.
+/// A change to one object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Change {
@@ -56,7 +56,7 @@ pub(super) struct Change {
     pub(super) acls: ListDifference<AclBinding>,
 }
 
-/// The kind of a change.
+/// The kind of change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub(super) enum Action {
@@ -65,7 +65,7 @@ pub(super) enum Action {
     Delete,
 }
 
-/// A changed object. The text is the same as in `dmq metadata history`, except for ACLs.
+/// A changed object. It is displayed as in `dmq metadata history`, except for ACLs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Subject {
     Cluster,
@@ -75,14 +75,14 @@ pub(super) enum Subject {
     Acls,
 }
 
-/// An old and a new value. `None` is the default.
+/// An old and a new value. `None` stands for the default value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Difference<T> {
     pub(super) from: Option<T>,
     pub(super) to: Option<T>,
 }
 
-/// New and removed elements of a list.
+/// The elements added to and removed from a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct ListDifference<T> {
     pub(super) added: Vec<T>,
@@ -125,7 +125,7 @@ impl Plan {
         plan
     }
 
-    /// Adds the changes of settings.
+    /// Adds the setting changes for `subject` to the plan.
     fn alter(&mut self, subject: Subject, current: &Configs, desired: &Configs, prune: bool) {
         let settings = differences(current, desired, prune);
         if !settings.is_empty() {
@@ -245,15 +245,15 @@ impl<T> ListDifference<T> {
 }
 
 impl<T: Ord + Clone> ListDifference<T> {
-    /// Compares two lists. Elements that only the cluster has are removed with `prune`.
+    /// Compares two lists. If `prune` is set, elements that exist only in the cluster are removed.
     fn new(current: &BTreeSet<T>, desired: &BTreeSet<T>, prune: bool) -> Self {
         let removed = current.difference(desired).filter(|_| prune).cloned().collect();
         Self { added: desired.difference(current).cloned().collect(), removed }
     }
 }
 
-/// Returns the users of the document that the cluster does not know. A file contains no passwords,
-/// so they cannot log in with one.
+/// Returns the users that are in the document but not in the cluster. The file contains no
+/// passwords, so these users cannot log in with one.
 pub(super) fn new_users<'a>(
     document: &'a ClusterDocument,
     image: &ClusterImage,
@@ -272,7 +272,7 @@ fn new_topic(name: &TopicName, section: &TopicSection, brokers: usize) -> Change
     }
 }
 
-/// The settings to change. Settings that only the cluster has are reset with `prune`.
+/// The settings to change. If `prune` is set, settings that exist only in the cluster are reset.
 fn differences(current: &Configs, desired: &Configs, prune: bool) -> BTreeMap<String, Difference<String>> {
     let changed = desired.iter().filter(|(name, value)| current.get(*name) != Some(*value));
     let changed = changed.map(|(name, value)| {

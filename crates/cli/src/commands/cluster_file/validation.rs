@@ -12,7 +12,7 @@ use super::plan::{Change, Subject};
 pub(super) fn conflicts(changes: &[Change], image: &ClusterImage) -> Vec<String> {
     let topics: BTreeMap<_, _> =
         image.topics.iter().map(|topic| (&topic.topic_name, &topic.configs)).collect();
-    // The settings of the cluster limit those of groups.
+    // The cluster settings define the limits for group settings.
     let cluster = match changes.iter().find(|change| change.subject == Subject::Cluster) {
         Some(change) => settings_after(change, Some(&image.broker_configs.cluster)),
         None => image.broker_configs.cluster.clone(),

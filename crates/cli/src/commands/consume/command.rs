@@ -96,7 +96,8 @@ impl ConsumeCommand {
 
     async fn print_records(&self, connection: &ConnectionArgs) -> Result<(), Failure> {
         if self.topic.contains('%') {
-            // `-f` is the format in `kcat`, and `--follow` here.
+            // `-f` means `--format` in `kcat` but `--follow` here, so a format string can end up as
+            // the topic name.
             let format = shell_word(&self.topic);
             let advice = format!("use `dmq consume TOPIC --format {format}`");
             return Err(Failure::usage(format!(
@@ -130,7 +131,7 @@ impl ConsumeCommand {
         printer: &mut Printer<'_>,
     ) -> Result<(), Stop> {
         let partitions = self.partitions(topic)?;
-        // The end is read first, so that records written during the command do not count.
+        // The end is read first, so that records written during the command are excluded.
         let end = self.to.unwrap_or(Position::At(StartAt::Listed(OffsetSpec::Latest)));
         let ends = self.offsets_at(cluster, &partitions, end).await?;
         let starts = self.offsets_at(cluster, &partitions, self.from).await?;
@@ -224,7 +225,7 @@ impl ConsumeCommand {
         let latest = cluster.offsets_as(isolation, all(OffsetSpec::Latest)).await?;
         let mut offsets = Offsets::new();
         for (partition, offset) in cluster.offsets_as(isolation, all(spec)).await? {
-            // Without a record at or after a time, the position is the end.
+            // If no record has this timestamp or a later one, use the end offset.
             let end = latest.get(&partition).copied().flatten().unwrap_or_default();
             let offset = offset.unwrap_or(end);
             let near_end = before_end.map(|distance| Offset(end.0.saturating_sub(distance)));
@@ -237,8 +238,8 @@ impl ConsumeCommand {
 /// Searches for a key in the partition that Kafka's default partitioner chooses, then in the
 /// others.
 ///
-/// Another partition can contain the key if a producer chose it differently, or if the topic had
-/// fewer partitions at the time.
+/// The key can be in another partition if the producer used a different partitioner, or if the
+/// topic had fewer partitions at the time.
 async fn search(
     reader: Reader<'_>,
     key: &str,

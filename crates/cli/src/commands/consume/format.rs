@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 pub(super) struct RecordFormat<'a> {
     pub(super) topic: &'a str,
     pub(super) template: &'a Template,
-    /// Whether to print lines of JSON instead.
+    /// Whether to print JSON lines instead of using the template.
     pub(super) is_json: bool,
 }
 
@@ -56,8 +56,9 @@ enum Part {
 impl FromStr for Template {
     type Err = String;
 
-    /// Placeholders: `%t` topic, `%p` partition, `%o` offset, `%T` timestamp, `%k` key, `%K` its
-    /// size, `%s` value, `%S` its size, `%h` headers, `%%`. Escapes: `\n`, `\r`, `\t`, `\0`, `\\`.
+    /// Placeholders: `%t` topic, `%p` partition, `%o` offset, `%T` timestamp, `%k` key, `%K` key
+    /// size, `%s` value, `%S` value size, `%h` headers, `%%`. Escapes: `\n`, `\r`, `\t`, `\0`,
+    /// `\\`.
     fn from_str(text: &str) -> Result<Self, String> {
         let mut parts: Vec<Part> = Vec::new();
         let mut chars = text.chars();
@@ -104,7 +105,7 @@ impl FromStr for Template {
 }
 
 impl Template {
-    /// Writes a record. Null keys and values are written as empty ones.
+    /// Writes a record. Null keys and values are written as empty strings.
     pub(crate) fn write(
         &self,
         out: &mut impl Write,

@@ -31,7 +31,7 @@ pub(super) struct ReadingGroup<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) topic: &'a str,
     pub(super) id: &'a str,
-    /// Where to start a partition without a committed offset.
+    /// Where to start reading a partition that has no committed offset.
     pub(super) from: OffsetSpec,
     /// Where to stop in each partition that has records. `None` to continue with new records.
     pub(super) ends: Option<Offsets>,
@@ -40,7 +40,7 @@ pub(super) struct ReadingGroup<'a> {
 
 impl ReadingGroup<'_> {
     /// Joins the group and prints the records of the assigned partitions. Ends when the group has
-    /// processed all partitions up to their ends, when the printer is full, or with Ctrl-C.
+    /// processed all partitions up to their ends, when the printer is full, or on Ctrl-C.
     pub(super) async fn read(self, printer: &mut Printer<'_>) -> Result<(), Stop> {
         let view = GroupView::new(self.cluster.clone(), self.id);
         let all = self.ends.iter().flat_map(BTreeMap::keys).copied().collect();
@@ -68,7 +68,7 @@ impl ReadingGroup<'_> {
         result.and(finished)
     }
 
-    /// Where to stop in a partition.
+    /// The offset at which to stop reading a partition.
     fn end(&self, partition: PartitionId) -> Offset {
         match &self.ends {
             Some(ends) => ends.get(&partition).copied().unwrap_or_default(),
@@ -76,7 +76,7 @@ impl ReadingGroup<'_> {
         }
     }
 
-    /// Whether the group has committed these partitions up to their ends.
+    /// Whether the group's committed offsets have reached the end of each of these partitions.
     async fn is_committed(&self, view: &GroupView, partitions: Vec<PartitionId>) -> Result<bool, Failure> {
         let partitions = partitions.into_iter().map(|partition| TopicPartition::new(self.topic, partition));
         let partitions: Partitions = partitions.collect();
@@ -109,7 +109,8 @@ struct GroupPosition {
 }
 
 impl ReadingMember<'_> {
-    /// Prints records until the group is finished or the printer is full. Can be canceled.
+    /// Prints records until the group is finished or the printer is full. The future can be
+    /// canceled.
     async fn read(&mut self, printer: &mut Printer<'_>) -> Result<(), Stop> {
         let mut ticks = interval(COMMIT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -121,7 +122,8 @@ impl ReadingMember<'_> {
                 change = self.member.next() => self.apply(change.map_err(Failure::from)?).await?,
                 _ = ticks.tick() => {
                     is_tick = true;
-                    // The next tick repeats a failed commit. The last one returns an error.
+                    // A failed commit is retried on the next tick. Only the final commit reports an
+                    // error.
                     let _ = self.commit().await;
                     self.report_idleness();
                 }
@@ -144,7 +146,7 @@ impl ReadingMember<'_> {
     }
 
     /// Whether the group has processed all partitions up to their ends. Includes the progress of
-    /// other members only with `ask_coordinator`.
+    /// other members only if `ask_coordinator` is set.
     async fn is_finished(&self, ask_coordinator: bool) -> Result<bool, Failure> {
         let Some(ends) = &self.group.ends else { return Ok(false) };
         if self.positions.iter().any(|(partition, position)| position.next < self.group.end(*partition)) {
@@ -168,7 +170,7 @@ impl ReadingMember<'_> {
                 say!("group `{}` assigned partitions to this member: {ids}", self.group.id);
             }
             ChangeKind::Revoked => {
-                // If this fails, the next owner delivers the last records again.
+                // If this fails, the next owner receives the most recent records again.
                 let _ = self.commit().await;
                 self.release(partitions);
             }
@@ -202,7 +204,7 @@ impl ReadingMember<'_> {
         }
     }
 
-    /// Stops reading a partition that is processed up to its end.
+    /// Stops reading a partition once it has been processed up to its end offset.
     fn stop_at_end(&mut self, partition: PartitionId) {
         let end = self.group.end(partition);
         if self.positions.get(&partition).is_some_and(|position| position.next >= end) {
@@ -213,7 +215,7 @@ impl ReadingMember<'_> {
     fn print(&mut self, fetched: &FetchedRecords, printer: &mut Printer<'_>) -> Result<(), Stop> {
         let partition = fetched.partition;
         let next = printer.print(fetched, self.group.end(partition))?;
-        // Only records that have been written count as processed.
+        // Only records that have been written to standard output count as processed.
         printer.flush()?;
         if let Some(position) = self.positions.get_mut(&partition) {
             position.next = next;

@@ -1,4 +1,4 @@
-//! Parses positions in a topic: words, offsets and times.
+//! Parses positions in a topic: keywords, offsets and times.
 
 use std::str::FromStr;
 
@@ -10,7 +10,7 @@ use crate::commands::time::{TIME_FORMS, parse_time_ms};
 /// A position at which reading starts or ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Position {
-    /// An offset, or the position that a broker returns for a time.
+    /// An offset, or a position such as a timestamp that a broker resolves to an offset.
     At(StartAt),
     /// This number of offsets before the end of each partition.
     BeforeEnd(i64),

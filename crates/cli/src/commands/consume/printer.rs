@@ -38,7 +38,7 @@ pub(super) struct Selection<'a> {
     pub(super) key: Option<&'a [u8]>,
     /// Stop after this number of records.
     pub(super) count: Option<u64>,
-    /// Print only the last records, up to this number.
+    /// Print only this many of the most recent records.
     pub(super) tail: Option<usize>,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Printer<'a> {
         Self { out, format, key, left: count, tail: tail.map(Tail::new), has_found: false }
     }
 
-    /// Whether no more records can be printed.
+    /// Whether the record limit has been reached.
     pub(super) fn is_full(&self) -> bool {
         self.left == Some(0)
     }
@@ -72,7 +72,7 @@ impl<'a> Printer<'a> {
         self.has_found
     }
 
-    /// The last records, if only those are selected and not printed yet.
+    /// The buffered last records, if `--tail` was given and they have not been printed yet.
     pub(super) fn tail(&mut self) -> Option<&mut Tail> {
         self.tail.as_mut()
     }
@@ -115,7 +115,7 @@ impl<'a> Printer<'a> {
         self.format.write(&mut self.out, partition, record)
     }
 
-    /// Prints the last records, and from now on all.
+    /// Prints the buffered last records. Subsequent records are printed as they arrive.
     pub(super) fn print_tail(&mut self) -> io::Result<()> {
         for text in self.tail.take().into_iter().flat_map(Tail::into_newest) {
             self.out.write_all(&text)?;
@@ -123,12 +123,12 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    /// Writes buffered output.
+    /// Flushes buffered output.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
     }
 
-    /// Writes buffered output and returns the result of the command.
+    /// Flushes buffered output and returns the result of the command.
     pub(super) fn finish(mut self, result: Result<(), Stop>) -> Result<(), Failure> {
         let written = match result {
             Ok(()) => self.out.flush(),

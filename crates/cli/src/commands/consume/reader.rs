@@ -11,8 +11,8 @@ use kafka_client::{
 use super::printer::{Printer, Stop};
 use crate::{exit::Failure, output::say};
 
-/// The factor by which the distance to the end grows when a partition is read again, because
-/// offsets without records led to too few results.
+/// The factor by which the range grows when a partition is read again because gaps in its offsets
+/// yielded too few records.
 const TAIL_GROWTH: i64 = 8;
 
 /// An offset in each partition.
@@ -50,7 +50,7 @@ impl Reader<'_> {
         let mut consumer = Consumer::new(self.cluster.clone(), options);
         consumer.assign(starts).await.map_err(Failure::from)?;
         while !printer.is_full() && unfinished.as_ref().is_none_or(|unfinished| !unfinished.is_empty()) {
-            // Prints all received records before waiting for more.
+            // Flush all records received so far before waiting for more.
             let fetched = match consumer.next().now_or_never() {
                 Some(fetched) => fetched,
                 None => {
@@ -109,7 +109,7 @@ impl Reader<'_> {
     }
 }
 
-/// Returns the ends of the partitions that have offsets between start and end.
+/// Returns the end offsets of the partitions whose range is not empty.
 pub(super) fn non_empty(starts: &Offsets, ends: &Offsets) -> Offsets {
     let end_of = |(partition, start): (&PartitionId, &Offset)| {
         let end = ends.get(partition)?;

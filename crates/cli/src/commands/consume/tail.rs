@@ -36,7 +36,8 @@ impl Tail {
         }
     }
 
-    /// Whether more records from the beginning of the partition cannot change the result.
+    /// Whether enough records have been collected from this partition that earlier ones cannot
+    /// change the result.
     pub(super) fn is_complete(&self, partition: PartitionId) -> bool {
         self.partitions.get(&partition).map_or(0, VecDeque::len) >= self.count
     }
@@ -46,14 +47,14 @@ impl Tail {
         self.partitions.remove(&partition);
     }
 
-    /// Returns the newest records of all partitions, oldest first. Those of one partition stay in
-    /// their order and have no gap between them.
+    /// Returns the newest records of all partitions, oldest first. The records of each partition
+    /// remain contiguous and in order.
     ///
     /// Many records can have the same timestamp. Among them, those closer to the end of their
     /// partition count as newer.
     pub(super) fn into_newest(self) -> Vec<Vec<u8>> {
         let mut newest = Vec::new();
-        // The number of selected records, and the other records, of each partition.
+        // For each partition: the number of records selected so far, and the remaining records.
         let mut partitions: Vec<(usize, VecDeque<TailRecord>)> =
             self.partitions.into_values().map(|records| (0, records)).collect();
         while newest.len() < self.count {

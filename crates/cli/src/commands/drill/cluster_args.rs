@@ -33,7 +33,7 @@ pub(crate) struct TemporaryClusterArgs {
     /// Number of brokers in the temporary cluster
     #[arg(long, default_value_t = 3, requires = "ephemeral", value_parser = clap::value_parser!(u64).range(0..=50))]
     brokers: u64,
-    /// URLs of empty Postgres databases, one for each metadata node [default: SQLite]
+    /// URLs of empty Postgres databases, one per metadata node [default: SQLite]
     #[arg(
         long,
         value_name = "URL[,URL]",
@@ -45,7 +45,8 @@ pub(crate) struct TemporaryClusterArgs {
 }
 
 impl ClusterArgs {
-    /// Starts or finds the cluster. A temporary one runs `program`, by default this one.
+    /// Starts or finds the cluster. A temporary cluster runs `program`, which defaults to the
+    /// current executable.
     pub(super) async fn open(&self, drill: Drill, program: Option<&Path>) -> Result<DrillCluster, Failure> {
         if !self.temporary.ephemeral {
             let directory = self.data_dir.join(CLUSTER_DIRECTORY);
@@ -68,8 +69,8 @@ impl ClusterArgs {
 }
 
 impl TemporaryClusterArgs {
-    /// Starts the cluster, if the arguments request one. Returns how to connect to the cluster that
-    /// the command uses.
+    /// Starts a temporary cluster if the arguments request one. Returns the connection options for
+    /// the cluster that the command should use.
     pub(crate) async fn start_for(
         &self,
         connection: &ConnectionArgs,

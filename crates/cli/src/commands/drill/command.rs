@@ -27,7 +27,7 @@ pub(crate) enum DrillCommand {
     Run(RunArgs),
 }
 
-/// The drill, its extent and its cluster.
+/// The drill to run, its duration and the target cluster.
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
     /// Name of the drill, see `dmq drill list`
@@ -57,8 +57,8 @@ pub(crate) struct RunArgs {
     /// upgrade: roll back to the earlier release once, before the feature level is raised
     #[arg(long, requires = "old")]
     downgrade: bool,
-    /// Add the times of the records around the last fault to the report, and those of each outage
-    /// to the progress messages, for the console
+    /// Include record timings for the console: those around the last fault in the report, and those
+    /// of each outage in the progress messages
     #[arg(long, hide = true)]
     record_times: bool,
     #[command(flatten)]

@@ -1,5 +1,5 @@
-//! `dmq drill`: inject failures into a cluster and check its guarantees. The crate `drill` does the
-//! work.
+//! `dmq drill`: inject failures into a cluster and check its guarantees. The drills are implemented
+//! in the `drill` crate.
 
 mod cluster_args;
 mod command;

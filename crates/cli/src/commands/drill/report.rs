@@ -1,4 +1,4 @@
-//! The report of a drill as text.
+//! Renders a drill report as text.
 
 use std::io::{self, Write};
 
@@ -6,10 +6,10 @@ use drill::report::{RecordsReport, Report, Verdict};
 
 use crate::output::{Render, Table};
 
-/// Maximum number of printed violations of a kind.
+/// Maximum number of violations printed per kind.
 const VIOLATIONS_MAX: usize = 10;
 
-/// The same for each partition.
+/// Maximum number of violations printed per kind and partition.
 const PARTITION_VIOLATIONS_MAX: usize = 3;
 
 impl Render for Report {

@@ -12,7 +12,7 @@ use crate::{
     exit::{Exit, Failure},
 };
 
-/// The pauses after all brokers have failed.
+/// The back-off between rounds in which every broker failed.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_millis(500));
 
 /// The ONLINE brokers.
@@ -31,19 +31,19 @@ impl Brokers {
         Ok(Self { retry_time: connection.retry_time(), ..online })
     }
 
-    /// Selects the ONLINE ones of these brokers. Sends each request to a broker at most once.
+    /// Selects the ONLINE brokers from `brokers`. Sends each request to a broker at most once.
     pub(in crate::commands) fn online(http: HttpClient, brokers: &[BrokerInfo]) -> Result<Self, Failure> {
         let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
         let mut urls: Vec<String> = online.map(BrokerInfo::url).collect();
         if urls.is_empty() {
             return Err(Failure::new(Exit::Unavailable, "no broker is ONLINE"));
         }
-        // Distributes the load of repeated commands.
+        // Shuffle, so that repeated commands spread their load across the brokers.
         fastrand::shuffle(&mut urls);
         Ok(Self { http, urls, retry_time: Duration::ZERO })
     }
 
-    /// Like [`Brokers::call`], for repeated calls. `found` keeps the ONLINE brokers until a call
+    /// Like [`Brokers::call`], for repeated calls. `found` caches the ONLINE brokers until a call
     /// fails.
     pub(in crate::commands) async fn find_and_call<T: serde::de::DeserializeOwned + 'static>(
         found: &mut Option<Self>,
@@ -59,8 +59,7 @@ impl Brokers {
         Ok(response)
     }
 
-    /// Sends a request to one broker after the other until one processes it. Retries temporary
-    /// errors.
+    /// Sends a request to each broker in turn until one processes it. Retries temporary errors.
     ///
     /// Stops if a request that must not be repeated may have been executed.
     pub(in crate::commands) async fn call<T: serde::de::DeserializeOwned + 'static>(
@@ -91,7 +90,7 @@ impl Brokers {
         }
     }
 
-    /// Reads a response that is not JSON from one broker after the other until one responds.
+    /// Requests a non-JSON response from each broker in turn until one responds.
     pub(in crate::commands) async fn get_bytes(
         &self,
         path: &str,
@@ -121,7 +120,7 @@ impl Brokers {
     }
 }
 
-/// Returns the last error of the brokers.
+/// Returns the error from the last broker tried, or a generic error if there is none.
 fn no_response(last: Option<CallError>) -> Failure {
     last.map_or_else(|| Failure::new(Exit::Unavailable, "no broker responds"), Failure::from)
 }

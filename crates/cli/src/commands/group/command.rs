@@ -35,14 +35,14 @@ pub(crate) enum GroupCommand {
     },
     /// Show the members, offsets and lag of a group
     Describe {
-        /// Id of the group
+        /// ID of the group
         group: String,
         #[command(flatten)]
         watch: WatchArgs,
     },
     /// Show or change the settings of a group; members receive changes with their next heartbeat
     Config {
-        /// Id of the group
+        /// ID of the group
         group: String,
         #[command(flatten)]
         change: ConfigArgs,
@@ -55,7 +55,7 @@ pub(crate) enum GroupCommand {
     /// Delete a group that has no members, including its offsets
     #[command(visible_alias = "rm")]
     Delete {
-        /// Id of the group
+        /// ID of the group
         group: String,
     },
 }
@@ -63,7 +63,7 @@ pub(crate) enum GroupCommand {
 /// The new offsets of a group.
 #[derive(Debug, Args)]
 pub(crate) struct ResetArgs {
-    /// Id of the group
+    /// ID of the group
     group: String,
     /// New position: earliest, latest, offset=N, shift=-100, time=<Unix milliseconds>, or a time:
     /// 15m (ago), yesterday, or 2026-12-01T10:00 (local time; add Z for UTC)
@@ -128,7 +128,8 @@ impl ResetArgs {
     }
 }
 
-/// The broker queries the leaders of many partitions, so it needs more time than for other calls.
+/// The broker queries the leaders of many partitions, so this call needs a longer timeout than
+/// others.
 fn list_groups(connection: &ConnectionArgs) -> Call<Vec<GroupListEntry>> {
     api::groups_with_lag().timeout(connection.retry_time())
 }

@@ -28,17 +28,17 @@ pub(crate) enum DeadCommand {
     /// List the dead letters of a group with their errors
     #[command(visible_alias = "ls")]
     List {
-        /// Id of the group
+        /// ID of the group
         group: String,
-        /// Maximum number of dead letters, at most 1000
+        /// Maximum number of dead letters to list, up to 1000
         #[arg(long, default_value_t = 100)]
         limit: usize,
     },
     /// Show a dead letter with its record's key, headers and value
     Show {
-        /// Id of the group
+        /// ID of the group
         group: String,
-        /// Id of the dead letter, for example `0:17`
+        /// ID of the dead letter, for example `0:17`
         id: String,
     },
     /// Write the records to their topics again; shows the plan unless `--execute` is given
@@ -50,9 +50,9 @@ pub(crate) enum DeadCommand {
 /// The dead letters to send back.
 #[derive(Debug, Args)]
 pub(crate) struct RedriveArgs {
-    /// Id of the group
+    /// ID of the group
     group: String,
-    /// Ids of the dead letters [default: all]
+    /// IDs of the dead letters [default: all]
     #[arg(value_name = "ID")]
     ids: Vec<String>,
     /// Redrive only dead letters whose error contains this text
@@ -88,7 +88,7 @@ impl DeadCommand {
     }
 }
 
-/// Returns the cursor at which a listing starts with this dead letter.
+/// Returns the cursor that makes a listing start at this dead letter.
 fn before(id: &str) -> Result<String, Failure> {
     let position = id.split_once(':').and_then(|(partition, offset)| {
         Some(format!("{partition}:{}", offset.parse::<i64>().ok()?.checked_sub(1)?))

@@ -1,5 +1,5 @@
 //! `dmq group`: list, describe, reset, delete and configure groups, and handle their dead letters.
-//! Any broker answers these requests, except for settings, which the controllers store.
+//! Any broker can serve these requests, except those for settings, which the controllers store.
 
 mod brokers;
 mod command;

@@ -1,4 +1,4 @@
-//! Consumer groups as tables.
+//! Renders consumer groups as tables.
 
 use std::{
     cmp::Reverse,
@@ -16,7 +16,7 @@ use crate::output::{Render, Table, comma_separated, count, or_dash};
 pub(super) struct GroupList(Vec<GroupListEntry>);
 
 impl GroupList {
-    /// Selects the groups whose ids start with `prefix`, and sorts them: the largest lag first, an
+    /// Selects the groups whose ids start with `prefix`, and sorts them by descending lag, with
     /// unknown lag last.
     pub(super) fn new(mut groups: Vec<GroupListEntry>, prefix: &str) -> Self {
         groups.retain(|group| group.summary.group_id.starts_with(prefix));
@@ -125,12 +125,12 @@ fn offsets_table(offsets: &[GroupOffset]) -> Table<7> {
     table
 }
 
-/// Formats a value. An unknown lag must not look like 0.
+/// Formats a value, or `unknown` if it is missing, so that an unknown lag is not mistaken for 0.
 fn or_unknown<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "unknown".to_owned(), |value| value.to_string())
 }
 
-/// Formats milliseconds as seconds with one decimal.
+/// Formats milliseconds as seconds with one decimal place.
 fn format_seconds(ms: i64) -> String {
     format!("{}.{} s", ms / 1000, ms % 1000 / 100)
 }

@@ -67,7 +67,7 @@ pub(crate) enum JobCommand {
     Describe {
         /// Name of the queue
         queue: String,
-        /// Id of the job
+        /// ID of the job to describe
         id: String,
     },
     /// Change the priority or due time of a ready or scheduled job
@@ -77,7 +77,7 @@ pub(crate) enum JobCommand {
     Cancel {
         /// Name of the queue
         queue: String,
-        /// Ids of the jobs
+        /// IDs of the jobs to delete
         #[arg(required = true)]
         ids: Vec<String>,
     },
@@ -130,7 +130,7 @@ pub(crate) struct AddArgs {
     /// Read the body from this file, which can be binary
     #[arg(long, conflicts_with = "body")]
     file: Option<String>,
-    /// Job id; a job with the same id is not enqueued twice [default: a UUID]
+    /// Job ID; a job with the same id is not enqueued twice [default: a UUID]
     #[arg(long)]
     id: Option<String>,
     /// Priority from 0 to 9; higher priorities run first
@@ -152,7 +152,7 @@ pub(crate) struct AddArgs {
 pub(crate) struct ChangeArgs {
     /// Name of the queue
     queue: String,
-    /// Id of the job
+    /// ID of the job to change
     id: String,
     /// Priority from 0 to 9; higher priorities run first
     #[arg(long, required_unless_present_any = ["delay", "at"])]
@@ -205,7 +205,7 @@ pub(crate) struct ScheduleArgs {
     cron: Option<String>,
 }
 
-/// The states of jobs in lists.
+/// The job states by which a list can be filtered.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum StateArg {
     Ready,
@@ -368,7 +368,7 @@ where
     call_within(connection, call, connection.retry_time()).await
 }
 
-/// Sends a request to any broker, which may take `timeout` to respond.
+/// Sends a request to any broker and waits up to `timeout` for the response.
 pub(super) async fn call_within<T>(
     connection: &ConnectionArgs,
     call: Call<T>,

@@ -1,4 +1,4 @@
-//! `dmq job take`, `ack` and `fail`: a worker in a shell.
+//! `dmq job take`, `ack` and `fail`: commands for writing a worker as a shell script.
 
 use std::time::Duration;
 
@@ -40,9 +40,9 @@ pub(crate) struct TakeArgs {
 pub(crate) struct AckArgs {
     /// Name of the queue
     queue: String,
-    /// Lease id returned by `dmq job take`
+    /// Lease ID returned by `dmq job take`
     lease: Uuid,
-    /// Ids of the finished jobs [default: all jobs of the lease]
+    /// IDs of the finished jobs [default: all jobs of the lease]
     ids: Vec<String>,
     /// Release the lease's remaining jobs, so that other workers can take them immediately
     #[arg(long)]
@@ -54,9 +54,9 @@ pub(crate) struct AckArgs {
 pub(crate) struct FailArgs {
     /// Name of the queue
     queue: String,
-    /// Lease id returned by `dmq job take`
+    /// Lease ID returned by `dmq job take`
     lease: Uuid,
-    /// Ids of the failed jobs [default: all jobs of the lease]
+    /// IDs of the failed jobs [default: all jobs of the lease]
     ids: Vec<String>,
     /// Error message
     #[arg(long, value_name = "TEXT", default_value = "")]
@@ -76,7 +76,7 @@ impl TakeArgs {
             max_jobs: self.jobs,
             max_wait_ms: clock::as_ms(wait),
             lease_ms: clock::as_signed_ms(self.lease),
-            // A repeated request returns the same jobs.
+            // The lease id makes the request idempotent: a retry returns the same jobs.
             lease: Some(Uuid::new_v4()),
         };
         let timeout = wait + connection.retry_time();

@@ -1,4 +1,4 @@
-//! `dmq job`: job queues, schedules and delay topics. Any broker answers these requests.
+//! `dmq job`: job queues, schedules and delay topics. Any broker can serve these requests.
 
 mod command;
 mod lease;

@@ -21,7 +21,7 @@ use crate::{
 pub(crate) struct RedriveArgs {
     /// Name of the queue
     queue: String,
-    /// Ids of the jobs [default: all]
+    /// IDs of the jobs to redrive [default: all]
     ids: Vec<String>,
     /// Redrive only jobs whose last error contains this text
     #[arg(long, value_name = "TEXT")]

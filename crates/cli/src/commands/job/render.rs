@@ -1,4 +1,4 @@
-//! Queues, jobs and schedules as tables.
+//! Renders queues, jobs and schedules as tables.
 
 use std::io::{self, Write};
 

@@ -48,7 +48,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// the pipe open.
 const ERRORS_WAIT: Duration = Duration::from_secs(1);
 
-/// How long to wait for this process to receive Ctrl-C after the signal has ended the command.
+/// How long to wait for this process to receive Ctrl-C when the same signal has already terminated
+/// the command.
 const SIGNAL_WAIT: Duration = Duration::from_millis(100);
 
 /// The arguments of `dmq job work`.
@@ -120,7 +121,7 @@ impl Worker<'_> {
             max_jobs: 1,
             max_wait_ms: clock::as_ms(wait),
             lease_ms: clock::as_signed_ms(self.args.lease),
-            // A repeated request returns the same job.
+            // The lease id makes the request idempotent: a retry returns the same job.
             lease: Some(Uuid::new_v4()),
         };
         self.call(queues::take(&self.args.queue, &request), wait, None).await
@@ -137,7 +138,7 @@ impl Worker<'_> {
             Ok(body) => self.run_command(lease, job, &body, extensions).await,
             Err(failure) => Ok(CommandEnd::Failed(format!("cannot read the body: {failure}"))),
         };
-        // The job runs again later if the command cannot be started.
+        // If the command cannot be started, the job is retried later.
         let (end, result) = match ended {
             Ok(end) => (end, Ok(())),
             Err(failure) => (CommandEnd::Failed(failure.to_string()), Err(failure)),
@@ -158,7 +159,7 @@ impl Worker<'_> {
                 Ok(())
             }
         };
-        // Another worker runs the job again.
+        // If the result cannot be stored, another worker runs the job again.
         if let Err(failure) = reported {
             say!("the result of job `{id}` was not stored: {failure}");
         }
@@ -204,7 +205,7 @@ impl Worker<'_> {
             let _ = timeout(ERRORS_WAIT, &mut streams).await;
         }
         if status.signal() == Some(Signal::SIGINT as i32) {
-            // Ctrl-C ends the command and this process.
+            // Ctrl-C is delivered to both the command and this process.
             let _ = timeout(SIGNAL_WAIT, self.tasks.shutdown().requested()).await;
         }
         if is_lost {
@@ -220,7 +221,8 @@ impl Worker<'_> {
         Ok(CommandEnd::Failed(if line.is_empty() { status.to_string() } else { line }))
     }
 
-    /// Returns the body of a job. The whitespace of JSON in a response can differ from the body.
+    /// Returns the body of a job. JSON that is embedded in a response can differ from the original
+    /// body in whitespace.
     async fn body(&self, job: &TakenJob) -> Result<Vec<u8>, Failure> {
         let body = job.body.as_ref().and_then(|body| body.decode().ok().flatten());
         let is_complete = |body: &Vec<u8>| u64::try_from(body.len()) == Ok(job.body_bytes);
@@ -256,8 +258,8 @@ impl Worker<'_> {
         }
     }
 
-    /// Repeats a call while no broker responds, until the deadline. `wait` is the time that the
-    /// broker may take.
+    /// Retries a call until a broker responds or the deadline passes. `wait` is how long the broker
+    /// may hold the request.
     async fn call<T>(&self, call: Call<T>, wait: Duration, deadline: Option<Instant>) -> Result<T, Failure>
     where
         T: DeserializeOwned + 'static,
@@ -299,7 +301,7 @@ async fn write_body(input: Option<ChildStdin>, body: &[u8]) {
     }
 }
 
-/// Forwards the command's standard error to that of this process.
+/// Forwards the command's standard error to this process's standard error.
 async fn copy(errors: Option<ChildStderr>, last_line: &Mutex<LastLine>) {
     let Some(mut errors) = errors else { return };
     let mut buffer = vec![0; 8 << 10];
@@ -321,13 +323,14 @@ struct LeaseExtensions {
 }
 
 impl LeaseExtensions {
-    /// The lease began between the request and its response. If the request was repeated, most of
-    /// the lease may have elapsed, so the first extension is timed from the request.
+    /// The lease began at some point between the request and its response. If the request was
+    /// retried, most of the lease may have elapsed, so the first extension is timed from the
+    /// request.
     fn new(lease: Duration, requested_at: Instant, received_at: Instant) -> Self {
         Self { lease, valid_until: received_at + lease, next: requested_at + lease / 3 }
     }
 
-    /// The time between two requests, and the maximum duration of a request.
+    /// The interval between extension requests, which is also the timeout of each request.
     fn interval(&self) -> Duration {
         self.lease / 3
     }

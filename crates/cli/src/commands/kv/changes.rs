@@ -1,4 +1,4 @@
-//! `dmq kv watch`: prints the changes of keys.
+//! `dmq kv watch`: prints changes to keys.
 
 use std::{collections::BTreeSet, io, time::Duration};
 
@@ -15,7 +15,7 @@ use crate::{
     output::{Format, Render, ignore_closed_pipe},
 };
 
-/// Additional time for the response to a request that waits.
+/// Extra time allowed for the response to a long poll.
 const RESPONSE_TIME: Duration = Duration::from_secs(2);
 
 /// A line of the output. The events are those of `GET /api/v1/kv/stream`.
@@ -108,7 +108,7 @@ fn as_change(info: http_api::kv::KeyInfo) -> KeyChangeInfo {
     KeyChangeInfo { key: info.key, value: Some(info.value), deleted: false, revision: info.revision }
 }
 
-/// Prints a change. The JSON of each one is on its own line.
+/// Prints a change. In JSON format, each change takes one line.
 fn print<T: Serialize + Render>(format: Format, change: &T) -> io::Result<()> {
     let mut out = io::stdout().lock();
     if format == Format::Json {

@@ -43,7 +43,7 @@ pub(crate) enum KvCommand {
     },
     /// Print a value. `-o json` also shows its revision and the staleness of the response
     Get {
-        /// Key
+        /// Key to read
         key: String,
         /// Include every change that was acknowledged before this request
         #[arg(long)]
@@ -57,7 +57,7 @@ pub(crate) enum KvCommand {
     /// Delete a key
     #[command(visible_alias = "rm")]
     Delete {
-        /// Key
+        /// Key to delete
         key: String,
         /// Delete only if the key is at this revision
         #[arg(long, value_name = "REVISION")]
@@ -85,7 +85,7 @@ pub(crate) enum KvCommand {
     },
     /// Add to a counter and print the result: `dmq kv add visits`
     Add {
-        /// Key; a missing key counts as 0
+        /// Key of the counter; a missing key counts as 0
         key: String,
         /// Number to add
         #[arg(default_value_t = 1, allow_hyphen_values = true)]
@@ -163,7 +163,8 @@ impl KvCommand {
 pub(super) async fn list(client: &MetadataClient, prefix: &str) -> Result<KeyList, Failure> {
     let mut query = KeysQuery { prefix: prefix.to_owned(), ..KeysQuery::default() };
     let mut all = client.call(&api::kv::list(&query)).await?;
-    // Another node may respond next. Its page must include the changes before the first one.
+    // The next page may come from another node, which must be at least as up to date as the node
+    // that served the first page.
     query.min_revision = Some(all.revision);
     while let Some(next) = all.next.take() {
         query.after = next;

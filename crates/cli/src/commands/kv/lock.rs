@@ -1,7 +1,7 @@
 //! `dmq kv lock` and `dmq kv elect`: run a command while this process holds a key.
 //!
-//! The key exists only while the session of this process does. If the session cannot be renewed,
-//! the command is stopped before the key can go to another process. **This does not protect a
+//! The key exists only as long as this process's session. If the session cannot be renewed, the
+//! command is stopped before another process can acquire the key. **This does not protect a
 //! resource on its own**, because a process can be paused at any time. The command receives the
 //! fencing token in `DMQ_FENCING_TOKEN`, so that the resource can refuse older tokens.
 
@@ -40,13 +40,13 @@ use crate::{
     output::say,
 };
 
-/// The environment variable with the fencing token.
+/// The environment variable that holds the fencing token.
 const FENCING_TOKEN: &str = "DMQ_FENCING_TOKEN";
 
-/// Additional time for the response to a request that waits.
+/// Extra time allowed for the response to a long poll.
 const RESPONSE_TIME: Duration = Duration::from_secs(2);
 
-/// The pause before a request is repeated during an outage.
+/// The pause before a request is retried during an outage.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The arguments of `dmq kv lock`.
@@ -81,12 +81,13 @@ pub(crate) struct ElectArgs {
     command: Vec<OsString>,
 }
 
-/// The end of a command.
+/// How the command ended.
 enum CommandEnd {
     Exited(ExitStatus),
-    /// It was stopped, because the session could not be renewed.
+    /// The command was stopped because the session could not be renewed.
     SessionLost,
-    /// It did not start, because the session could not be renewed while this process waited.
+    /// The command was not started because the session could not be renewed while this process was
+    /// waiting for the key.
     WaitInterrupted,
 }
 
@@ -107,7 +108,7 @@ impl LockArgs {
 }
 
 impl ElectArgs {
-    /// Runs the command whenever this process leads, until the command exits by itself.
+    /// Runs the command whenever this process is the leader, until the command exits on its own.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let candidate = self.candidate.unwrap_or_else(default_candidate);
         let holder = KeyHolder::new(connection, self.name, candidate, self.ttl, self.command)?;
@@ -128,7 +129,7 @@ fn exit_like(status: ExitStatus) -> Result<(), Failure> {
     if status.success() {
         return Ok(());
     }
-    // Shells report the end by a signal in the same way.
+    // Shells also report termination by a signal as 128 plus the signal number.
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
     std::process::exit(code);
 }
@@ -150,7 +151,7 @@ fn default_candidate() -> String {
 /// Runs a command while this process holds a key.
 struct KeyHolder {
     client: MetadataClient,
-    /// The longest wait in one request.
+    /// The maximum time that a single request waits for the key.
     wait_max: Duration,
     key: String,
     value: String,
@@ -174,7 +175,7 @@ impl KeyHolder {
         Ok(Self { client: connection.client()?, wait_max, key, value, ttl, command, tasks })
     }
 
-    /// Starts a session after one was lost. Waits for the end of an outage.
+    /// Starts a new session after the previous one was lost, waiting for any outage to end.
     async fn next_session(&self) -> Result<KeptSession<'_>, Failure> {
         let start = async {
             loop {
@@ -190,7 +191,8 @@ impl KeyHolder {
         }
     }
 
-    /// Waits for the key, and runs the command. `None`: the key was not free in time.
+    /// Waits for the key, then runs the command. Returns `None` if the key did not become free in
+    /// time.
     async fn run(
         &self,
         mut session: KeptSession<'_>,
@@ -207,7 +209,7 @@ impl KeyHolder {
             _ = self.tasks.shutdown().requested() => Err(Failure::failed("interrupted")),
         };
         let end = match acquired {
-            // This process was paused, so another one can hold the key by now.
+            // This process was paused, so another process may hold the key by now.
             Ok(Some(_)) if !session.is_valid() => Ok(Some(CommandEnd::WaitInterrupted)),
             Ok(Some(token)) => self.run_command(token, &mut session).await.map(Some),
             Ok(None) => Ok(None),
@@ -245,8 +247,8 @@ impl KeyHolder {
                         return Ok(None);
                     }
                 }
-                // The next attempt finds the key if this one has created it. If the session has
-                // ended, its next renewal reports that.
+                // If this attempt did create the key, the next attempt finds it. If the session has
+                // ended, the next renewal reports that.
                 Err(error)
                     if (is_temporary(&error) || error.code() == Some(ErrorCode::UnknownSession))
                         && deadline.is_none_or(|deadline| Instant::now() < deadline) =>
@@ -265,8 +267,8 @@ impl KeyHolder {
         (info.session == Some(session)).then_some(info.revision)
     }
 
-    /// Runs the command while the session is renewed. After Ctrl-C, the command can still end its
-    /// work.
+    /// Runs the command and keeps renewing the session. After Ctrl-C, the command is allowed to
+    /// shut down gracefully.
     async fn run_command(
         &self,
         token: Revision,
@@ -277,8 +279,8 @@ impl KeyHolder {
         };
         let mut command = Command::new(program);
         command.args(arguments).env(FENCING_TOKEN, token.to_string()).kill_on_drop(true);
-        // Signals then also reach the processes that a script starts. In a group of its own, the
-        // command could not read from the terminal.
+        // In its own process group, signals also reach the processes that a script starts. Skip
+        // this on a terminal, because the command could then not read from it.
         let leads_group = !io::stdin().is_terminal();
         if leads_group {
             command.process_group(0);

@@ -10,12 +10,12 @@ use crate::{
     output::{Render, Table, or_dash},
 };
 
-/// The text of a value. Strings have no quotes, so that scripts can use them.
+/// Formats a value. Strings are not quoted, so that scripts can use them directly.
 fn plain(value: &JsonText) -> String {
     serde_json::from_str::<String>(value.get()).unwrap_or_else(|_| value.get().to_owned())
 }
 
-/// The text of a value for a cell of a table.
+/// Formats a value for a table cell.
 fn cell(value: &JsonText) -> String {
     serde_json::from_str(value.get()).map_or_else(|_| value.get().to_owned(), |value| summary(&value))
 }

@@ -45,7 +45,7 @@ fn parse_through(text: &str) -> Result<Through, String> {
 pub(super) struct KvSender {
     client: MetadataClient,
     http: HttpClient,
-    /// The processes that receive requests. Empty: the client selects them.
+    /// The processes that receive requests. If empty, the client chooses.
     urls: Vec<String>,
     retry_time: Duration,
 }
@@ -61,8 +61,8 @@ impl KvSender {
         Ok(Self { client, http, urls, retry_time: connection.retry_time() })
     }
 
-    /// Sends a request. If a process does not respond, repeats it, because all requests have an
-    /// idempotency key.
+    /// Sends a request and retries it if a process does not respond. This is safe because every
+    /// request has an idempotency key.
     pub(super) async fn call<T: DeserializeOwned>(&self, call: &Call<T>) -> Result<T, Failure> {
         let deadline = Instant::now() + self.retry_time;
         loop {
@@ -77,7 +77,7 @@ impl KvSender {
         }
     }
 
-    /// Creates and sends a request as often as `--times` says. Returns the last response.
+    /// Creates and sends a request `--times` times. Returns the last response.
     pub(super) async fn repeat<T: DeserializeOwned>(
         &self,
         args: SenderArgs,

@@ -69,7 +69,8 @@ fn contains_log(dir: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Warns that an incomplete write of a running broker looks like the torn tail after a crash.
+/// Warns if a broker is using the directory, because a write in progress looks like a torn tail
+/// left by a crash.
 fn warn_if_in_use(dir: &Path) {
     let full = fs::canonicalize(dir).unwrap_or_else(|_| dir.to_owned());
     let in_use = full.ancestors().take(2).any(|dir| {

@@ -71,7 +71,7 @@ pub(super) fn run(args: &InspectArgs, format: Format) -> Result<(), Failure> {
 }
 
 impl Partitions<'_> {
-    /// Passes each log, or the error of reading it, to `show`.
+    /// Passes each log, or the error that occurred while reading it, to `show`.
     fn each<E>(
         &self,
         mut show: impl FnMut(&str, Result<Partition<'_>, LogError>) -> Result<(), E>,

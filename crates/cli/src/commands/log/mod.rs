@@ -1,4 +1,4 @@
-//! `dmq log`: inspect and verify the files of partitions. Needs no broker and changes nothing.
+//! `dmq log`: inspect and verify partition files. It is read-only and does not require a broker.
 //!
 //! It accepts the directory of a partition, or the data directory of a broker with many partitions.
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::commands::utc_or_number;
 
-/// Maximum size of a batch after decompression. It limits time, not memory.
+/// Maximum size of a batch after decompression. It bounds the decoding time rather than memory use.
 const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum size of a record after decompression.
@@ -17,7 +17,7 @@ const RECORD_BYTES_MAX: usize = 256 << 20;
 /// Maximum length of a key or value in a table, in characters.
 const CELL_CHARS_MAX: usize = 100;
 
-/// The JSON of all records in a batch, which is given by its bytes.
+/// Serializes all records in a raw batch as JSON.
 pub(super) struct RecordList<'a>(pub(super) &'a [u8]);
 
 impl Serialize for RecordList<'_> {
@@ -41,7 +41,7 @@ pub(super) fn render(batch: &Batch<'_>, out: &mut dyn Write) -> io::Result<()> {
     }
 }
 
-/// Passes each record to `show` until it fails. The outer error reports a damaged batch.
+/// Passes each record to `show` until `show` fails. The outer error reports a damaged batch.
 fn each<E>(
     batch: &Batch<'_>,
     mut show: impl FnMut(&Record<'_>) -> Result<(), E>,
@@ -108,7 +108,7 @@ fn render_one(record: &Record<'_>, batch: &Batch<'_>, out: &mut dyn Write) -> io
     writeln!(out)
 }
 
-/// Formats a key or value: text in quotes, other data in base64. Long ones are shortened.
+/// Formats a key or value: text in quotes, other data in base64. Long data is truncated.
 fn quote(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else { return "null".to_owned() };
     let text = match std::str::from_utf8(bytes) {

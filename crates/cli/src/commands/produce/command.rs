@@ -29,7 +29,7 @@ use crate::{
 /// Maximum length of a line, in bytes. It is much larger than the default `max.message.bytes`.
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
-/// Interval between two checks whether the producer is retrying.
+/// Interval at which to check whether the producer is retrying.
 const RETRY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time after which the reason for retries is reported. Most elections are shorter.
@@ -87,7 +87,7 @@ impl ProduceCommand {
             return Err(Failure::usage("--key-separator is empty"));
         }
         let input = Input::open(self.file.as_deref(), &self.topic)?;
-        // Reports a missing topic before the user types any input.
+        // Report a missing topic before the user types any input.
         find_topic(&cluster, &self.topic).await.map_err(|failure| {
             let topic = &self.topic;
             let command = |user: &str| format!("allow {user} produce {topic}");
@@ -122,7 +122,7 @@ impl ProduceCommand {
         Failure { message, ..failure }
     }
 
-    /// Sends all records and waits for their results. Meanwhile, reports errors that last.
+    /// Sends all records and waits for their results. Reports persistent errors while it waits.
     async fn send_and_report(
         &self,
         input: Input,
@@ -193,7 +193,7 @@ impl ProduceCommand {
     }
 }
 
-/// Reports the error of a partition once if it lasts, while the producer retries.
+/// Reports a partition's error once if it persists while the producer retries.
 #[derive(Default)]
 struct RetryReport {
     failing_since: Option<Instant>,
@@ -221,8 +221,8 @@ enum Input {
 }
 
 impl Input {
-    /// Opens a file, or standard input without a path. The error can suggest a command that writes
-    /// to `topic`.
+    /// Opens a file, or standard input if no path is given. The error can suggest a command that
+    /// writes to `topic`.
     fn open(path: Option<&Path>, topic: &str) -> Result<Self, Failure> {
         match path.filter(|path| *path != Path::new("-")) {
             None => Ok(Self::Stdin),
@@ -274,7 +274,7 @@ fn send_lines(input: &mut impl BufRead, lines: &mpsc::Sender<io::Result<Vec<u8>>
     }
 }
 
-/// Reads the next line without its end. The last line may have no line feed.
+/// Reads the next line without its line terminator. The last line may have no line feed.
 fn read_line(input: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     let read = input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
@@ -310,7 +310,7 @@ struct Deliveries {
     first_failure: Option<ProduceError>,
 }
 
-/// The written records of a partition.
+/// A summary of the records written to a partition.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct PartitionSummary {
@@ -321,7 +321,7 @@ struct PartitionSummary {
 }
 
 impl Deliveries {
-    /// Collects the known results, in sending order.
+    /// Collects the known results, in the order in which the records were sent.
     fn collect_results(&mut self) {
         while let Some(outcome) = self.pending.front().and_then(Delivery::try_acked) {
             self.pending.pop_front();

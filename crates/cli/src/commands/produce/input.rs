@@ -17,7 +17,8 @@ pub(crate) struct InputOptions {
     pub(crate) is_json: bool,
     /// Separates key and value.
     pub(crate) key_separator: Option<String>,
-    /// Lines are JSON objects and become values. This field of them is the key.
+    /// If set, each line is a JSON object that becomes the value, and this field of the object
+    /// becomes the key.
     pub(crate) key_field: Option<String>,
 }
 
@@ -67,7 +68,7 @@ pub(crate) fn separator_in_format(format: &str) -> Option<&str> {
     (!separator.is_empty()).then_some(separator)
 }
 
-/// A line of JSON input. Only the value is needed.
+/// A line of JSON input. Only `value` is required.
 ///
 /// Keys, values and header values are stored exactly as they appear in the line. Text stands for
 /// its UTF-8 bytes, `{"base64": ".."}` for any bytes, and null for none.
@@ -80,14 +81,15 @@ struct JsonRecord {
     headers: Option<JsonHeaders>,
     partition: Option<PartitionId>,
     timestamp: Option<i64>,
-    // `dmq consume -o json` adds these, and its output can be written again.
+    // `dmq consume -o json` emits these fields. They are accepted so that its output can be used as
+    // input.
     #[serde(rename = "topic")]
     _topic: Option<IgnoredAny>,
     #[serde(rename = "offset")]
     _offset: Option<IgnoredAny>,
 }
 
-/// Without this function, a missing value would be the same as null.
+/// Without this function, a missing value would be indistinguishable from null.
 fn null_or_data<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<JsonBytes>, D::Error> {
     JsonBytes::deserialize(deserializer).map(Some)
 }
@@ -134,7 +136,7 @@ impl<'de> Visitor<'de> for HeadersVisitor {
 }
 
 /// Returns the bytes of a field of a JSON object. `a.b` is the field `b` of the object `a`, unless
-/// there is a field called `a.b`. If a name repeats, its last value counts.
+/// there is a field called `a.b`. If a name repeats, the last value wins.
 fn bytes_of_field(json: &[u8], path: &str) -> Result<Option<Vec<u8>>, String> {
     let is_object = json.trim_ascii_start().starts_with(b"{");
     let fields: BTreeMap<String, &RawValue> = match serde_json::from_slice(json) {
@@ -157,7 +159,7 @@ fn bytes(data: Option<&JsonBytes>) -> Result<Option<Vec<u8>>, InvalidBytes> {
 }
 
 fn from_json(line: &[u8]) -> Result<ParsedRecord, String> {
-    // serde would take a list for the fields in their order.
+    // Without this check, serde would accept an array as the fields in declaration order.
     if !line.trim_ascii_start().starts_with(b"{") {
         return Err("not a JSON object".to_owned());
     }

@@ -1,4 +1,4 @@
-//! The keys and the output of `dmq top`.
+//! Keyboard input and output for `dmq top`.
 
 use std::{
     io::{self, IsTerminal as _, Read as _, Write as _},
@@ -21,13 +21,14 @@ use crate::{
     watch::CLEAR,
 };
 
-/// Without a terminal, the command waits for the throughput, which needs two observations.
+/// Maximum number of observations to wait for if the output is not a terminal. Computing the
+/// throughput requires two.
 const OBSERVATIONS_MAX: usize = 10;
 
-/// Ctrl-C and Ctrl-D, which the terminal does not handle while it sends single keys.
+/// Ctrl-C and Ctrl-D, which the terminal does not handle in single-key mode.
 const END_KEYS: [u8; 2] = [0x03, 0x04];
 
-/// Show the state of the cluster live.
+/// Show a live view of the cluster.
 #[derive(Debug, Args)]
 pub(crate) struct TopCommand {}
 
@@ -38,7 +39,7 @@ impl TopCommand {
         let nodes = connection.nodes()?;
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
-        // An empty name is not a name of this machine, so the password requires TLS.
+        // The empty host name does not count as local, so the password is sent only over TLS.
         let login = transport::login_at("").map_err(Failure::usage)?;
         let login = login.map(|login| (login.user.as_str(), login.password.as_str()));
         let mut watch = ClusterWatch::start(nodes, login, &tasks).map_err(refused)?;
@@ -111,7 +112,7 @@ impl Drop for SingleKeys {
     }
 }
 
-/// Reads keys in a task. The end of the command does not wait for it.
+/// Reads key presses in a background task. The command does not wait for the task on exit.
 fn read_keys(tasks: &Tasks) -> mpsc::Receiver<u8> {
     let (sender, keys) = mpsc::channel(1);
     tasks.spawn_blocking(TaskKind::Observer, "top.keys", move |_: StopSignal| {

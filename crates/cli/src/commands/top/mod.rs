@@ -1,4 +1,4 @@
-//! `dmq top`: the state of the cluster in a terminal, live.
+//! `dmq top`: a live view of the cluster in the terminal.
 
 mod command;
 mod screens;

@@ -1,4 +1,4 @@
-//! The screens of `dmq top`. They show the same sentences as the console.
+//! The screens of `dmq top`. They show the same status messages as the console.
 
 use std::io::{self, Write};
 
@@ -17,7 +17,7 @@ pub(super) const KEYS: &str = "o overview  t topics  g groups  b brokers  r Raft
 /// The number of topics, groups and problems on the first screen.
 const TOP_ROWS: usize = 5;
 
-/// A part of the state.
+/// The screens that the user can switch between.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Screen {
     Overview,
@@ -33,7 +33,7 @@ pub(super) struct TopView<'a> {
     pub(super) screen: Screen,
 }
 
-/// The first screen as a result. Its JSON is the same as in the console.
+/// The overview screen as a command result. Its JSON is the same as the console's.
 pub(super) struct CompleteView(pub(super) ClusterState);
 
 impl Screen {
@@ -102,7 +102,8 @@ impl TopView<'_> {
         }
     }
 
-    /// Writes the state in words, and the problems of this screen with the suggested commands.
+    /// Writes a plain-language summary, followed by this screen's problems and their suggested
+    /// commands.
     fn write_sentences(&self, out: &mut dyn Write) -> io::Result<()> {
         let overview = &self.state.overview;
         writeln!(out, "{}  {}", text(overview, "/clusterId"), text(overview, "/answer/text"))?;
@@ -238,7 +239,8 @@ fn list<'a>(value: &'a Value, path: &str) -> &'a [Value] {
     value.pointer(path).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
 }
 
-/// Formats a string or a number. Control characters in names would change the terminal.
+/// Formats a string or a number. Control characters are not printed, because they could corrupt the
+/// terminal.
 fn text(value: &Value, path: &str) -> String {
     match value.pointer(path) {
         None | Some(Value::Null) => "-".to_owned(),

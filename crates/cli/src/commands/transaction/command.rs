@@ -21,7 +21,7 @@ use crate::{
     watch::WatchArgs,
 };
 
-/// The states of a transactional id, with Kafka's names.
+/// The states of a transactional id, as Kafka names them.
 const STATES: [&str; 6] =
     ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
 
@@ -188,7 +188,7 @@ async fn find_transaction(cluster: &Cluster, id: &str) -> Result<TransactionDesc
     found.ok_or_else(|| unknown_id(id))
 }
 
-/// The permission Write on a transactional id is enough to see and to abort its transaction.
+/// The Write permission on a transactional id is sufficient to view and abort its transaction.
 fn explain_denial(failure: Failure, id: &str) -> Failure {
     let name = shell_word(id);
     let command = |user: &str| format!("acl add {user} write --transactional-id {name}");

@@ -35,7 +35,7 @@ pub(super) struct TransactionView {
     producer_id: i64,
     producer_epoch: i16,
     timeout_ms: u64,
-    /// In ms since 1970.
+    /// When the transaction started, in Unix milliseconds.
     started_at: Option<i64>,
     partitions: Vec<PartitionRow>,
 }
@@ -59,7 +59,7 @@ struct HangingRow {
     start_offset: i64,
     producer_id: i64,
     producer_epoch: i16,
-    /// In ms since 1970.
+    /// The time of the last write, in Unix milliseconds.
     last_written_at: i64,
 }
 

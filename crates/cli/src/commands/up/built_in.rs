@@ -12,13 +12,13 @@ use crate::{
     output::say,
 };
 
-/// Number of metadata nodes and brokers of a new cluster.
+/// Default number of metadata nodes, and of brokers, in a new cluster.
 const SIZE: u16 = 3;
 
 /// Maximum number of brokers with default ports.
 const BROKERS_MAX: u16 = 50;
 
-/// With a larger offset, the ports of 50 brokers would reach Linux's ephemeral ports.
+/// With a larger offset, the ports of 50 brokers would overlap Linux's ephemeral port range.
 pub(super) const PORT_OFFSET_MAX: u16 = 13_000;
 
 /// Returns the built-in cluster. Unless options say otherwise, it has the processes and the ports
@@ -49,8 +49,8 @@ pub(super) fn built_in_cluster(args: &UpCommand, base: &Path) -> Result<ClusterC
     Ok(config)
 }
 
-/// Adds the brokers of the last run that a services file does not contain. Their partitions would
-/// lack replicas without them.
+/// Adds the brokers from the last run that are missing from the services file. Otherwise, their
+/// partitions would lose replicas.
 pub(super) fn add_earlier_brokers(config: &mut ClusterConfig, file: &Path, base: &Path) {
     let Some(last) = LastRun::load(base, &config.cluster_id) else { return };
     for broker in last.brokers() {
@@ -136,7 +136,7 @@ fn with_new_brokers(
 }
 
 /// Returns a built-in broker whose ports differ from those of `others`, which a user may have
-/// chosen. It has this port offset if possible.
+/// chosen. Uses `offset` if possible.
 fn free_ports(others: &[BrokerEntry], id: BrokerId, offset: u16) -> Option<BrokerEntry> {
     let is_used = |port: u16| others.iter().any(|other| other.port == port || other.kafka_port == Some(port));
     let mut brokers =
@@ -159,14 +159,14 @@ impl LastRun {
         (config.cluster_id == *cluster_id).then_some(Self { config, directory })
     }
 
-    /// The metadata nodes with data, with their ports.
+    /// The metadata nodes that have data on disk, including their ports.
     fn nodes(&self) -> Vec<MetadataNodeEntry> {
         let nodes = self.config.metadata_nodes.iter();
         let with_data = nodes.filter(|node| self.directory.join(node_name(node.id)).exists());
         with_data.map(|node| MetadataNodeEntry::local(node.id.0, node.port)).collect()
     }
 
-    /// The brokers with data, with their ports and racks.
+    /// The brokers that have data on disk, including their ports and racks.
     fn brokers(&self) -> Vec<BrokerEntry> {
         let brokers = self.config.brokers.iter();
         let with_data = brokers.filter(|broker| self.directory.join(broker_name(broker.id)).exists());

@@ -20,10 +20,10 @@ use crate::{
     exit::{Exit, Failure},
 };
 
-/// Number of output lines that may wait to be printed.
+/// Maximum number of output lines queued for printing.
 const ECHO_LINES: usize = 1024;
 
-/// The advice if a cluster is already running.
+/// The hint shown if a cluster is already running.
 const ADD_BROKER: &str = "to add a broker to the running cluster, use `dmq broker add`";
 
 /// Start a cluster and run it until Ctrl-C.
@@ -125,7 +125,8 @@ impl UpCommand {
         result
     }
 
-    /// With `--brokers`, the user may want to enlarge the cluster that is already running.
+    /// Adds a hint if `--brokers` was given, since the user may want to enlarge the cluster that is
+    /// already running.
     fn advise_to_add(&self, mut failure: Failure) -> Failure {
         if self.brokers.is_some() {
             failure.message = format!("{}\n     {ADD_BROKER}", failure.message);

@@ -23,7 +23,8 @@ use crate::{
 /// Only this machine can connect to the console.
 const HOST: &str = "localhost";
 
-/// Drills have the permissions of this process, so a cluster with users does not offer them.
+/// Returns the program for drills, or `None` if security is enabled, because drills would run with
+/// this process's permissions.
 fn drills(launch: &LaunchOptions) -> Option<DrillProgram> {
     if launch.config.security.mode != SecurityMode::Off {
         return None;
@@ -34,14 +35,15 @@ fn drills(launch: &LaunchOptions) -> Option<DrillProgram> {
     Some(DrillProgram { program: launch.program.clone(), data_dir, drills })
 }
 
-/// The console before it is served.
+/// A console that is bound to its port but not yet serving requests.
 pub(super) struct LocalConsole {
     port: u16,
     options: ConsoleOptions,
 }
 
 impl LocalConsole {
-    /// Listens on `port`. Without one, uses the default port or, if it is in use, any other.
+    /// Listens on `port`. If it is `None`, uses the default port, or any free port if the default
+    /// is in use.
     pub(super) async fn bind(port: Option<u16>, launch: &LaunchOptions) -> Result<Self, Failure> {
         let config = &launch.config;
         let listener = match runtime::http::bind(HOST, port.unwrap_or(DEFAULT_PORT)).await {

@@ -8,7 +8,7 @@ use thiserror::Error;
 /// Postgres's limit for names, in bytes.
 const NAME_BYTES_MAX: usize = 63;
 
-/// The error of preparing databases.
+/// An error that occurred while preparing the databases.
 #[derive(Debug, Error)]
 pub(super) enum DatabasesError {
     /// The URL is not a Postgres URL.
@@ -28,8 +28,8 @@ pub(super) struct Databases {
 }
 
 impl Databases {
-    /// Chooses the names: `<cluster id>_metadata_<node id>`, or a random prefix for an ephemeral
-    /// cluster.
+    /// Chooses the database names: `<cluster id>_metadata_<node id>`. An ephemeral cluster uses a
+    /// random prefix.
     pub(super) fn new(url: &str, config: &ClusterConfig, ephemeral: bool) -> Result<Self, DatabasesError> {
         let shown = redact_url(url);
         if !(url.starts_with("postgres://") || url.starts_with("postgresql://")) {
@@ -84,7 +84,7 @@ fn identifier(cluster_id: &str) -> String {
     if plain.starts_with(|c: char| c.is_ascii_digit()) { format!("dmq_{plain}") } else { plain }
 }
 
-/// Replaces the database in a URL.
+/// Replaces the database name in a URL.
 fn with_database(url: &str, name: &str) -> String {
     let (head, query) = url.split_once('?').map_or((url, None), |(head, query)| (head, Some(query)));
     let (scheme, rest) = head.split_once("://").unwrap_or(("postgres", head));

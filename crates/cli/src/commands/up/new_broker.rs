@@ -38,7 +38,7 @@ pub(super) fn new_broker(
     })
 }
 
-/// Returns the rack with the fewest brokers, or `None` if not all brokers have a rack.
+/// Returns the rack with the fewest brokers, or `None` if any broker has no rack.
 fn smallest_rack(brokers: &[BrokerEntry]) -> Option<String> {
     let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
     for broker in brokers {

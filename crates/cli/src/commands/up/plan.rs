@@ -89,7 +89,7 @@ impl ClusterPlan {
                     .map_err(|error| Failure::failed(format!("database of node {}: {error}", node.id)))?;
                 secrets.push((name, value));
             }
-            // Reports a missing variable here instead of in the log of a node.
+            // Report a missing variable here rather than in a node's log.
             let value_of = |name: &str| {
                 let own = secrets.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
                 own.or_else(|| std::env::var(name).ok())
@@ -114,8 +114,8 @@ impl ClusterPlan {
         self.temporary.is_some()
     }
 
-    /// Rejects a cluster that other machines can reach if `security.mode` is not set. Each process
-    /// would refuse to start.
+    /// Rejects a cluster that other machines can reach if `security.mode` is not set. Otherwise,
+    /// each process would refuse to start on its own.
     pub(super) async fn check_security(&self) -> Result<(), Failure> {
         let nodes = self.config.metadata_nodes.iter().map(|node| node.host.clone());
         let brokers = self.config.brokers.iter().flat_map(|broker| {
@@ -161,7 +161,7 @@ impl ClusterPlan {
         Ok(())
     }
 
-    /// Encrypts the connections of this process to an encrypted cluster. `creates_files`: creates
+    /// Enables TLS for this process if the cluster is encrypted. If `creates_files` is set, creates
     /// the certificates first.
     pub(super) fn prepare_security(&self, creates_files: bool) -> Result<(), Failure> {
         let security = &self.config.security;
@@ -221,7 +221,7 @@ fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     std::path::absolute(path).map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
 }
 
-/// Checks that `services.json` can contain the path, also in the URL of a database.
+/// Checks that the path can be used in `services.json`, including inside a database URL.
 fn check_path(path: &Path) -> Result<(), Failure> {
     if path.to_str().is_some_and(|path| !path.contains('?') && !path.contains("${")) {
         return Ok(());

@@ -17,7 +17,8 @@ use thiserror::Error;
 
 use crate::output::say;
 
-/// How long a port may be used by connections. Linux releases it 60 s after a connection has ended.
+/// How long to wait for connections to release a port. Linux keeps the port reserved for 60 s after
+/// a connection closes.
 const CONNECTION_DEADLINE: Duration = Duration::from_secs(65);
 
 /// The reason why no process can listen on an address.
@@ -29,7 +30,7 @@ pub(super) enum ListenError {
     /// Another process listens on the port. The text is empty or names the process id.
     #[error("the port is in use by another process{0}")]
     Process(String),
-    /// An outgoing connection has the port, or had it less than a minute ago.
+    /// An outgoing connection is using the port, or used it less than a minute ago.
     #[error("the port is in use by an outgoing connection, or was until a minute ago")]
     Connection,
     /// Any other error.
@@ -45,7 +46,8 @@ struct ListenAddress {
     port: u16,
 }
 
-/// Returns a message for each address that cannot be used. Waits if only connections use the ports.
+/// Returns a message for each address that cannot be used. Waits if the ports are held only by
+/// outgoing connections.
 pub(super) async fn find_unusable(config: &ClusterConfig) -> Vec<String> {
     let addresses = listen_addresses(config);
     let errors = find_errors(&addresses);

@@ -57,7 +57,7 @@ impl UpView {
         let config = cluster.config();
         let endpoint = |name: String, url: &str, kafka| {
             let member = cluster.process(&name).ok().map(local_cluster::Process::member);
-            // Clients must use TLS only if it is required.
+            // Show `https` only if the cluster requires TLS.
             let scheme = if config.security.mode == SecurityMode::Required { "https" } else { "http" };
             Endpoint {
                 url: url.replacen("http", scheme, 1),
@@ -150,7 +150,7 @@ impl Render for UpView {
     }
 }
 
-/// The path relative to the working directory, if it is inside.
+/// The path relative to the working directory, if it is inside that directory.
 pub(super) fn relative(path: &std::path::Path) -> PathBuf {
     let here = std::env::current_dir().ok();
     here.and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path).to_owned()

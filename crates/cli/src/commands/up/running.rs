@@ -22,8 +22,8 @@ use crate::{
     output::{count, say},
 };
 
-/// How long the processes may take to become ready. They need a fraction of a second, but a
-/// database may have to recover from a crash first.
+/// How long the processes may take to become ready. They normally take a fraction of a second, but
+/// a database may have to recover from a crash first.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
 
 pub(super) struct RunningCluster {
@@ -31,15 +31,15 @@ pub(super) struct RunningCluster {
     pub(super) control: ControlServer,
     pub(super) formatter: LineFormatter,
     pub(super) supervisor: Supervisor,
-    /// Processes that did not stop properly at the end.
+    /// Processes that did not stop cleanly at shutdown.
     pub(super) not_stopped: BTreeSet<String>,
 }
 
 pub(super) type Lines = Option<mpsc::Receiver<OutputLine>>;
 
 impl RunningCluster {
-    /// Starts the processes and waits until they are ready. Returns `None` if the user stopped it
-    /// before.
+    /// Starts the processes and waits until they are ready. Returns `None` if the user interrupts
+    /// the startup.
     pub(super) async fn start(
         &mut self,
         tasks: &Tasks,
@@ -58,7 +58,8 @@ impl RunningCluster {
         let begun = Instant::now();
         tokio::select! {
             ready = start_in_order(&mut self.cluster) => ready.map_err(failure_of)?,
-            // Log lines of the start would hide the endpoints. They are in the log files.
+            // Discard startup log lines, which would bury the endpoints. They are still written to
+            // the log files.
             () = discard(lines) => return Ok(None),
             _ = tasks.shutdown().requested() => return Ok(None),
         }
@@ -165,8 +166,8 @@ impl RunningCluster {
         self.start_process(name).await
     }
 
-    /// Restarts the processes whose pause is over. A process that was started manually in the
-    /// meantime continues to run.
+    /// Restarts the processes whose back-off has elapsed. A process that was started manually in
+    /// the meantime continues to run.
     async fn restart_due(&mut self) {
         for name in self.supervisor.due(Instant::now(), is_running) {
             let member = self.cluster.process(&name).map(Process::member);
@@ -199,7 +200,7 @@ impl RunningCluster {
         if running > 0 {
             say!("Stopping {} ...", count(running, "process"));
         }
-        // Without a reader, a full channel would block the processes.
+        // Keep draining the channel; otherwise it would fill up and block the processes.
         let quiet = Tasks::new();
         if let Some(mut lines) = lines {
             quiet.spawn(TaskKind::Background, "up.discard", move |_: StopSignal| async move {
@@ -217,8 +218,8 @@ impl RunningCluster {
         }
     }
 
-    /// Fails if a process crashed or refused to run and does not run again, or did not stop
-    /// properly at the end.
+    /// Fails if a process is still down after it crashed or refused to start, or if it did not stop
+    /// cleanly at shutdown.
     pub(super) fn check_exits(&self) -> Result<(), Failure> {
         let names: BTreeSet<&str> =
             self.supervisor.missing().chain(self.not_stopped.iter().map(String::as_str)).collect();
@@ -245,7 +246,7 @@ async fn start_in_order(cluster: &mut LocalCluster) -> Result<(), ClusterError> 
     Ok(())
 }
 
-/// Waits until this time. Never resolves without one.
+/// Waits until `time`. Never resolves if it is `None`.
 async fn sleep_until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time).await,

@@ -5,19 +5,19 @@ use std::path::Path;
 use certificates::{CA_CERTIFICATE, CLIENT_NAME, CertificateError};
 use settings::services_json::ClusterConfig;
 
-/// The settings of Java clients.
+/// The configuration file for Java clients.
 pub(super) const JAVA_FILE: &str = "client.properties";
 
-/// The settings of kcat and other clients with librdkafka.
+/// The configuration file for kcat and other librdkafka-based clients.
 pub(super) const LIBRDKAFKA_FILE: &str = "librdkafka.conf";
 
-/// The settings of curl.
+/// The configuration file for curl.
 pub(super) const CURL_FILE: &str = "curl.conf";
 
 /// The certificate and the key for Java clients, which read both from one file.
 const JAVA_KEY_FILE: &str = "client.pem";
 
-/// Creates the certificates of all processes, and the files with which clients log in as the
+/// Creates the certificates of all processes, and the files that clients use to log in as the
 /// administrator.
 pub(super) fn create_files(config: &ClusterConfig) -> Result<(), CertificateError> {
     local_cluster::create_certificates(config)?;

@@ -5,13 +5,13 @@ use std::{collections::BTreeMap, process::ExitStatus, time::Duration};
 use common::BackOff;
 use tokio::time::Instant;
 
-/// The pauses before restarts of a process that crashes repeatedly.
+/// The back-off between restarts of a process that crashes repeatedly.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// After this time without a crash, the back-off is reset.
 const STABLE_AFTER: Duration = Duration::from_secs(120);
 
-/// Pause between two checks whether the requester of a stop is still running.
+/// Interval at which to check whether the process that requested a stop is still running.
 const REQUESTER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Exit codes after which a process is not restarted: normal shutdown, invalid configuration,
@@ -31,7 +31,7 @@ pub(super) struct Supervisor {
 struct SupervisedProcess {
     /// The time of the last start.
     started: Instant,
-    /// The number of crashes without a long run in between.
+    /// The number of consecutive crashes with no stable run in between.
     crashes: u32,
     state: ProcessState,
 }
@@ -39,23 +39,24 @@ struct SupervisedProcess {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProcessState {
     Running,
-    /// It has received a signal on request.
+    /// The process was sent a signal on request and has not exited yet.
     Stopping(Requester),
-    /// It has exited on request. It is restarted on request, or after the requester has exited,
-    /// which is checked at this time.
+    /// The process exited on request. It is restarted on request, or once the requester has exited.
+    /// The `Instant` is the time of the next check for the requester.
     Stopped(Requester, Instant),
-    /// It has crashed and is restarted at this time.
+    /// The process crashed and will be restarted at the given time.
     Crashed(Instant),
-    /// It stopped properly, or runs without this supervisor. It is only restarted on request.
+    /// The process exited cleanly, or is running outside this supervisor. It is restarted only on
+    /// request.
     Ended,
-    /// It refused to run and is only restarted on request.
+    /// The process refused to start. It is restarted only on request.
     Refused,
 }
 
-/// The action after a process has exited.
+/// The action to take after a process has exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ExitReaction {
-    /// The end was requested.
+    /// The exit was requested.
     Expected,
     /// The process is restarted after this pause.
     Restart(Duration),
@@ -71,14 +72,14 @@ impl Supervisor {
         (process.started, process.state) = (now, ProcessState::Running);
     }
 
-    /// Records that a process was signaled on request. Its end is not a crash.
+    /// Records that a process was signaled on request. Its exit does not count as a crash.
     pub(super) fn stopping(&mut self, name: &str, requester: Requester) {
         if let Some(process) = self.processes.get_mut(name) {
             process.state = ProcessState::Stopping(requester);
         }
     }
 
-    /// Records the end of a process and decides whether it is restarted.
+    /// Records the exit of a process and decides whether it is restarted.
     pub(super) fn exited(&mut self, name: &str, status: ExitStatus, now: Instant) -> ExitReaction {
         let Some(process) = self.processes.get_mut(name) else { return ExitReaction::StayDown };
         if let ProcessState::Stopping(requester) = process.state {
@@ -104,7 +105,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns the processes to restart now. `is_running` is true for the id of a running process.
+    /// Returns the processes to restart now. `is_running` reports whether a process id belongs to a
+    /// running process.
     pub(super) fn due(&mut self, now: Instant, is_running: impl Fn(u32) -> bool) -> Vec<String> {
         let mut due = Vec::new();
         for (name, process) in &mut self.processes {
@@ -136,7 +138,7 @@ impl Supervisor {
         self.processes.values().all(|process| has_ended(process.state))
     }
 
-    /// The processes that crashed or refused to run, and do not run again.
+    /// The processes that are still down after they crashed or refused to start.
     pub(super) fn missing(&self) -> impl Iterator<Item = &str> {
         let is_missing =
             |state: ProcessState| matches!(state, ProcessState::Crashed(_) | ProcessState::Refused);

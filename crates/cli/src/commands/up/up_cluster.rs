@@ -23,7 +23,7 @@ pub(crate) struct UpCluster {
 }
 
 impl UpCluster {
-    /// Finds the cluster that `dmq up` runs in this directory, if it is the one with these metadata
+    /// Finds the cluster that `dmq up` runs in this directory, provided that it has these metadata
     /// nodes.
     pub(crate) fn find(directory: &Path, nodes: &[String]) -> Option<Self> {
         let control = ControlClient::open(directory).ok()?;
@@ -32,9 +32,9 @@ impl UpCluster {
         is_same.then(|| Self { control, members, services: directory.join(SERVICES_FILE) })
     }
 
-    /// Finds the cluster of these connection options, if `dmq up` runs it on this machine. Looks in
-    /// the working directory, next to the services file, and at the processes of the metadata
-    /// nodes.
+    /// Finds the cluster that these connection options refer to, if `dmq up` runs it on this
+    /// machine. Looks in the working directory, next to the services file, and at the processes of
+    /// the metadata nodes.
     pub(crate) fn find_connected(connection: &ConnectionArgs) -> Option<Self> {
         let nodes = connection.nodes().ok()?;
         let parent = connection.services.as_deref().and_then(Path::parent);
