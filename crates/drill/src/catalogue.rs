@@ -31,7 +31,7 @@ const SHORT_LAG: &str = "replica.lag.time.max.ms=3000";
 /// A setting for drills with object storage, so that brokers copy records often.
 const SHORT_CHECK_INTERVAL: &str = "log.retention.check.interval.ms=500";
 
-/// A drill. The comments are the descriptions that `dmq drill list` prints.
+/// A drill. The variant comments are the descriptions that `dmq drill list` prints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Drill {
     /// Kill the controller; another node must take over
@@ -223,7 +223,7 @@ impl Drill {
         (self == Self::RebalanceStorm).then(rebalance_storm::broker_timings)
     }
 
-    /// The load of records during the drill, if it writes any.
+    /// The record load during the drill, or `None` if it writes no records.
     fn record_load(self) -> Option<RecordLoad> {
         match self {
             Self::KillPartitionLeader
@@ -281,7 +281,8 @@ impl Drill {
     /// Runs the drill on a cluster. A cluster error results in the verdict FAIL and is not returned
     /// as an error.
     ///
-    /// The future is boxed, so that drills are compiled in this crate and not in the program.
+    /// The future is boxed, so that drills are compiled in this crate rather than in the binary
+    /// crate.
     ///
     /// # Errors
     /// Returns an error if the cluster cannot be described.

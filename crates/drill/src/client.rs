@@ -1,11 +1,11 @@
-//! The Kafka clients of the workloads. Their timeouts are short, so that they measure the outages
-//! of brokers and not the pauses of clients.
+//! The Kafka clients of the workloads. Their timeouts are short, so that they measure broker
+//! outages rather than client delays.
 
 use std::time::Duration;
 
 use kafka_client::{Address, Cluster, ClusterOptions, ConnectionOptions};
 
-/// How long a client retries. The outages of all drills are shorter.
+/// How long a client retries. This is longer than any outage that a drill causes.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause between two attempts.
@@ -22,7 +22,8 @@ pub(crate) fn connect(bootstrap: &[Address]) -> Cluster {
     let options = ClusterOptions {
         connection,
         metadata_timeout: Duration::from_millis(300),
-        // A broker that is disconnected from the controllers still answers fetches.
+        // Refresh often, because a broker that is disconnected from the controllers still answers
+        // fetches.
         metadata_max_age: Duration::from_secs(1),
         max_block: DELIVERY_TIMEOUT,
         retry_backoff: RETRY_PAUSE,

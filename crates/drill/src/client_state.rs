@@ -22,9 +22,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) enum Phase {
     /// Producers add work. Workers fail and crash at random.
     Disturbed,
-    /// Producers end. Workers finish all work that can be finished.
+    /// Producers stop. Workers finish all work that can be finished.
     Draining,
-    /// All clients end.
+    /// All clients stop.
     Ended,
 }
 

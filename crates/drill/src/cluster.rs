@@ -23,14 +23,14 @@ const EXIT_DEADLINE: Duration = Duration::from_secs(15);
 /// How long the processes may take to become ready.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
 
-/// The blocked traffic between a broker and its peers.
+/// The direction of traffic to block between a broker and its peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BlockedTraffic {
     /// Both directions.
     Both,
     /// Everything that the broker sends.
     Outgoing,
-    /// Everything that the peers send to it.
+    /// Everything that the peers send to the broker.
     Incoming,
 }
 
@@ -48,8 +48,8 @@ pub enum DrillCluster {
 }
 
 impl DrillCluster {
-    /// Starts a cluster of this program in a temporary directory and waits until it is ready.
-    /// `configure` may change its specification.
+    /// Starts a cluster from the current executable in a temporary directory and waits until it is
+    /// ready. `configure` may change its specification.
     ///
     /// # Errors
     /// Returns an error if the cluster does not become ready. Its files are then kept.
@@ -94,7 +94,7 @@ impl DrillCluster {
         }
     }
 
-    /// An outside view of the metadata nodes.
+    /// An external observer of the metadata nodes.
     ///
     /// # Errors
     /// Returns an error if the cluster no longer runs.
@@ -216,7 +216,7 @@ impl DrillCluster {
         }
     }
 
-    /// The directory for files that explain a failed run.
+    /// The directory for files that help to diagnose a failed run.
     pub(crate) fn evidence_directory(&self) -> PathBuf {
         match self {
             Self::Temporary { cluster, .. } => cluster.directory().to_owned(),
@@ -259,12 +259,12 @@ impl DrillCluster {
     pub async fn delete_drill_topics(&self, earlier: &[String]) -> Result<(), DrillError> {
         let client = patient_client(&self.observer()?);
         let mut deleted = Vec::new();
-        // The last requests of the workloads can still create and delete topics.
+        // Requests from the workloads that are still in flight can create and delete topics.
         let gone = wait_for("the topics of the drill are deleted", EXIT_DEADLINE, async || {
             let mut own = self.drill_topics().await.map_err(|error| error.to_string())?;
             own.retain(|name| !earlier.contains(name));
             for name in &own {
-                // The next attempt finds a topic that still exists.
+                // Ignore errors: if the topic still exists, the next attempt finds it again.
                 let _ = client.call(&api::delete_topic(name)).await;
             }
             let result = if own.is_empty() { Ok(()) } else { Err(format!("{own:?} existed")) };
@@ -289,7 +289,7 @@ impl DrillCluster {
         }
     }
 
-    /// The processes of a cluster whose network can be broken.
+    /// Returns the local cluster, provided that it has fault proxies for injecting network faults.
     fn with_fault_proxies(&self) -> Result<&LocalCluster, DrillError> {
         match self {
             Self::Temporary { cluster, .. } if cluster.has_fault_proxies() => Ok(cluster),
@@ -330,7 +330,7 @@ impl DrillCluster {
         }
     }
 
-    /// Moves the wall clock of a process, see [`LocalCluster::set_clock`].
+    /// Skews the wall clock of a process; see [`LocalCluster::set_clock`].
     pub(crate) fn set_clock(&self, name: &str, difference: &str) -> Result<(), DrillError> {
         match self {
             Self::Temporary { cluster, .. } => {

@@ -1,4 +1,5 @@
-//! The directory that a temporary cluster uses as object storage, and its outage.
+//! The directory that a temporary cluster uses as object storage, and simulated outages of that
+//! storage.
 
 use std::{
     fs, io,
@@ -8,14 +9,14 @@ use std::{
 
 use common::{Offset, PartitionId, TopicId};
 
-/// The part of the storage with the copied records. `docs/data-files.md` describes its files.
+/// The subdirectory that holds the uploaded records. `docs/data-files.md` describes its files.
 const RECORDS: &str = "tier";
 
 /// A directory that all brokers use as object storage.
 ///
-/// The copied records are behind a symbolic link. A rename replaces a link in one step, but not a
-/// directory. Brokers would create a missing directory again, and permissions do not stop brokers
-/// that run as root.
+/// The uploaded records are behind a symbolic link, because a rename can replace a link atomically,
+/// but not a directory. Removing the directory would not work, since brokers would recreate it.
+/// Neither would permissions, which do not stop brokers that run as root.
 #[derive(Debug, Clone)]
 pub(crate) struct ObjectStore {
     directory: PathBuf,
@@ -49,12 +50,12 @@ impl ObjectStore {
         self.replace_records(|next| symlink(&records, next))
     }
 
-    /// Makes all requests for copied records fail until the next [`start`](Self::start).
+    /// Makes all requests for uploaded records fail until the next [`start`](Self::start).
     pub(crate) fn interrupt(&self) -> io::Result<()> {
         self.replace_records(|next| fs::write(next, "the object store is not available\n"))
     }
 
-    /// Replaces the copied records with the file or link that `create` creates.
+    /// Replaces the link to the uploaded records with the file or link that `create` creates.
     fn replace_records(&self, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
         let next = self.directory.with_extension("next");
         create(&next)?;

@@ -4,7 +4,7 @@
 macro_rules! progress {
     ($($arg:tt)*) => {{
         use std::io::Write as _;
-        // A closed standard error does not stop a drill.
+        // A closed standard error stream must not stop a drill.
         let _ = writeln!(std::io::stderr(), $($arg)*);
     }};
 }

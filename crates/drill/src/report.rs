@@ -29,7 +29,7 @@ pub struct Report {
     pub timings: BTreeMap<&'static str, Timing>,
     /// Results of the metadata workload's writes.
     pub writes: WriteCounts,
-    /// Violated guarantees of the metadata.
+    /// Violations of the metadata guarantees.
     #[serde(flatten)]
     pub violations: MetadataViolations,
     /// Verdicts on the records, by partition. Empty if the drill writes no records.
@@ -40,7 +40,7 @@ pub struct Report {
     pub failover: Option<Failover>,
     /// Other checks, by name.
     pub checks: BTreeMap<&'static str, Check>,
-    /// Files with all records that were written and read in the failed runs.
+    /// Files that list all records written and read in the failed runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub record_histories: Vec<PathBuf>,
     /// Why the drill ended early.

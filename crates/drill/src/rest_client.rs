@@ -13,12 +13,12 @@ use crate::client::DELIVERY_TIMEOUT;
 /// Pause after a failed attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// A client of all brokers. Requests also go to brokers that are down.
+/// A client for all brokers. Requests are also sent to brokers that are down.
 pub(crate) struct RestClient {
     http: HttpClient,
     /// The base URLs.
     brokers: Vec<String>,
-    /// Time for one attempt.
+    /// Timeout for one attempt.
     attempt_timeout: Duration,
 }
 
@@ -53,7 +53,7 @@ impl RestClient {
         Self { http: HttpClient::default(), brokers, attempt_timeout }
     }
 
-    /// Sends a request that can be repeated.
+    /// Sends a request, which must be safe to retry.
     pub(crate) async fn call<T: DeserializeOwned>(&self, call: Call<T>) -> Result<T, RestFailure> {
         let (call, end) = (call.timeout(self.attempt_timeout), Instant::now() + DELIVERY_TIMEOUT);
         loop {

@@ -21,12 +21,12 @@ struct RecordContent {
 #[derive(Debug, Default)]
 pub(crate) struct TopicContent(BTreeMap<PartitionId, Vec<RecordContent>>);
 
-/// The relation between the offsets of a copy and those of the original.
+/// How the offsets in a copy relate to those in the original.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CopiedOffsets {
     /// Each record has the same offset.
     Equal,
-    /// The order is the same.
+    /// The records are in the same order, but their offsets can differ.
     InOrder,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct Differences {
 }
 
 impl TopicContent {
-    /// Reads the records below these ends.
+    /// Reads the records below these end offsets.
     pub(crate) async fn read(
         cluster: Cluster,
         topic: &str,

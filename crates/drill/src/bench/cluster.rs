@@ -1,4 +1,4 @@
-//! The measured cluster, and how its brokers are killed.
+//! The cluster being benchmarked, and how to kill its brokers.
 
 use std::{
     process::Stdio,
@@ -81,7 +81,8 @@ impl BenchCluster {
             connection,
             metadata_timeout: Duration::from_millis(500),
             max_block: DEADLINE,
-            // The benchmark measures the pauses of brokers, not those of clients.
+            // Keep the back-off short, so that the benchmark measures broker outages rather than
+            // client delays.
             retry_backoff: Duration::from_millis(10),
             retry_backoff_max: Duration::from_millis(10),
             ..ClusterOptions::default()
@@ -111,8 +112,8 @@ impl BenchCluster {
         Ok(name)
     }
 
-    /// Returns names for groups in one partition of the offsets topic. Each measurement gets its
-    /// own partition, because a new coordinator loads all groups of a partition.
+    /// Returns group ids that all map to the same partition of the offsets topic. Each measurement
+    /// gets its own partition, because a new coordinator loads all groups of a partition.
     pub(super) async fn group_ids(&self) -> Result<impl Iterator<Item = String> + use<>, DrillError> {
         let partitions = self.connect_patiently().topic(OFFSETS_TOPIC).await?.partitions.len();
         let partitions = i32::try_from(partitions).unwrap_or(i32::MAX).max(1);

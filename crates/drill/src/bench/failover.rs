@@ -1,5 +1,5 @@
-//! Outages of a cluster whose processes are stopped. Drills measure them, and also check that no
-//! data was lost.
+//! Measures outages caused by stopping processes. The measurements run as drills, which also check
+//! that no data was lost.
 
 use std::time::Instant;
 
@@ -22,7 +22,7 @@ pub(super) async fn kill_controller(
     measure_with_drill(Drill::KillController, cluster, times, &timings).await
 }
 
-/// Measures the pause of clients that add to a counter through all processes.
+/// Measures how long clients stall while they increment a counter through all processes.
 pub(super) async fn pause_of_counter(
     cluster: &mut DrillCluster,
     times: u32,
@@ -44,7 +44,7 @@ pub(super) async fn kill_broker(
     measure_with_drill(Drill::KillBroker, cluster, times, &timings).await
 }
 
-/// Measures the start of all processes.
+/// Measures how long all processes take to start.
 pub(super) async fn restart_all(
     cluster: &mut DrillCluster,
     times: u32,
@@ -52,7 +52,7 @@ pub(super) async fn restart_all(
     let mut samples = Vec::new();
     for _ in 0..times {
         let names: Vec<String> = cluster.members()?.into_iter().map(|member| member.name).collect();
-        // Brokers stop first. They are at the end of the list.
+        // Iterate in reverse, so that the brokers, which are last in the list, stop first.
         for name in names.iter().rev() {
             cluster.terminate(name).await?;
         }
@@ -66,8 +66,8 @@ pub(super) async fn restart_all(
     Ok(vec![Measurement::from_samples("start of all processes to ready", &samples, "<= 2000 ms")])
 }
 
-/// Runs a drill and returns some of its timings. `timings` contains the name of each timing, the
-/// name of the measurement, and its goal.
+/// Runs a drill and returns some of its timings. Each entry of `timings` holds a timing name, the
+/// measurement name to report it under, and a goal.
 async fn measure_with_drill(
     drill: Drill,
     cluster: &mut DrillCluster,

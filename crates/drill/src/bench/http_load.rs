@@ -1,6 +1,6 @@
-//! A closed-loop HTTP/1.1 load generator with little overhead, because it shares two cores with the
-//! measured cluster. It builds each request once, keeps its connections open, and reads only the
-//! status and the length of responses.
+//! A closed-loop HTTP/1.1 load generator that is kept lightweight because it shares two cores with
+//! the measured cluster. It builds each request once, keeps its connections open, and reads only
+//! the status and the length of responses.
 
 use std::{
     io,
@@ -51,7 +51,7 @@ impl LoadResult {
     }
 }
 
-/// The end of a run.
+/// When a run ends.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum LoadLimit {
     /// After this time.

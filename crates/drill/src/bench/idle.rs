@@ -1,4 +1,5 @@
-//! The cost of an idle cluster: start time, memory of each process, and CPU time of all processes.
+//! The cost of an idle cluster: startup time, memory of each process, and CPU time of all
+//! processes.
 
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ use crate::{error::DrillError, progress::progress};
 /// How long the processes may take to become ready.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
 
-/// Warm-up time between the start and the measurement, which excludes initial connections, writes
-/// and cache snapshots.
+/// Warm-up time before the measurement. It keeps the initial connections, writes and cache
+/// snapshots out of the results.
 const WARM_UP: Duration = Duration::from_secs(3);
 
 const START_MS_GOAL: f64 = 2000.0;

@@ -32,16 +32,16 @@ use super::{
 };
 use crate::{cluster::DrillCluster, error::DrillError, progress::progress, run::DEADLINE};
 
-/// Number of clients, except for single jobs.
+/// Number of clients in all parts except the single-job part.
 const CLIENTS: usize = 16;
 
-/// Number of jobs in a request, except for single jobs.
+/// Number of jobs per request in all parts except the single-job part.
 const JOBS_PER_REQUEST: usize = 100;
 
 /// Length of a body, in bytes.
 const BODY_BYTES: usize = 200;
 
-/// A part of the benchmark. The comments are the descriptions in the help.
+/// A part of the benchmark. The variant comments appear in the help text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum JobsPart {
     /// 16 clients that enqueue, take and acknowledge 100 jobs with each request
@@ -69,7 +69,8 @@ pub struct JobsOptions {
 /// be stopped.
 ///
 /// # Errors
-/// If no broker accepts the queue, a request fails, or the options do not fit the cluster.
+/// If no broker accepts the queue, a request fails, or the options are not supported by the
+/// cluster.
 pub fn measure<'a>(
     client: &'a MetadataClient,
     mut cluster: Option<&'a mut DrillCluster>,
@@ -90,7 +91,7 @@ pub fn measure<'a>(
                 JobsPart::Delayed => {
                     let cluster = cluster.as_deref_mut().filter(|_| options.failover);
                     let measurement = bench.measure_delayed(client, cluster).await?;
-                    // Another broker may have the queue.
+                    // Ownership of the queue may have moved to another broker.
                     bench.owner = find_owner(client, &bench.queue).await?;
                     measurement
                 }
@@ -109,7 +110,7 @@ struct JobsBench {
     delayed: u64,
 }
 
-/// The broker with the queue.
+/// The broker that owns the queue.
 struct Owner {
     id: BrokerId,
     url: String,
@@ -222,7 +223,7 @@ struct TakenJob<B> {
     body: B,
 }
 
-/// A producer and worker with one connection.
+/// A client that acts as both producer and worker over one connection.
 struct JobClient {
     connection: Connection,
     queue: String,
@@ -235,7 +236,8 @@ impl JobClient {
         Ok(Self { connection, queue: queue.to_owned(), request: Vec::new() })
     }
 
-    /// Enqueues jobs, takes as many, and acknowledges them. Returns the number of finished jobs.
+    /// Enqueues jobs, takes the same number, and acknowledges them. Returns the number of finished
+    /// jobs.
     async fn process(&mut self, jobs: &str, count: usize) -> Result<u64, DrillError> {
         self.enqueue(jobs).await?;
         let taken: TakenJobs<IgnoredAny> = self.take(count).await?;
@@ -274,7 +276,7 @@ impl JobClient {
     }
 }
 
-/// Serializes a type of the API, which cannot fail.
+/// Serializes an API type. This cannot fail.
 fn json(request: &impl Serialize) -> String {
     serde_json::to_string(request).unwrap_or_default()
 }

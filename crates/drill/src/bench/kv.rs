@@ -30,7 +30,7 @@ use crate::{
 /// Length of a value, in bytes.
 const VALUE_BYTES: usize = 256;
 
-/// Number of keys of each client.
+/// Number of keys per client.
 const KEYS_PER_CLIENT: u64 = 100;
 
 /// Number of clients that read or delete.
@@ -42,10 +42,10 @@ const SEQUENTIAL_SAMPLES: usize = 500;
 /// Number of writes that a stopped follower misses, per client.
 const MISSED_PER_CLIENT: u64 = 300;
 
-/// Number of keys that one request deletes at the end.
+/// Number of keys deleted per request during cleanup.
 const DELETES_PER_BATCH: usize = 100;
 
-/// A part of the benchmark. The comments are the descriptions in the help.
+/// A part of the benchmark. The variant comments appear in the help text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum KvPart {
     /// One client that writes keys
@@ -112,7 +112,7 @@ impl KvOptions {
 /// processes may be stopped.
 ///
 /// # Errors
-/// If a part does not fit the cluster, or a request fails.
+/// If the cluster does not support a part, or a request fails.
 pub fn measure<'a>(
     client: MetadataClient,
     mut cluster: Option<&'a mut DrillCluster>,
@@ -217,7 +217,7 @@ impl KvBench {
         Ok(vec![measurement])
     }
 
-    /// Returns a function with the path of the n-th key of a client.
+    /// Returns a function that builds the path of a client's n-th key.
     fn key_path(&self) -> impl Fn(usize, u64) -> String + Clone + Send + 'static + use<> {
         let prefix = self.prefix.clone();
         move |client, n| paths::kv_key(&format!("{prefix}{client:03}{:02}", n % KEYS_PER_CLIENT))
@@ -233,7 +233,7 @@ impl KvBench {
 
     async fn put(&self, clients: usize, limit: LoadLimit) -> Result<LoadResult, DrillError> {
         let key = self.key_path();
-        // The quotation marks are part of the value.
+        // The two quotation marks count toward the value's size.
         let body = format!(r#"{{"value":"{}"}}"#, "x".repeat(VALUE_BYTES - 2));
         let put = move |client: usize, n: u64, bytes: &mut Vec<u8>| {
             write_request(bytes, "PUT", &key(client, n), &body);
@@ -262,7 +262,7 @@ impl KvBench {
         self.observer.call(self.leader().await?.id, &api::create_topic(&topic)).await?;
         let path = paths::topic(&name);
         let change = move |_: usize, n: u64, bytes: &mut Vec<u8>| {
-            // The value differs each time, because an equal one would not be committed.
+            // Use a new value each time, because an unchanged setting would not be committed.
             let body = format!(r#"{{"configs":{{"retention.ms":"{}"}}}}"#, 1_000_000 + n);
             write_request(bytes, "PATCH", &path, &body);
         };

@@ -35,7 +35,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Pause after a failed connection.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The load.
+/// Options of the benchmark.
 #[derive(Debug, Clone, Copy)]
 pub struct LoginsOptions {
     /// Number of measured connections.
@@ -45,7 +45,8 @@ pub struct LoginsOptions {
     pub clients: usize,
 }
 
-/// Opens connections, with TLS and with a login if this process has them.
+/// Measures new connections, including the TLS handshake and login if this process is configured
+/// for them.
 ///
 /// # Errors
 /// If the first connection fails, or a client cannot connect within a minute.

@@ -78,7 +78,7 @@ impl Measurement {
         Self::from_timing(name, &Timing::of(samples), goal)
     }
 
-    /// Uses a timing of a drill.
+    /// Creates a measurement from a drill's timing.
     pub(super) fn from_timing(name: impl Into<String>, timing: &Timing, goal: &'static str) -> Self {
         Self {
             name: name.into(),
@@ -94,7 +94,8 @@ impl Measurement {
         }
     }
 
-    /// Uses a result of the load generator. Prints an example of the unexpected responses.
+    /// Creates a measurement from a load generator result. Prints an example of the unexpected
+    /// responses.
     pub(super) fn from_load(name: &str, load: &LoadResult, goal: &'static str) -> Self {
         if let Some(example) = &load.example {
             progress!("{name}: {} requests were refused, for example: {example}", load.refused);

@@ -28,7 +28,7 @@ const RESTARTS_MAX: u32 = 5;
 /// Number of samples where a single client sends one request at a time.
 const SEQUENTIAL_SAMPLES: u64 = 50;
 
-/// A part of the benchmark. The comments are the descriptions in the help.
+/// A part of the benchmark. The variant comments appear in the help text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum MetadataPart {
     /// Time to find the controller
@@ -76,7 +76,7 @@ pub struct MetadataOptions {
 }
 
 impl MetadataOptions {
-    /// The non-disruptive parts, then the disruptive ones.
+    /// Splits the selected parts into non-disruptive and disruptive ones.
     fn split_parts(&self, can_stop: bool) -> Result<(Vec<MetadataPart>, Vec<MetadataPart>), DrillError> {
         if self.parts.is_empty() {
             let disruptive = if can_stop { MetadataPart::DISRUPTIVE.to_vec() } else { Vec::new() };
@@ -97,7 +97,7 @@ impl MetadataOptions {
 /// processes may be stopped.
 ///
 /// # Errors
-/// If a part does not fit the cluster, or a request fails.
+/// If the cluster does not support a part, or a request fails.
 pub fn measure<'a>(
     client: MetadataClient,
     mut cluster: Option<&'a mut DrillCluster>,
@@ -204,7 +204,7 @@ impl MetadataBench {
         let prefix = self.prefix.clone();
         let request = move |client: usize, n: u64, bytes: &mut Vec<u8>| {
             let path = paths::topic(&format!("{prefix}-config-{}", client % CONFIG_TOPICS));
-            // The value differs each time, because an equal one would not be committed.
+            // Use a new value each time, because an unchanged setting would not be committed.
             let retention_ms = 1_000_000 + n * 1000 + client as u64;
             let body = format!(r#"{{"configs":{{"retention.ms":"{retention_ms}"}}}}"#);
             write_request(bytes, "PATCH", &path, &body);
@@ -270,7 +270,7 @@ impl MetadataBench {
         ])
     }
 
-    /// Creates a topic. Returns the metadata version after it.
+    /// Creates a topic. Returns the resulting metadata version.
     async fn create_topic(&self, name: &str, partitions: i32) -> Result<u64, DrillError> {
         let body = json!({
             "topicName": format!("{}-{name}", self.prefix),

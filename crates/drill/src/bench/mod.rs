@@ -41,6 +41,6 @@ pub use measurement::{Measurement, Measurements};
 
 use crate::error::DrillError;
 
-/// The future of a benchmark. It is boxed, so that benchmarks are compiled in this crate and not in
-/// the program.
+/// The future of a benchmark. It is boxed, so that benchmarks are compiled in this crate rather
+/// than in the binary crate.
 pub type Measuring<'a, T = Measurements> = LocalBoxFuture<'a, Result<T, DrillError>>;

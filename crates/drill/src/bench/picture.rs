@@ -46,7 +46,7 @@ impl Measurements {
     }
 }
 
-/// Draws a measurement below the position `top`.
+/// Draws a measurement as a row whose upper edge is at `top`.
 fn draw_row(measurement: &Measurement, scale: &Scale, top: f64) -> String {
     let [p50, p99, max] = [measurement.p50_ms, measurement.p99_ms, measurement.max_ms].map(|ms| scale.x(ms));
     let (middle, text) = (top + ROW_HEIGHT / 2.0, top + ROW_HEIGHT / 2.0 + 4.0);

@@ -10,7 +10,7 @@ use crate::progress::progress;
 pub(super) struct SampleLimit {
     /// Maximum number of samples.
     pub(super) count: u32,
-    /// No sample starts after this time, except the first.
+    /// Time limit for starting new samples. The first sample is always taken.
     pub(super) time: Option<Duration>,
 }
 

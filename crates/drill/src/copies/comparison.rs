@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// Finds records without a copy or with several, copies in a different order, and copies without a
-/// record. `expected` contains the copies of all records. Each of them is unique.
+/// record. `expected` contains the expected copy of every record; these are all distinct.
 pub(super) fn find_violations(expected: &[Vec<u8>], copies: &[Vec<u8>]) -> Vec<String> {
     let mut counts: BTreeMap<&[u8], (usize, usize)> =
         expected.iter().enumerate().map(|(position, copy)| (copy.as_slice(), (position, 0))).collect();

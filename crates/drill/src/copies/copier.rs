@@ -34,7 +34,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(5);
 /// How long to wait for records before the assignment is checked again.
 const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// The maximum number of fetched partition chunks in a transaction.
+/// The maximum number of fetched partition chunks per transaction.
 const PARTS_PER_TRANSACTION: usize = 8;
 
 /// How long a record is retried. After this time, the transaction is aborted.
@@ -51,7 +51,7 @@ pub(super) struct Copier {
     pub(super) transaction: TransactionOptions,
     /// `None` at the start, and after an error that ended the producer.
     pub(super) producer: Option<TransactionalProducer>,
-    /// Partitions that are read.
+    /// Partitions that are currently being read.
     pub(super) reading: Partitions,
     /// Assigned partitions whose start offset is not known yet.
     pub(super) without_position: Partitions,
@@ -127,7 +127,7 @@ impl Copier {
         }
     }
 
-    /// Reads the committed offsets. This fails while a transaction can change them.
+    /// Reads the committed offsets. This fails while an open transaction could still change them.
     async fn find_positions(&mut self) {
         let Ok(committed) = self.member.committed(self.without_position.clone()).await else {
             return sleep(RETRY_PAUSE).await;
@@ -171,7 +171,8 @@ impl Copier {
     }
 
     async fn copy(&mut self, parts: &[Part]) {
-        // A new identity is valid only after this task has handled the loss of the old partitions.
+        // After the member rejoins, its new identity becomes valid only once this task has handled
+        // the loss of its old partitions.
         let Ok(group) = self.member.metadata() else { return self.forget_positions() };
         let Some(mut producer) = self.producer.take() else { return };
         let begun = Instant::now();

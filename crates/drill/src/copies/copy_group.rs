@@ -1,4 +1,4 @@
-//! A group of copiers with one generation of the transaction protocol.
+//! A group of copiers that all use the same version of the transaction protocol.
 
 use std::{
     collections::BTreeMap,
@@ -34,17 +34,17 @@ use crate::{
     retry::retry,
 };
 
-/// Members of each group.
+/// Number of members in each group.
 const COPIERS: usize = 2;
 
 /// How long a broker may delay a fetch response.
 const FETCH_MAX_WAIT: Duration = Duration::from_millis(50);
 
-/// The coordinator aborts a transaction that is open for longer, for example if the copier cannot
-/// reach it. Other members then continue.
+/// The coordinator aborts transactions that stay open longer than this, for example because the
+/// copier cannot reach the coordinator. Other members then continue.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A generation of the transaction protocol.
+/// A version of the transaction protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CopyProtocol {
     /// The client adds partitions to transactions, and its epoch stays the same.
@@ -63,7 +63,7 @@ impl CopyProtocol {
         }
     }
 
-    /// The level of `transaction.version` with this protocol.
+    /// The `transaction.version` level that corresponds to this protocol.
     fn version(self) -> i16 {
         match self {
             Self::Kip98 => 1,
@@ -71,7 +71,7 @@ impl CopyProtocol {
         }
     }
 
-    /// The group protocol that clients with this transaction protocol usually have.
+    /// The group protocol that clients with this transaction protocol typically use.
     fn group_protocol(self) -> GroupProtocol {
         match self {
             Self::Kip98 => GroupProtocol::Classic(Assignor::CooperativeSticky),
@@ -88,7 +88,7 @@ pub(crate) struct CopiedTopics {
     pub(crate) partitions: Vec<PartitionId>,
 }
 
-/// A running group. Dropping it stops the copiers, possibly within transactions.
+/// A running group. Dropping it stops the copiers, possibly in the middle of a transaction.
 pub(crate) struct CopyGroup {
     pub(crate) protocol: CopyProtocol,
     pub(crate) topics: CopiedTopics,
@@ -190,8 +190,8 @@ impl CopyGroup {
             .map_err(|_| DrillError::failed("the copies cannot be read in time"))?
     }
 
-    /// Returns the offset after the last copied record of each partition. Fails while a transaction
-    /// can change one.
+    /// Returns the offset after the last copied record of each partition. Fails while an open
+    /// transaction could still change an offset.
     async fn committed(&self, view: &GroupView) -> Result<BTreeMap<PartitionId, Offset>, String> {
         let partitions = self.topics.partitions.iter().map(|id| TopicPartition::new(&self.topics.input, *id));
         let committed = view.committed(&partitions.collect()).await.map_err(|error| error.to_string())?;

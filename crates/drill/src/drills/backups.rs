@@ -1,4 +1,4 @@
-//! Drills that back up and restore the records' topic while brokers are killed. At the end, the
+//! Drills that back up and restore the workload topic while brokers are killed. At the end, the
 //! restored topic must have the same records as the original.
 
 use std::{
@@ -31,19 +31,19 @@ use crate::{
     topics,
 };
 
-/// Pause before a restoration continues after an error.
+/// Pause before resuming a restore after an error.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// The backups of the records' topic.
+/// The backups of the workload topic.
 struct TopicBackups {
     cluster: Source,
     topic: String,
     storage: ObjectStorage,
-    /// The place of the backups.
+    /// The directory that holds the backups.
     _directory: TempDir,
 }
 
-/// Kills this number of brokers, each at the start of a backup. Then creates a complete backup and
+/// Kills `kills` brokers, each at the start of a backup. Then creates a complete backup and
 /// restores it.
 pub(crate) async fn back_up(run: &mut DrillRun<'_>, kills: usize) -> Result<(), DrillError> {
     require_replicas(run)?;
@@ -62,8 +62,7 @@ pub(crate) async fn back_up(run: &mut DrillRun<'_>, kills: usize) -> Result<(), 
     backups.compare(run, &manifest, &copy).await
 }
 
-/// Creates a backup. Restores it this number of times, and kills a broker at the start of each
-/// restoration.
+/// Creates a backup and restores it `kills` times, killing a broker at the start of each restore.
 pub(crate) async fn restore_and_compare(run: &mut DrillRun<'_>, kills: usize) -> Result<(), DrillError> {
     require_replicas(run)?;
     let backups = TopicBackups::open(run).await?;
@@ -77,8 +76,8 @@ pub(crate) async fn restore_and_compare(run: &mut DrillRun<'_>, kills: usize) ->
     Ok(())
 }
 
-/// Kills a broker that leads partitions, and then runs `operation`. Restarts the broker when
-/// records are written again.
+/// Kills a broker that leads partitions, and then runs `operation`. Restarts the broker once writes
+/// have resumed.
 async fn kill_during<T>(
     run: &mut DrillRun<'_>,
     name: &str,
@@ -119,7 +118,7 @@ impl TopicBackups {
         Ok(create(&self.cluster, &self.storage, &options).await?.manifest)
     }
 
-    /// Creates a backup while all brokers run. It must have all current records.
+    /// Creates a backup while all brokers are running. It must contain all current records.
     async fn create_complete(&self, run: &mut DrillRun<'_>) -> Result<Manifest, DrillError> {
         let (ends, begun) = (run.record_ends().await?, Instant::now());
         let manifest = self.create().await.map_err(DrillError::failed)?;
@@ -135,7 +134,7 @@ impl TopicBackups {
         Ok(manifest)
     }
 
-    /// The end of the backup in each partition.
+    /// The backup's end offset in each partition.
     fn ends(&self, manifest: &Manifest) -> BTreeMap<PartitionId, Offset> {
         let partitions = manifest.topic(&self.topic).into_iter().flat_map(|topic| &topic.partitions);
         partitions.map(|partition| (partition.partition, partition.end)).collect()
@@ -148,7 +147,7 @@ impl TopicBackups {
         Ok(())
     }
 
-    /// Restores the topic with the name `copy`. Continues after errors, like an operator with
+    /// Restores the topic under the name `copy`. Resumes after errors, as an operator would with
     /// `--resume`.
     async fn restore(&self, manifest: &Manifest, copy: &str) -> Result<(), DrillError> {
         let (begun, mut resume) = (Instant::now(), false);

@@ -50,8 +50,8 @@ pub(crate) async fn stop(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     restart_former(run, old.id).await
 }
 
-/// Pauses the controller until another node leads. After it resumes, it does not know that it was
-/// deposed.
+/// Pauses the controller until another node takes over. When the old controller resumes, it does
+/// not yet know that it was deposed.
 pub(crate) async fn pause(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let old = run.leader().await?;
     let fault = Instant::now();

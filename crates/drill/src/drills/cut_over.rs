@@ -1,4 +1,4 @@
-//! A drill that moves the records' topic to another cluster and back. Each time, the copy must have
+//! A drill that moves the workload topic to another cluster and back. Each time, the copy must have
 //! the same records as the original.
 
 use std::time::{Duration, Instant};
@@ -45,8 +45,8 @@ struct MovedTopic {
     partitions: Vec<PartitionId>,
 }
 
-/// Mirrors the topic to a new cluster while a broker is killed, and stops its producers. Then
-/// writes to the new cluster, and copies these records back.
+/// Mirrors the topic to a new cluster while a broker is killed, and stops the topic's producers.
+/// Then writes to the new cluster, and copies these records back.
 pub(crate) async fn move_and_return(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let violations = run.observations.count_violations();
     let program = run.cluster.program()?.to_owned();
@@ -123,7 +123,7 @@ async fn promote(mirror: &Mirror) -> Result<(), DrillError> {
 }
 
 impl MovedTopic {
-    /// Compares the topic in two clusters. Returns its number of records in the first one.
+    /// Compares the topic in two clusters. Returns the number of records in the first cluster.
     async fn compare(
         &self,
         run: &mut DrillRun<'_>,
@@ -154,7 +154,7 @@ impl MovedTopic {
                     value: Some(value.as_bytes()),
                     ..NewRecord::default()
                 };
-                // Brokers refuse records until they know that the topic is promoted.
+                // Brokers refuse records until they learn that the topic has been promoted.
                 let written = wait_for("the other cluster accepts a record", DEADLINE, async || {
                     producer.send(&self.name, Some(*partition), &record).await?.acked().await
                 });

@@ -1,8 +1,8 @@
 //! A drill in which groups copy records in transactions while brokers fail, in a single run. At the
 //! end, each record must have exactly one copy, in order.
 //!
-//! With KIP-98, a request that arrives late can end the next transaction of its producer. A paused
-//! broker is therefore not resumed before other brokers have replaced it as coordinator.
+//! With KIP-98, a delayed request can end its producer's next transaction. A paused broker is
+//! therefore not resumed before other brokers have replaced it as coordinator.
 
 use common::{BrokerId, BrokerStatus};
 
@@ -18,7 +18,7 @@ use crate::{
 /// Maximum pause between two faults.
 const PAUSE_MS_MAX: u64 = 1_000;
 
-/// Maximum duration of faults that do not end with the broker's session.
+/// Maximum duration of faults that do not last until the broker's session expires.
 const FAULT_MS_MAX: u64 = 5_000;
 
 /// A fault of a broker.
@@ -37,7 +37,7 @@ impl BrokerFault {
         [Self::Kill, Self::Pause, Self::DisconnectFromPeers, Self::DisconnectFromControllers];
 }
 
-/// Injects this number of faults, one at a time, and checks the copies.
+/// Injects `faults` faults, one at a time, and checks the copies.
 pub(crate) async fn copy(run: &mut DrillRun<'_>, faults: usize) -> Result<(), DrillError> {
     let mut random = fastrand::Rng::new();
     let groups = run.start_copy_groups().await?;
@@ -74,7 +74,7 @@ async fn choose_victim(
     Ok(random.choice(run.cluster.brokers()?).unwrap_or(BrokerId(0)))
 }
 
-/// Starts a fault and ends it.
+/// Injects a fault, then clears it.
 async fn inject(
     run: &mut DrillRun<'_>,
     fault: BrokerFault,

@@ -12,7 +12,7 @@ use crate::{
 /// Maximum pause before a kill and before the restart.
 const PAUSE_MS_MAX: u64 = 1_000;
 
-/// Kills and restarts this number of brokers, one at a time, and checks the jobs.
+/// Kills and restarts `kills` brokers, one at a time, and checks the jobs.
 pub(crate) async fn work(run: &mut DrillRun<'_>, kills: usize) -> Result<(), DrillError> {
     let mut random = fastrand::Rng::new();
     let jobs = run.start_jobs().await?;

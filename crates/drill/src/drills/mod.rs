@@ -1,5 +1,5 @@
 //! The steps of each drill, one function per drill. [`DrillRun`](crate::run::DrillRun) starts the
-//! workloads before them and checks all guarantees after them.
+//! workloads before the steps and checks all guarantees afterwards.
 
 pub(crate) mod backups;
 pub(crate) mod brokers;

@@ -1,5 +1,5 @@
 //! Drills that break the network around a broker that leads partitions. Clients reach all brokers
-//! at all times, so they continue to write to the disconnected one. The records that are written
+//! at all times, so they continue to write to the disconnected broker. The records that are written
 //! and read during the drill decide the verdict.
 
 use std::time::Instant;
@@ -48,7 +48,8 @@ pub(crate) async fn disconnect_from_cluster(run: &mut DrillRun<'_>) -> Result<()
 /// Blocks traffic between a broker and all other brokers. Controllers and clients still reach it.
 ///
 /// The broker stays ONLINE and remains the leader, but cannot replicate. It must not acknowledge
-/// any record until the network is healed. Partitions of other leaders must continue without it.
+/// any record until the network is healed. Partitions led by other brokers must remain available
+/// without it.
 pub(crate) async fn block_peers(run: &mut DrillRun<'_>, blocked: BlockedTraffic) -> Result<(), DrillError> {
     let (victim, led) = find_leader(run).await?;
     let others: Vec<PartitionId> =
@@ -71,7 +72,7 @@ pub(crate) async fn block_peers(run: &mut DrillRun<'_>, blocked: BlockedTraffic)
     Ok(())
 }
 
-/// Waits until other brokers lead all partitions of the records' topic.
+/// Waits until other brokers lead all partitions of the workload topic.
 async fn wait_for_new_leaders(
     run: &mut DrillRun<'_>,
     victim: BrokerId,

@@ -7,7 +7,8 @@ use common::{BrokerId, BrokerStatus, PartitionId};
 
 use crate::{cluster::broker_name, error::DrillError, run::DrillRun};
 
-/// The broker that leads the most partitions of the records' topic, and these partitions.
+/// Returns the broker that leads the most partitions of the workload topic, and the partitions that
+/// it leads.
 pub(super) async fn find_leader(run: &DrillRun<'_>) -> Result<(BrokerId, Vec<PartitionId>), DrillError> {
     let mut led: BTreeMap<BrokerId, Vec<PartitionId>> = BTreeMap::new();
     for partition in run.record_topic().await?.partitions {
@@ -15,7 +16,8 @@ pub(super) async fn find_leader(run: &DrillRun<'_>) -> Result<(BrokerId, Vec<Par
             led.entry(leader).or_default().push(partition.id);
         }
     }
-    // In a balanced cluster, repeated drills would otherwise always choose the same broker.
+    // Break ties randomly. Otherwise, repeated drills on a balanced cluster would always choose the
+    // same broker.
     let most = led.into_iter().max_by_key(|(_, partitions)| (partitions.len(), fastrand::u32(..)));
     most.ok_or_else(|| DrillError::failed("no partition has a leader"))
 }
@@ -37,8 +39,8 @@ pub(crate) async fn kill(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
 
 /// Pauses a broker until others lead its partitions.
 ///
-/// After it resumes, it does not know that it was deposed. Records that it had not replicated must
-/// not count.
+/// When it resumes, it does not yet know that it was deposed. Records that it had not replicated
+/// must not be treated as committed.
 pub(crate) async fn pause(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let (victim, partitions) = find_leader(run).await?;
     run.expect_offline(victim);

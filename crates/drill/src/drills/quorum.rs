@@ -17,7 +17,7 @@ use crate::{
 /// Number of metadata writes while a follower is paused.
 const WRITES_DURING_PAUSE: usize = 200;
 
-/// Selects a majority of the nodes that contains the leader, or one that does not.
+/// Selects a majority of the nodes, which includes the leader only if `with_leader` is set.
 fn majority(run: &DrillRun<'_>, leader: NodeId, with_leader: bool) -> Vec<NodeId> {
     let mut nodes: Vec<NodeId> = run.observer.nodes().collect();
     let needed = nodes.len() / 2 + 1;
@@ -26,7 +26,7 @@ fn majority(run: &DrillRun<'_>, leader: NodeId, with_leader: bool) -> Vec<NodeId
     nodes
 }
 
-/// Selects as many nodes as may fail at the same time, beginning with the leader.
+/// Selects as many nodes as the quorum can tolerate losing, beginning with the leader.
 fn minority(run: &DrillRun<'_>, leader: NodeId) -> Result<Vec<NodeId>, DrillError> {
     let mut nodes: Vec<NodeId> = run.observer.nodes().collect();
     let tolerated = nodes.len().saturating_sub(1) / 2;
@@ -45,7 +45,7 @@ async fn kill_all(run: &mut DrillRun<'_>, nodes: &[NodeId]) -> Result<(), DrillE
     Ok(())
 }
 
-/// Returns the time just before the first node was started.
+/// Starts the nodes. Returns the time just before the first one was started.
 async fn start_all(run: &mut DrillRun<'_>, nodes: &[NodeId]) -> Result<Instant, DrillError> {
     let begun = Instant::now();
     for node in nodes {
@@ -66,8 +66,8 @@ async fn wait_until_listening(run: &DrillRun<'_>, nodes: &[NodeId]) -> Result<In
     Ok(Instant::now())
 }
 
-/// Kills a majority, but not the leader. Writes must fail in time with a reason, and reads must
-/// continue.
+/// Kills a majority, but not the leader. Writes must fail promptly with a clear error, and reads
+/// must continue.
 pub(crate) async fn lose(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let leader = run.leader().await?;
     let down = majority(run, leader.id, false);
@@ -138,7 +138,8 @@ pub(crate) async fn restore(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     run.leader().await.map(drop)
 }
 
-/// Kills as many nodes as may fail, including the leader. The others must continue.
+/// Kills as many nodes as the quorum can tolerate losing, including the leader. The others must
+/// keep working.
 pub(crate) async fn kill_minority(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let old = run.leader().await?;
     let down = minority(run, old.id)?;

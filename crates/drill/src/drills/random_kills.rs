@@ -17,7 +17,7 @@ use crate::{
 /// Maximum pause before a kill and before the restart.
 const PAUSE_MS_MAX: u64 = 500;
 
-/// The state of the cluster when a broker is killed. The drill alternates between them.
+/// The state of the cluster when a broker is killed. The drill cycles through these states.
 #[derive(Debug, Clone, Copy)]
 enum KillCondition {
     /// All replicas are in sync.
@@ -32,7 +32,7 @@ enum KillCondition {
 impl KillCondition {
     const ALL: [Self; 3] = [Self::InSync, Self::Acknowledging, Self::Any];
 
-    /// The names of the timings for the outages of the producers and of the consumer.
+    /// The timing names for the producer outage and the consumer outage.
     fn timings(self) -> (&'static str, &'static str) {
         match self {
             Self::InSync => {
@@ -48,7 +48,7 @@ impl KillCondition {
     }
 }
 
-/// Whether partitions are moving to other brokers when one is killed.
+/// Whether partitions are moving to other brokers when a broker is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Moves {
     Yes,

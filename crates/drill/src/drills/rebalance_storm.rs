@@ -96,7 +96,7 @@ async fn kill_broker(
 }
 
 /// Broker timings with long sessions. The group members use a lot of CPU time, so a broker can miss
-/// heartbeats on a slow machine. Killed brokers are detected before their sessions expire.
+/// heartbeats on a slow machine. Killed brokers are still detected before their sessions expire.
 pub(crate) fn broker_timings() -> BrokerTimings {
     BrokerTimings { heartbeat_ms: 500, session_timeout_ms: 10_000, metadata_refresh_ms: 120_000 }
 }

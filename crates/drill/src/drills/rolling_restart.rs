@@ -1,4 +1,4 @@
-//! The drill for restarts: each process is stopped and started in turn.
+//! The rolling restart drill: each process is stopped and started in turn.
 
 use std::time::{Duration, Instant};
 
@@ -36,7 +36,7 @@ pub(super) fn add_gaps(run: &mut DrillRun<'_>, begun: Instant) {
     }
 }
 
-/// All metadata nodes. The current leader is the last one.
+/// All metadata nodes, with the current leader last.
 pub(super) async fn nodes_with_leader_last(run: &DrillRun<'_>) -> Result<Vec<NodeId>, DrillError> {
     let leader = run.leader().await?;
     let mut nodes: Vec<_> = run.observer.nodes().collect();
@@ -54,7 +54,7 @@ pub(super) async fn restart_node(run: &mut DrillRun<'_>, node: NodeId) -> Result
     run.leader().await.map(drop)
 }
 
-/// Restarts a broker and waits until all replicas are in sync again. Before that, the next broker
+/// Restarts a broker and waits until all replicas are in sync again. Until then, the next broker
 /// may be the only other replica with the latest records.
 pub(super) async fn restart_broker(run: &mut DrillRun<'_>, broker: BrokerId) -> Result<(), DrillError> {
     run.expect_offline(broker);

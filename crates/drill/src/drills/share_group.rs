@@ -24,7 +24,7 @@ impl BrokerFault {
     const ALL: [Self; 3] = [Self::Kill, Self::Pause, Self::Restart];
 }
 
-/// Injects this number of faults, one at a time, and checks the records of the group.
+/// Injects `faults` faults, one at a time, and checks the records of the group.
 pub(crate) async fn share(run: &mut DrillRun<'_>, faults: usize) -> Result<(), DrillError> {
     let mut random = fastrand::Rng::new();
     let shares = run.start_shares().await?;
@@ -45,7 +45,7 @@ pub(crate) async fn share(run: &mut DrillRun<'_>, faults: usize) -> Result<(), D
     run.check_shares(shares).await
 }
 
-/// Starts a fault and ends it.
+/// Injects a fault, then clears it.
 async fn inject(
     run: &mut DrillRun<'_>,
     fault: BrokerFault,

@@ -29,7 +29,7 @@ const CLOCK_DIFFERENCES: [&str; 7] = ["+10s", "-10s", "+1h", "+1d", "-1d", "+400
 /// Options of the drill `soak`.
 #[derive(Debug, Clone, Copy)]
 pub struct SoakOptions {
-    /// New faults start during this time.
+    /// How long the drill keeps starting new faults.
     pub duration: Duration,
     /// Seed of the random faults.
     pub seed: u64,
@@ -190,8 +190,8 @@ async fn end_fault(cluster: &mut DrillCluster, fault: &ActiveFault) -> Result<()
     }
 }
 
-/// Restarts processes that exited because of a fault elsewhere, a broken network or a wrong clock.
-/// This must not happen.
+/// Restarts processes that exited unexpectedly. A fault elsewhere, a broken network or a skewed
+/// clock must never cause an exit.
 async fn restart_exited(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let exited = run.cluster.take_exited();
     run.check("no process ends by itself", exited.is_empty(), || format!("{exited:?}"));

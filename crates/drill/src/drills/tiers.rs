@@ -1,5 +1,5 @@
-//! Drills with tiered storage. The oldest records are only in object storage, so the check of
-//! all records at the end reads them from there.
+//! Drills with tiered storage. The oldest records are only in object storage, so the final check
+//! reads them from there.
 
 use std::{
     collections::BTreeSet,
@@ -26,12 +26,12 @@ use crate::{
 /// Pause between two checks for an upload, which takes only a few milliseconds.
 const SEARCH_PAUSE: Duration = Duration::from_millis(2);
 
-/// Duration of an outage. It is longer than local retention: brokers must keep records that are not
-/// copied.
+/// Duration of an outage. It exceeds the local retention, to verify that brokers keep records that
+/// have not been uploaded yet.
 const OUTAGE: Duration = Duration::from_secs(4);
 
-/// Kills this number of brokers, each while it copies records. The next leader must continue at the
-/// published end and delete the objects that were not published.
+/// Kills `kills` brokers, each during an upload. The next leader must resume from the published end
+/// offset and delete the unpublished objects.
 pub(crate) async fn kill_uploaders(run: &mut DrillRun<'_>, kills: usize) -> Result<(), DrillError> {
     require_replicas(run)?;
     run.start_copying().await?;
@@ -54,7 +54,7 @@ pub(crate) async fn kill_uploaders(run: &mut DrillRun<'_>, kills: usize) -> Resu
 }
 
 /// Makes the object store unavailable for some time. Clients continue to write and to read new
-/// records. A consumer that needs old ones continues after the outage.
+/// records. A consumer that needs old records resumes after the outage.
 pub(crate) async fn interrupt_storage(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     run.start_copying().await?;
     let store = run.cluster.object_store()?;
@@ -70,7 +70,7 @@ pub(crate) async fn interrupt_storage(run: &mut DrillRun<'_>) -> Result<(), Dril
     let outage = async {
         let observed = observe_outage(run, fault).await;
         let ended = Instant::now();
-        // The final checks need the storage, even after an error.
+        // Restore the storage even after an error, because the final checks need it.
         store.start()?;
         observed.map(|()| ended)
     };
@@ -109,8 +109,7 @@ async fn observe_outage(run: &mut DrillRun<'_>, fault: Instant) -> Result<(), Dr
     run.measure_record_outage(Instant::now(), &partitions).await
 }
 
-/// Deletes the disks of this number of brokers, one after the other. Each broker returns with an
-/// empty disk.
+/// Deletes the disks of `disks` brokers, one at a time. Each broker returns with an empty disk.
 pub(crate) async fn lose_disks(run: &mut DrillRun<'_>, disks: usize) -> Result<(), DrillError> {
     require_replicas(run)?;
     run.start_copying().await?;
@@ -129,14 +128,15 @@ pub(crate) async fn lose_disks(run: &mut DrillRun<'_>, disks: usize) -> Result<(
         run.cluster.start(&name).await?;
         let started = Instant::now();
         run.wait_for_status(victim, BrokerStatus::Online).await?;
-        // Another topic could otherwise lose its last replica with the next disk.
+        // Wait for all topics. Otherwise, deleting the next disk could destroy another topic's last
+        // replica.
         wait_until_healthy(run, 2).await?;
         run.add_timing("a broker with an empty disk is in sync after", started.elapsed());
     }
     run.cluster.wait_until_ready().await
 }
 
-/// With fewer brokers, producers would wait for the one that is down.
+/// Requires at least three brokers. With fewer, producers would block while one is down.
 pub(super) fn require_replicas(run: &DrillRun<'_>) -> Result<(), DrillError> {
     match run.cluster.brokers()?.len() {
         0..=2 => Err(DrillError::usage("this drill needs at least three brokers")),
@@ -144,7 +144,7 @@ pub(super) fn require_replicas(run: &DrillRun<'_>) -> Result<(), DrillError> {
     }
 }
 
-/// Pauses a broker that has begun to copy records and has not published them.
+/// Pauses a broker that has started uploading records but has not published them yet.
 async fn pause_uploader(run: &mut DrillRun<'_>) -> Result<BrokerId, DrillError> {
     let (store, begun) = (run.cluster.object_store()?, Instant::now());
     while begun.elapsed() < DEADLINE {
@@ -162,7 +162,7 @@ async fn pause_uploader(run: &mut DrillRun<'_>) -> Result<BrokerId, DrillError> 
     Err(DrillError::failed(format!("no broker copied records within {} s", DEADLINE.as_secs())))
 }
 
-/// The leaders of partitions with objects that are not published.
+/// The leaders of partitions that have unpublished objects.
 fn find_uploaders(store: &ObjectStore, topic: &TopicInfo) -> io::Result<BTreeSet<BrokerId>> {
     let mut found = BTreeSet::new();
     for partition in &topic.partitions {

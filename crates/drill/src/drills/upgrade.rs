@@ -1,5 +1,5 @@
-//! The drill for releases: it replaces the program of each process while clients use the cluster,
-//! in the order that `docs/operations.md` describes.
+//! The upgrade drill. It replaces the binary of each process while clients use the cluster, in the
+//! order that `docs/operations.md` describes.
 
 use std::{
     path::Path,
@@ -29,10 +29,10 @@ use crate::{
 /// Groups of Kafka clients: one with the classic protocol, one with KIP-848.
 const GROUP_KINDS: [GroupKind; 2] = [GroupKind::Cooperative, GroupKind::Consumer];
 
-/// Members of each group.
+/// Number of members in each group.
 const MEMBERS: usize = 2;
 
-/// Writers over REST.
+/// Number of writers that use the REST API.
 const REST_WRITERS: u32 = 2;
 
 /// Maximum duration of the command that raises the feature level.
@@ -41,7 +41,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Options of the drill `upgrade`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct UpgradeOptions {
-    /// Whether to return to the old program once, before the feature level is raised.
+    /// Whether to roll back to the old binary once, before the feature level is raised.
     pub downgrade: bool,
 }
 
@@ -51,8 +51,8 @@ struct Clients {
     rest_group: RestGroup,
 }
 
-/// Upgrades all processes to this program, raises the feature level, and checks that the cluster
-/// works at that level.
+/// Upgrades all processes to the current executable, raises the feature level, and checks that the
+/// cluster works at that level.
 pub(crate) async fn upgrade(run: &mut DrillRun<'_>, options: UpgradeOptions) -> Result<(), DrillError> {
     let new = std::env::current_exe()?;
     let old = run.cluster.program()?.to_owned();
@@ -107,7 +107,7 @@ impl Clients {
     }
 }
 
-/// Restarts each broker with this program.
+/// Restarts each broker with the given binary.
 async fn replace_brokers(
     run: &mut DrillRun<'_>,
     clients: &mut Clients,
@@ -125,7 +125,7 @@ async fn replace_brokers(
     wait_until_healthy(run, 1).await
 }
 
-/// Restarts each metadata node with this program, the controller last.
+/// Restarts each metadata node with the given binary, the controller last.
 async fn replace_nodes(run: &mut DrillRun<'_>, program: &Path) -> Result<(), DrillError> {
     for node in nodes_with_leader_last(run).await? {
         progress!("{}: {}", node_name(node), program.display());
@@ -136,7 +136,7 @@ async fn replace_nodes(run: &mut DrillRun<'_>, program: &Path) -> Result<(), Dri
 }
 
 /// Waits until all replicas of every topic are in sync. Ignores partitions with fewer than
-/// `replicas_min` replicas. The workload creates topics with a single replica.
+/// `replicas_min` replicas, because the workload creates topics with a single replica.
 pub(super) async fn wait_until_healthy(run: &DrillRun<'_>, replicas_min: usize) -> Result<(), DrillError> {
     let wait = wait_for("every partition has all of its replicas in sync", DEADLINE, async || {
         let leader = run.observer.wait_for_leader(DEADLINE).await.map_err(|error| error.to_string())?;

@@ -32,7 +32,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(300);
 /// Pause between two requests for the committed offsets.
 pub(super) const OFFSET_READ_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Below the minimum, members are only added; above the maximum, only removed.
+/// Bounds on the group size. Below the minimum, members are only added; above the maximum, they are
+/// only removed.
 const MEMBERS_MIN: usize = 2;
 const MEMBERS_MAX: usize = 6;
 
@@ -48,7 +49,7 @@ pub(crate) enum GroupKind {
     Cooperative,
     /// KIP-848.
     Consumer,
-    /// Members with the cooperative and with the KIP-848 protocol.
+    /// A mix of cooperative classic members and KIP-848 members.
     Mixed,
 }
 
@@ -93,7 +94,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Creates a group without members that reads a topic.
+    /// Creates an empty group that will read a topic.
     pub(crate) fn new(
         kind: GroupKind,
         bootstrap: Vec<Address>,
@@ -147,7 +148,7 @@ impl Group {
         self.last_disruption = Instant::now();
     }
 
-    /// Adds a dynamic member, or a static one that is not running.
+    /// Adds a dynamic member, or a static member that is not currently running.
     pub(crate) fn add_member(&mut self, random: &mut fastrand::Rng) {
         let is_stopped = |instance: &&str| {
             !self.members.iter().any(|member| member.instance_id.as_deref() == Some(instance))
@@ -186,7 +187,7 @@ impl Group {
         }
     }
 
-    /// Returns the member's instance id.
+    /// Crashes the member at `position`. Returns its instance id.
     async fn crash_member(&mut self, position: usize) -> Option<String> {
         if position >= self.members.len() {
             return None;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::{Offset, PartitionId};
 use tokio::time::Instant;
 
-/// The time during which a member owned a partition.
+/// The period during which a member owned a partition.
 #[derive(Debug, Clone)]
 pub(crate) struct Ownership {
     pub(crate) member: String,
@@ -25,11 +25,11 @@ pub(crate) struct Ownership {
     pub(crate) partition: PartitionId,
     /// When the member received the assignment.
     pub(crate) from: Instant,
-    /// When the member had released the partition.
+    /// When the member finished releasing the partition.
     pub(crate) until: Option<Instant>,
 }
 
-/// A committed offset, or the response to a request for one.
+/// An offset observed in a commit or in a fetch of the committed offset.
 #[derive(Debug, Clone)]
 pub(crate) struct ObservedOffset {
     pub(crate) partition: PartitionId,
@@ -55,7 +55,7 @@ pub(crate) struct GroupHistory {
     consumed: BTreeMap<PartitionId, BTreeMap<Offset, Offset>>,
     /// Number of consumed records, including repeated ones.
     pub(crate) records: u64,
-    /// The errors that have ended members.
+    /// The errors that terminated members.
     pub(crate) fatal_errors: Vec<String>,
 }
 
@@ -117,7 +117,8 @@ impl GroupHistory {
         gaps
     }
 
-    /// Ends a member's current ownership of these partitions, or of all.
+    /// Ends a member's current ownership of the given partitions, or of all its partitions if none
+    /// are specified.
     pub(crate) fn end_ownership(
         &mut self,
         member: &str,
@@ -213,7 +214,8 @@ impl GroupHistory {
             let mut by_end = by_end.into_iter().peekable();
             let mut highest: Option<&ObservedOffset> = None;
             for observed in by_start {
-                // Simulated times within a millisecond are equal, so their order is unknown.
+                // In simulated time, events in the same millisecond have equal timestamps, so their
+                // order is unknown.
                 while let Some(earlier) = by_end.next_if(|earlier| earlier.ended < observed.begun) {
                     if highest.is_none_or(|highest| earlier.offset > highest.offset) {
                         highest = Some(earlier);

@@ -1,7 +1,7 @@
 //! A member of a group that reads, commits periodically, and records its partitions and offsets.
 //!
-//! Slow operations (reading start offsets, committing) run while the member waits for changes of
-//! its assignment, so that a change interrupts them immediately.
+//! Slow operations (reading start offsets, committing) run while the member waits for assignment
+//! changes, so that a change interrupts them immediately.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,7 +30,7 @@ const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
 /// Pause before an operation is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
-/// How long a member that releases partitions tries to commit their offsets.
+/// How long a member keeps trying to commit the offsets of partitions that it is releasing.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// How long a broker may delay a fetch response.
@@ -55,7 +55,7 @@ struct MemberSession {
     ends: Option<Instant>,
 }
 
-/// A running member. Dropping it is like a crash of its process.
+/// A running member. Dropping it simulates a process crash.
 pub(crate) struct RunningMember {
     /// Its name in the history.
     pub(crate) name: String,
@@ -129,10 +129,10 @@ struct MemberTask {
     session: Arc<Mutex<MemberSession>>,
     /// `None` for a dynamic member.
     instance_id: Option<String>,
-    /// Whether the next assignment may be that of a previous static member.
+    /// Whether the next assignment may be inherited from a previous instance of this static member.
     is_inherited: bool,
     history: Arc<SharedHistory>,
-    /// Partitions that are read.
+    /// Partitions that are currently being read.
     positions: BTreeMap<TopicPartition, Position>,
     /// Assigned partitions whose start offset is not known yet.
     without_position: Partitions,
@@ -174,7 +174,8 @@ impl MemberTask {
                 completed = operation => self.complete(completed).await,
                 _ = &mut leave_request => return self.leave().await,
                 _ = ticks.tick() => {
-                    // A member without partitions receives no changes.
+                    // Update the session here too, because a member without partitions receives no
+                    // assignment changes.
                     self.update_session();
                     self.start_commit(None);
                 }
@@ -228,7 +229,8 @@ impl MemberTask {
                 self.history.lock().ownerships.extend(ownerships);
                 self.is_inherited = false;
                 self.without_position.extend(change.partitions.iter().cloned());
-                // The operation in progress may read the offsets of fewer partitions.
+                // Cancel the operation in progress, which may not cover the newly assigned
+                // partitions.
                 self.operation = None;
             }
             ChangeKind::Revoked => {
@@ -257,7 +259,7 @@ impl MemberTask {
         self.operation = Some(async move { Completed::ReadOffsets(begun, response.await) }.boxed());
     }
 
-    /// Starts to commit the positions of these partitions, or of all.
+    /// Starts committing the positions of the given partitions, or of all partitions if `None`.
     fn start_commit(&mut self, partitions: Option<&Partitions>) {
         let is_selected =
             |partition: &TopicPartition| partitions.is_none_or(|partitions| partitions.contains(partition));
@@ -327,7 +329,7 @@ impl MemberTask {
                     }
                 }
             }
-            // If the member has lost the partitions, it receives a change soon.
+            // If the member has lost the partitions, it will soon receive an assignment change.
             Completed::ReadOffsets(_, Err(_)) | Completed::Commit(_, _, Err(_)) => {
                 tokio::time::sleep(RETRY_PAUSE).await;
             }

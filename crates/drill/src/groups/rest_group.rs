@@ -40,7 +40,7 @@ pub(crate) struct RestGroup {
     pub(crate) partitions: Vec<PartitionId>,
     pub(crate) history: Arc<SharedHistory>,
     bootstrap: Vec<Address>,
-    /// Errors that a retry cannot resolve.
+    /// Non-retriable errors.
     errors: Arc<Mutex<Vec<String>>>,
     _tasks: JoinSet<()>,
 }
@@ -173,7 +173,7 @@ impl RestReader {
                 history.add_consumed(partition, offset, offset + 1, 1);
             }
         }
-        // Brokers of earlier releases support no other fields.
+        // Send only the lease, because brokers of earlier releases support no other fields.
         let ack: Call<AckResponse> =
             Call::leader(Method::POST, paths::group_ack(&self.group)).json(&json!({"lease": lease}));
         let begun = Instant::now();
@@ -193,8 +193,8 @@ impl RestReader {
     }
 }
 
-/// Whether the reader can continue with another poll. If its lease has expired, another reader has
-/// the records.
+/// Whether the reader can continue with another poll. If its lease has expired, another reader
+/// receives the records.
 fn is_retriable(error: &CallError) -> bool {
     match error {
         CallError::InvalidResponse { .. } => false,

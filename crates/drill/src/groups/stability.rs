@@ -15,9 +15,9 @@ use super::{
 };
 use crate::retry::retry;
 
-/// How long to wait until a group is stable. A rebalance takes at most [`REBALANCE_TIMEOUT`], even
-/// if members have crashed. The rest is a margin for slow machines, where processes take a long
-/// time to start. The report contains the actual durations.
+/// How long to wait for a group to become stable. A rebalance takes at most [`REBALANCE_TIMEOUT`],
+/// even if members have crashed. The rest is a margin for slow machines, where processes take a
+/// long time to start. The report contains the actual durations.
 const STABLE_DEADLINE: Duration = REBALANCE_TIMEOUT.saturating_mul(10);
 
 /// Pause between two checks of the consumed records.
@@ -75,7 +75,7 @@ impl Group {
 
 impl SharedHistory {
     /// Waits until all records before `ends` are consumed. If none of them is consumed for
-    /// `patience`, returns an error that names the missing ones.
+    /// `patience`, returns an error that names the missing records.
     pub(crate) async fn wait_until_consumed(
         &self,
         ends: &BTreeMap<TopicPartition, Offset>,
@@ -98,7 +98,7 @@ impl SharedHistory {
         }
     }
 
-    /// Returns the ranges of records before `ends` that are not consumed.
+    /// Returns the ranges of records before `ends` that have not been consumed.
     fn find_gaps(&self, ends: &BTreeMap<TopicPartition, Offset>) -> Vec<(PartitionId, Offset, Offset)> {
         let history = self.lock();
         let gaps = ends.iter().flat_map(|(partition, end)| {

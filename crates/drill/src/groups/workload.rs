@@ -22,7 +22,8 @@ pub struct GroupWorkload {
 }
 
 impl GroupWorkload {
-    /// Starts a group with a random protocol that reads a topic with this number of partitions.
+    /// Starts a group that reads a topic with `partitions` partitions, using a randomly chosen
+    /// protocol.
     pub fn start(bootstrap: Vec<Address>, topic: &str, partitions: usize) -> Self {
         let mut random = fastrand::Rng::new();
         let kind = random.choice(GroupKind::ALL).unwrap_or(GroupKind::Consumer);
@@ -42,8 +43,8 @@ impl GroupWorkload {
     /// history.
     ///
     /// # Errors
-    /// Returns an error if the group makes no progress for `patience`, if an error has ended a
-    /// member, or if a guarantee was violated.
+    /// Returns an error if the group makes no progress for `patience`, if a member failed with a
+    /// fatal error, or if a guarantee was violated.
     pub async fn finish(self, patience: Duration) -> Result<(), String> {
         let Group { kind, topic, partitions, history, .. } = &self.group;
         let failed = |problem: String| format!("{} group: {problem}", kind.name());
@@ -70,8 +71,8 @@ impl ShareGroupWorkload {
 
     /// Waits until the group has received all current records, then checks its history.
     ///
-    /// The errors of readers are not checked, because a broker that has no connection to the
-    /// controllers may not know the topic.
+    /// Reader errors are not checked, because a broker that has no connection to the controllers
+    /// may not know the topic.
     ///
     /// # Errors
     /// Returns an error if the group makes no progress for `patience`, or if a guarantee was

@@ -1,4 +1,4 @@
-//! The checker of a job queue. Pure.
+//! The history checker for a job queue. It has no side effects.
 //!
 //! - A worker finishes each accepted job. Only jobs that always fail are dead at the end.
 //! - A job that was acknowledged never runs again.
@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, fmt::Write as _};
 use http_api::queues::{JobInfo, JobState, QueueInfo};
 use tokio::time::Instant;
 
-/// The ids of jobs that fail in each attempt start with this.
+/// The id prefix of jobs that fail on every attempt.
 pub(super) const FAILING_PREFIX: &str = "fails-";
 
 /// Something that a client did with a job.
@@ -37,7 +37,8 @@ pub(crate) enum JobAction {
     Acknowledge { attempt: u32 },
     /// The worker acknowledged the job but did not receive the response.
     AcknowledgeWithoutResponse,
-    /// The queue accepted the failure of this attempt. The next one must not start before `due_ms`.
+    /// The queue accepted the failure report for this attempt. The next one must not start before
+    /// `due_ms`.
     Fail { attempt: u32, due_ms: u64 },
 }
 
@@ -62,7 +63,7 @@ pub(crate) struct JobHistory {
     jobs: BTreeMap<String, Vec<JobEvent>>,
     enqueued: Vec<Success>,
     acknowledged: Vec<Success>,
-    /// Jobs that one response contained twice.
+    /// Jobs that appeared twice in a single response.
     repeated: Vec<String>,
     /// The jobs in the queue at the end.
     remaining: BTreeMap<String, JobState>,
@@ -107,8 +108,8 @@ impl JobHistory {
         JobMark { at: Instant::now(), enqueued, acknowledged }
     }
 
-    /// The time at which the queue had accepted a job and an acknowledgement, both from requests
-    /// that were sent after the mark.
+    /// The time by which the queue had accepted both a job and an acknowledgement from requests
+    /// sent after the mark.
     pub(crate) fn resumed_at(&self, since: &JobMark) -> Option<Instant> {
         let first = |successes: &[Success], from: usize| {
             let later = successes.get(from..)?.iter().filter(|success| success.begun >= since.at);
@@ -138,7 +139,7 @@ impl JobHistory {
                 "ready, scheduled, taken and dead are {counts:?} instead of (0, 0, 0, {dead})"
             ));
         }
-        // They cover the last minute at most, and start again with each owner of the queue.
+        // These counters cover at most the last minute, and are reset when the queue changes owner.
         let (enqueued, done) = (queue.last_minute.enqueued, queue.last_minute.done);
         if enqueued > self.jobs.len() as u64 || done > finished as u64 {
             let all = self.jobs.len();
@@ -195,7 +196,7 @@ fn find_repetition(events: &[JobEvent]) -> Option<String> {
     Some(format!("was acknowledged in attempt {finished}, but {} received it again", again.client))
 }
 
-/// Finds an attempt that started before its time.
+/// Finds an attempt that started before it was due.
 fn find_early_start(events: &[JobEvent]) -> Option<String> {
     events.iter().find_map(|event| {
         let JobAction::Take { attempt, at_ms } = event.action else { return None };

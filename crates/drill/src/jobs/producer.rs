@@ -26,7 +26,7 @@ const JOBS_PER_REQUEST: usize = 5;
 /// Maximum delay of a job, in ms.
 const DELAY_MS_MAX: u64 = 1_500;
 
-/// The number of attempts of jobs that always fail.
+/// The attempt limit for jobs that always fail.
 const FAILING_ATTEMPTS: u32 = 2;
 
 /// One in this many jobs always fails.

@@ -23,7 +23,7 @@ const JOBS_MAX: usize = 10;
 /// How long a worker waits for jobs.
 const WAIT_MS: u64 = 500;
 
-/// Duration of a lease. The jobs of a crashed worker are available after this time.
+/// Duration of a lease. The jobs of a crashed worker become available again after this time.
 const LEASE_MS: i64 = 2_000;
 
 /// Maximum delay after a failure, in ms.
@@ -35,15 +35,15 @@ const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum time between an acknowledgement and the crash of its worker.
 const CRASH_MS_MAX: u64 = 10;
 
-/// The behavior of a worker with the jobs of a lease.
+/// How a worker handles the jobs of a lease.
 enum Behavior {
-    /// It finishes all jobs that do not always fail.
+    /// The worker finishes all jobs except those that always fail.
     Finish,
-    /// It reports a failure of some jobs, and returns others.
+    /// The worker reports some jobs as failed, acknowledges some, and releases or keeps the rest.
     FinishSome,
-    /// It crashes. Its jobs stay leased.
+    /// The worker crashes, and its jobs stay leased.
     Crash,
-    /// It crashes after it has sent an acknowledgement.
+    /// The worker crashes after sending an acknowledgement.
     CrashAfterAcknowledgement,
 }
 
@@ -58,7 +58,7 @@ impl Behavior {
     }
 }
 
-/// A worker. After a crash, the next one has a different name.
+/// A worker. After a crash, its replacement has a different name.
 pub(super) struct Worker {
     state: Arc<WorkloadState>,
     number: usize,
@@ -66,7 +66,7 @@ pub(super) struct Worker {
     random: fastrand::Rng,
 }
 
-/// Jobs with the attempt that has just begun.
+/// The jobs of a lease, each with its current attempt.
 struct Lease {
     id: Uuid,
     jobs: Vec<TakenJob>,
@@ -101,7 +101,7 @@ impl Worker {
         self.state.history().add(id, event);
     }
 
-    /// Returns `None` without jobs.
+    /// Takes jobs. Returns `None` if none are available.
     async fn take(&mut self) -> Option<Lease> {
         let (id, begun) = (Uuid::new_v4(), Instant::now());
         let max_jobs = self.random.usize(1..=JOBS_MAX);
@@ -132,7 +132,8 @@ impl Worker {
         let is_failure = |job: &mut TakenJob| job.id.starts_with(FAILING_PREFIX) || random.bool();
         let failing = lease.jobs.extract_if(.., is_failure).collect();
         self.fail(Lease { id: lease.id, jobs: failing }).await;
-        // The others stay with the worker until the lease ends, or return to the queue.
+        // Jobs dropped here are not acknowledged: they stay leased until the lease expires, or are
+        // released.
         lease.jobs.truncate(self.random.usize(0..=lease.jobs.len()));
         let release = self.random.bool();
         self.acknowledge(&lease, release).await;
@@ -185,7 +186,7 @@ impl Worker {
                     self.add(&job.id, begun, JobAction::Acknowledge { attempt: job.attempt });
                 }
             }
-            // Other workers have the jobs.
+            // The lease has expired, so the jobs go to other workers.
             Err(error) if error.is(ErrorCode::LeaseExpired) => {}
             Err(error) => {
                 if let RestFailure::Unknown(_) = error {

@@ -26,13 +26,13 @@ use crate::{
 const PRODUCERS: usize = 2;
 const WORKERS: usize = 4;
 
-/// Time for one attempt. Brokers repeat requests for up to 5 s while a queue has no owner.
+/// Timeout for one attempt. Brokers retry requests for up to 5 s while a queue has no owner.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Pause between two lists of the jobs.
+/// Interval between job listings.
 const LIST_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The number of jobs in a list.
+/// Maximum number of jobs per listing.
 const LIST_JOBS: usize = 1_000;
 
 /// The state that all clients share. The target is the name of the queue.
@@ -50,7 +50,7 @@ pub(crate) struct FinishedJobs {
     pub(crate) history: JobHistory,
     /// The queue at the end.
     pub(crate) queue: QueueInfo,
-    /// Errors that a retry cannot solve.
+    /// Non-retriable errors.
     pub(crate) errors: Vec<String>,
 }
 
@@ -79,7 +79,8 @@ impl JobWorkload {
         self.state.history().mark()
     }
 
-    /// Waits until jobs are enqueued and acknowledged again. Returns the time.
+    /// Waits until jobs are enqueued and acknowledged again. Returns the time at which that
+    /// happened.
     pub(crate) async fn wait_until_resumed(&self, since: &JobMark) -> Result<Instant, WaitError> {
         wait_for("jobs are enqueued and acknowledged", DEADLINE, async || {
             let history = self.state.history();
@@ -97,8 +98,8 @@ impl JobWorkload {
         self.state.rest.call(api::queues::describe(&self.state.target)).await
     }
 
-    /// Stops the producers, and the workers when they have finished all jobs. Then reads the jobs
-    /// that remain in the queue.
+    /// Stops the producers, then stops the workers once they have finished all jobs. Then reads the
+    /// jobs that remain in the queue.
     ///
     /// # Errors
     /// Returns an error if no broker describes the queue.
@@ -134,7 +135,8 @@ impl JobWorkload {
     }
 }
 
-/// Lists the first jobs until the workload ends. Each response shows the queue at one moment.
+/// Repeatedly lists the first jobs in the queue until the workload ends. Each response is a
+/// point-in-time snapshot.
 async fn list_continuously(state: Arc<WorkloadState>) {
     let query = JobsQuery { state: None, limit: Some(LIST_JOBS), after: None };
     while !state.has_ended() {

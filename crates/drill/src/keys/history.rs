@@ -32,11 +32,11 @@ impl CounterHistory {
 /// Plain reads of a counter that only increases.
 #[derive(Debug, Default)]
 pub(crate) struct PlainReads {
-    /// The highest acknowledged value after each addition, in the order of the acknowledgements.
+    /// The highest acknowledged value after each addition, in acknowledgement order.
     acknowledged: Vec<(Instant, i64)>,
     /// Number of reads.
     pub(crate) count: u64,
-    /// Descriptions of the reads that were older than they reported.
+    /// Descriptions of the reads that were staler than they reported.
     pub(crate) outdated: Vec<String>,
 }
 
@@ -47,7 +47,7 @@ impl PlainReads {
         self.acknowledged.push((at, highest));
     }
 
-    /// Checks a read with its start and its reported age.
+    /// Checks a read, given its start time and the staleness that it reported.
     pub(crate) fn check(&mut self, begun: Instant, age: Duration, value: i64) {
         self.count += 1;
         let Some(limit) = begun.checked_sub(age) else { return };
@@ -68,7 +68,7 @@ pub(crate) enum Action {
     Read(Option<u64>),
     /// Wrote this value.
     Write(u64),
-    /// Replaced `from` by `to`, if `succeeded`. Otherwise, the register had a different value.
+    /// Replaced `from` with `to`, if `succeeded`. Otherwise, the register had a different value.
     Replace { from: u64, to: u64, succeeded: bool },
 }
 
@@ -82,8 +82,8 @@ pub(crate) struct Operation {
 }
 
 impl Action {
-    /// Returns the value after the operation, if the operation is possible with this previous
-    /// value.
+    /// Returns the register's value after the operation, or `None` if the operation is impossible
+    /// given the previous value.
     fn apply(self, value: Option<u64>) -> Option<Option<u64>> {
         match self {
             Self::Read(read) => (read == value).then_some(value),
@@ -111,7 +111,7 @@ impl RegisterHistories {
     }
 }
 
-/// A point of the search: the operations that have taken effect, and the value after them.
+/// A state in the search: the operations that have taken effect, and the value after them.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct SearchState {
     /// All operations before this position have taken effect.
@@ -157,7 +157,7 @@ fn first_end<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option<Inst
     first
 }
 
-/// Whether the operations on one register are linearizable. It has no value before the first one.
+/// Whether the operations on one register are linearizable. The register initially has no value.
 fn is_linearizable(operations: &[Operation]) -> bool {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.begun);

@@ -1,5 +1,6 @@
-//! The key-value store under test: clients that count, and clients that read and change registers
-//! through random processes of the cluster. The checkers compare their histories with the store.
+//! The key-value store under test: clients that increment a counter, and clients that read and
+//! change registers through random processes of the cluster. The checkers compare their histories
+//! with the store.
 
 pub(crate) mod history;
 pub(crate) mod workload;

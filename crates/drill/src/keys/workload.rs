@@ -1,8 +1,8 @@
 //! Clients of the key-value store during a drill. Each request goes to a random process, even one
 //! that is down.
 //!
-//! All writes have an idempotency key and are repeated until their result is known. So only the end
-//! of the workload leaves unknown results.
+//! All writes have an idempotency key and are retried until their result is known. Results are
+//! therefore unknown only for writes that are in flight when the workload ends.
 
 use std::{
     collections::BTreeMap,
@@ -40,7 +40,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(5);
 /// Default pause between two requests of a client. A drill measures outages, not throughput.
 const REQUEST_PAUSE: Duration = Duration::from_millis(20);
 
-/// The number of operations on a register. Long histories take more time to check.
+/// The number of operations per register. It is limited because long histories take longer to
+/// check.
 const OPERATIONS_PER_REGISTER: u64 = 400;
 
 /// A running workload. Dropping it stops the clients.
@@ -70,7 +71,7 @@ struct WorkloadState {
     /// Pause between two requests of a client.
     pause: Duration,
     stop: AtomicBool,
-    /// The number of operations on registers, which selects the register.
+    /// The number of register operations so far. It determines which register is used next.
     operations: AtomicU64,
     results: Mutex<Results>,
 }
@@ -233,13 +234,13 @@ async fn count(state: Arc<WorkloadState>) {
                 }
             }
             Err(NoResult::Stopped) => results.counter.unknown += 1,
-            // It changed nothing, so the counter does not include it.
+            // A refused addition has no effect, so it is not counted.
             Err(NoResult::Refused(_)) => {}
         }
     }
 }
 
-/// Reads the counter at random processes until the workload ends. The values may be old.
+/// Reads the counter from random processes until the workload ends. The values may be stale.
 async fn read_counter(state: Arc<WorkloadState>) {
     let key = state.counter();
     while !state.is_stopped() {
@@ -247,7 +248,7 @@ async fn read_counter(state: Arc<WorkloadState>) {
         let begun = Instant::now();
         let read = state.call(api::kv::get(&key, &KeyQuery::default())).await;
         let Ok(info) = read else { continue };
-        // A process that has just started does not know the age.
+        // A process that has just started cannot report its staleness yet.
         if let (Some(value), Some(stale_ms)) = (info.value.to_integer(), info.stale_ms) {
             state.results().reads.check(begun, Duration::from_millis(stale_ms), value);
         }

@@ -34,11 +34,11 @@ pub(crate) enum Write {
 /// The result of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum WriteOutcome {
-    /// The write was acknowledged, for the topic with this id.
+    /// The write was acknowledged. Contains the topic's id.
     Acknowledged(TopicId),
     /// The write was refused and has no effect.
     Refused(String),
-    /// It may or may not have an effect.
+    /// The write may or may not have taken effect.
     Unknown,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct CompletedWrite {
     pub(crate) node: String,
     /// Start of the last attempt.
     pub(crate) begun: Instant,
-    /// When the result was known.
+    /// When the result became known.
     pub(crate) ended: Instant,
     pub(crate) outcome: WriteOutcome,
 }
@@ -144,7 +144,7 @@ impl MetadataHistory {
         counts
     }
 
-    /// The time of the first acknowledgement of a write whose last attempt started at `since` or
+    /// The earliest acknowledgement time among writes whose last attempt started at `since` or
     /// later.
     ///
     /// Acknowledgements of the node `former` do not count: it may have sent them before a signal
@@ -154,7 +154,8 @@ impl MetadataHistory {
         acknowledged.filter(|write| former != Some(write.node.as_str())).map(|write| write.ended).min()
     }
 
-    /// The longest time between two acknowledgements of any writers, starting at `since`.
+    /// The longest time between consecutive acknowledgements, across all writers, starting at
+    /// `since`.
     pub(crate) fn longest_gap(&self, since: Instant) -> Option<Duration> {
         let mut times: Vec<Instant> =
             self.acknowledged().map(|write| write.ended).filter(|ended| *ended >= since).collect();

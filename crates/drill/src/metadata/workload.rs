@@ -3,8 +3,8 @@
 //!
 //! Each writer is its own client with short timeouts: it gives a node 400 ms, then tries the next
 //! one, and pauses 5 ms between attempts. Outages are therefore measured to within a few
-//! milliseconds. Every other writer sends an idempotency key and repeats a write until its result
-//! is known. The others do not retry after an uncertain result, which stays unknown.
+//! milliseconds. Half of the writers send an idempotency key and retry a write until its result is
+//! known. The others do not retry after an uncertain result, which stays unknown.
 
 use std::{
     sync::{
@@ -192,8 +192,8 @@ impl Writer {
         if !self.has_keys {
             call.idempotency_key = None;
         }
-        // Once an attempt may have been executed, only a definite response for the same key settles
-        // the result.
+        // Once an attempt may have been executed, only a definite response for the same idempotency
+        // key settles the result.
         let mut may_be_applied = false;
         let (node, begun, outcome) = loop {
             let begun = Instant::now();
@@ -246,9 +246,9 @@ impl Writer {
 /// The result of one attempt at a write.
 enum AttemptResult {
     Acknowledged(TopicId),
-    /// The write is refused. A retry would be refused too.
+    /// The write was refused, and a retry would be refused too.
     Refused(String),
-    /// The attempt has no effect. Another node may accept the write.
+    /// The attempt had no effect. Another node may accept the write.
     NotApplied {
         leader: Option<String>,
     },

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::history::{SendOutcome, SentRecord};
 
-/// The maximum number of records of a partition.
+/// Maximum number of records shown per partition.
 const RECORDS_MAX: usize = 60;
 
 /// The shortest time that is shown before the fault, and after the outage.
@@ -27,11 +27,11 @@ pub(crate) struct Outage {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
-    /// The beginning of the covered time. It is negative.
+    /// The start of the covered period. It is negative, because it precedes the fault.
     pub from_ms: f64,
-    /// The end of the covered time.
+    /// The end of the covered period.
     pub to_ms: f64,
-    /// The partitions with records in this time.
+    /// The partitions with records in this period.
     pub partitions: Vec<PartitionFailover>,
 }
 
@@ -41,12 +41,12 @@ pub struct Failover {
 pub struct PartitionFailover {
     /// The partition.
     pub partition: PartitionId,
-    /// Whether it lost its leader.
+    /// Whether the partition lost its leader.
     pub is_affected: bool,
-    /// The longest time from the sending of a record to its acknowledgement.
+    /// The longest time between sending a record and receiving its acknowledgement.
     pub longest_ms: f64,
-    /// The send and acknowledgement times of records, in sending order. If there are many, this is
-    /// a sample.
+    /// The send and acknowledgement times of records, in send order. If there are many, this is a
+    /// sample.
     pub records: Vec<[f64; 2]>,
 }
 

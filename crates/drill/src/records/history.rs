@@ -27,7 +27,7 @@ pub(crate) struct RecordId {
 /// The result of sending a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SendOutcome {
-    /// It was written, at this offset if the broker returned one.
+    /// The record was written. Contains its offset if the broker returned one.
     Acknowledged(Option<Offset>),
     /// It was not written.
     Refused(String),
@@ -42,7 +42,7 @@ pub(crate) struct SentRecord {
     pub(crate) partition: PartitionId,
     /// When it was sent.
     pub(crate) begun: Instant,
-    /// When the result was known.
+    /// When the result became known.
     pub(crate) ended: Instant,
     pub(crate) outcome: SendOutcome,
 }
@@ -68,7 +68,7 @@ pub(crate) struct ConsumedRecord {
 /// Everything that happened to the records of a topic.
 #[derive(Debug, Default)]
 pub(crate) struct RecordHistory {
-    /// The records of each writer are in the order in which their results were known.
+    /// The records of each writer are in the order in which their results became known.
     pub(crate) sent: Vec<SentRecord>,
     /// Records that the consumer read during the drill, in reading order.
     pub(crate) consumed: BTreeMap<PartitionId, Vec<ConsumedRecord>>,
@@ -175,7 +175,7 @@ impl RecordHistory {
         HistoryMark { at: Instant::now(), sent: self.sent.len(), consumed }
     }
 
-    /// The time at which each of these partitions had acknowledged a record that was sent after the
+    /// The time by which each of these partitions had acknowledged a record that was sent after the
     /// mark. Returns `None` if any of them has not done so yet.
     pub(crate) fn all_acknowledged(
         &self,
@@ -189,8 +189,8 @@ impl RecordHistory {
         })
     }
 
-    /// The time at which the consumer had read a record from each of these partitions that was sent
-    /// after the mark.
+    /// The time by which the consumer had read, from each of these partitions, a record sent after
+    /// the mark.
     pub(crate) fn all_consumed(&self, partitions: &[PartitionId], since: &HistoryMark) -> Option<Instant> {
         latest_of_first(partitions, |partition| {
             let from = since.consumed.get(&partition).copied().unwrap_or_default();
@@ -199,7 +199,7 @@ impl RecordHistory {
         })
     }
 
-    /// The longest time that any partition was without an acknowledgement, starting at `since`.
+    /// The longest time that any partition went without an acknowledgement, starting at `since`.
     pub(crate) fn longest_gap(&self, since: Instant) -> Option<Duration> {
         let partitions: BTreeSet<PartitionId> = self.sent.iter().map(|sent| sent.partition).collect();
         let gap = |partition| {
@@ -259,7 +259,7 @@ fn check_sent(sent: &SentRecord, offsets: &[Offset], verdict: &mut PartitionVerd
     }
 }
 
-/// Checks that the log contains only sent records, in the order of each writer, without gaps
+/// Checks that the log contains only sent records, in each writer's send order, without gaps
 /// between offsets.
 fn check_stored(
     stored: &[StoredRecord],

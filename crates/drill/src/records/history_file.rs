@@ -1,4 +1,4 @@
-//! Writes the history of the records to a file, for the analysis of a failed run.
+//! Writes the record history to a file, for analyzing a failed run.
 
 use std::{
     fs::File,
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::history::{RecordHistory, RecordId, SendOutcome};
 
-/// The first line of the file: the names of the columns, which are separated by tabs.
+/// The header line: tab-separated column names.
 const HEADER: &str = "partition\tevent\twriter\tnumber\toffset\tsent_us\tended_us\tdetail";
 
 impl RecordHistory {
@@ -59,7 +59,7 @@ impl RecordHistory {
     }
 }
 
-/// The columns `writer` and `number`, empty for the record of an unknown writer.
+/// The `writer` and `number` columns. They are empty for a record from an unknown writer.
 fn columns(id: Option<RecordId>) -> String {
     id.map_or_else(|| "\t".to_owned(), |RecordId { writer, number }| format!("{writer}\t{number}"))
 }

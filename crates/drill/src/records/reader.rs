@@ -34,7 +34,7 @@ fn decode(value: Option<&[u8]>) -> Option<(RecordId, Duration)> {
 /// Reads every partition from its first record and adds the records to the history, until the task
 /// is dropped.
 ///
-/// After an error it continues. The checker finds the records that are missing in the history.
+/// Continues after errors. The checker detects any records that are missing from the history.
 pub(super) async fn read_continuously(state: Arc<WorkloadState>) {
     let mut consumer = consumer(state.connect());
     let starts = state

@@ -1,5 +1,5 @@
-//! A writer over REST. It sends one record at a time and repeats each request with the same
-//! idempotency key, at any broker, until the result is known.
+//! A writer that uses the REST API. It sends one record at a time and retries each request on any
+//! broker, with the same idempotency key, until the result is known.
 
 use std::{sync::Arc, time::Duration};
 

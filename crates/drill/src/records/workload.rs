@@ -61,7 +61,7 @@ impl RecordLoad {
 /// Default pause between two rounds of a writer.
 const ROUND_PAUSE: Duration = Duration::from_millis(10);
 
-/// Time between two progress messages with the records of an outage.
+/// Interval between progress messages that report the records of an outage.
 const OUTAGE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A running workload. Dropping it stops all clients.
@@ -83,7 +83,7 @@ pub(super) struct WorkloadState {
     bootstrap: Vec<Address>,
     stop: AtomicBool,
     history: Mutex<RecordHistory>,
-    /// The values of records contain the time since this moment.
+    /// The reference time for the timestamps in record values.
     pub(super) started: Instant,
     /// Changes whenever a record is acknowledged or read.
     progress: watch::Sender<u64>,
@@ -110,8 +110,7 @@ impl WorkloadState {
 }
 
 impl RecordWorkload {
-    /// Starts the clients on a topic with this number of partitions. No other client may write to
-    /// it.
+    /// Starts the clients on a topic with `partitions` partitions. No other client may write to it.
     pub fn start(bootstrap: Vec<Address>, topic: String, partitions: usize, load: RecordLoad) -> Self {
         let (sender, progress) = watch::channel(0);
         let ids = (0..i32::try_from(partitions).unwrap_or(i32::MAX)).map(PartitionId);
@@ -156,7 +155,8 @@ impl RecordWorkload {
                 let is_complete = end.is_some() && fault.elapsed().as_secs_f64() * 1e3 > failover.to_ms;
                 let outage_ms = outage.end.duration_since(fault).as_secs_f64() * 1e3;
                 let message = json!({"outageMs": outage_ms, "isOver": end.is_some(), "failover": failover});
-                // Standard error has no buffer, so each piece of the JSON would need a system call.
+                // Format the line first: standard error is unbuffered, so each JSON fragment would
+                // otherwise cost a system call.
                 let line = message.to_string();
                 progress!("{line}");
                 if is_complete {

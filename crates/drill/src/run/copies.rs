@@ -17,8 +17,8 @@ use crate::{
 const EXAMPLES: usize = 5;
 
 impl DrillRun<'_> {
-    /// Starts a group with each generation of the transaction protocol. Each copies the records'
-    /// topic to a topic of its own. Waits until all groups have committed a transaction.
+    /// Starts a group with each version of the transaction protocol. Each copies the workload topic
+    /// to a topic of its own. Waits until all groups have committed a transaction.
     pub(crate) async fn start_copy_groups(&mut self) -> Result<Vec<CopyGroup>, DrillError> {
         let bootstrap = kafka_addresses(&self.observer).await?;
         let input = self.record_topic().await?.topic_name.to_string();

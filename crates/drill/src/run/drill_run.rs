@@ -1,4 +1,4 @@
-//! Start, measurements, waits, and the end of a run.
+//! [`DrillRun`]: starts a run, takes measurements, waits for conditions, and ends the run.
 
 use std::time::{Duration, Instant};
 
@@ -142,7 +142,7 @@ impl<'a> DrillRun<'a> {
     }
 
     /// Ends the run. The workloads must still make progress. Then their histories are compared with
-    /// the data of all nodes. If the drill or a check failed, the records' topic remains for
+    /// the data of all nodes. If the drill or a check failed, the workload topic is kept for
     /// analysis.
     pub(crate) async fn finish(self, is_passed: bool) -> Result<(), DrillError> {
         let resumed = self.metadata.wait_for_writes(WARM_UP_WRITES, DEADLINE).await;

@@ -13,7 +13,7 @@ use metadata_client::api;
 use super::{Observations, patient_client};
 use crate::{error::DrillError, metadata::history::MetadataHistory, topics};
 
-/// Number of compared entries.
+/// Number of log entries to compare.
 const LOG_ENTRIES: u32 = 1000;
 
 /// Number of changes in one response.

@@ -16,7 +16,7 @@ use crate::{
 const NAMES_SUCCESSOR: &str = "the former controller refuses with 503 and names its successor";
 
 impl DrillRun<'_> {
-    /// Sends a single request to create a topic to one node. The checker receives the result.
+    /// Sends a single topic creation request to one node, and records the result for the checker.
     pub(crate) async fn try_write(&mut self, node: NodeId) -> Result<HttpResponse, String> {
         let topic = format!("drill-probe-{}", uuid::Uuid::new_v4().simple());
         let request = CreateTopicRequest {
@@ -100,7 +100,7 @@ fn describe(reply: &Result<HttpResponse, String>) -> String {
     }
 }
 
-/// Whether this is the refusal of a node that follows `leader`.
+/// Whether the reply is a refusal that names `leader` as the current leader.
 fn names_leader(reply: &HttpResponse, leader: &Leadership) -> bool {
     reply.status.as_u16() == 503
         && reply.header(headers::CONTROLLER_LEADER) == Some(&leader.id.to_string())

@@ -1,4 +1,4 @@
-//! The part of a run with consumer groups on the records' topic.
+//! The part of a run with consumer groups on the workload topic.
 
 use std::collections::BTreeMap;
 

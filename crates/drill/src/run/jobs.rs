@@ -16,7 +16,8 @@ use crate::{
     rest_client::RestClient,
 };
 
-/// The maximum that a queue allows. Only jobs with their own attempt limit can be dead at the end.
+/// The highest attempt limit that a queue allows. Only jobs with their own attempt limit can be
+/// dead at the end.
 const ATTEMPTS_MAX: u32 = 1_000;
 
 /// Maximum number of violations in the report. Each one includes the history of a job.
@@ -61,8 +62,8 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Waits until all jobs are finished, then checks their history. Deletes the queue if it has
-    /// kept all guarantees.
+    /// Waits until all jobs are finished, then checks their history. Deletes the queue if no
+    /// guarantee was violated.
     pub(crate) async fn check_jobs(&mut self, jobs: JobWorkload) -> Result<(), DrillError> {
         let (name, violations) = (jobs.queue().to_owned(), self.observations.count_violations());
         let FinishedJobs { history, queue, errors } = jobs.finish().await.map_err(DrillError::failed)?;

@@ -12,9 +12,10 @@ use crate::{cluster::DrillCluster, error::DrillError, keys::workload::KeyWorkloa
 /// The name of a timing: the longest time between two acknowledged additions.
 pub(crate) const COUNTER_PAUSE: &str = "longest pause of a counter";
 
-/// Waits until the key-value store responds. `false`: the feature level of the cluster is too low.
+/// Waits until the key-value store responds. Returns `false` if the cluster's feature level is too
+/// low.
 pub(crate) async fn wait_for_store(observer: &Observer) -> Result<bool, DrillError> {
-    // A new cluster raises its feature level shortly after its start.
+    // A new cluster raises its feature level shortly after it starts.
     let available = wait_for("the key-value store responds", DEADLINE, async || {
         let leader = observer.wait_for_leader(DEADLINE).await.map_err(|error| error.to_string())?;
         match observer.call(leader.id, &api::kv::status()).await {
@@ -31,7 +32,8 @@ pub(crate) async fn wait_for_store(observer: &Observer) -> Result<bool, DrillErr
     available.await.map_err(DrillError::failed)
 }
 
-/// Starts the workload against all processes. `None`: the feature level of the cluster is too low.
+/// Starts the workload against all processes. Returns `None` if the cluster's feature level is too
+/// low.
 pub(super) async fn start(
     observer: &Observer,
     cluster: &DrillCluster,

@@ -31,7 +31,7 @@ pub(crate) struct Observations {
     pub(crate) outage: Option<Outage>,
     /// The records around the last outage of all runs.
     pub(crate) failover: Option<Failover>,
-    /// The files with the records of failed runs.
+    /// The record history files of failed runs.
     pub(crate) history_files: Vec<PathBuf>,
 }
 

@@ -24,10 +24,10 @@ use crate::{
     topics::{self, log_ends},
 };
 
-/// Number of partitions of the records' topic.
+/// Number of partitions in the workload topic, which the record workload writes to and reads from.
 const PARTITIONS: usize = 6;
 
-/// Maximum number of violations of a guarantee in the report.
+/// Maximum number of violations reported per guarantee.
 const EXAMPLES: usize = 5;
 
 /// Replicas of each partition, if there are enough brokers.
@@ -52,7 +52,7 @@ pub(super) async fn start(
     Ok(Some(records))
 }
 
-/// Creates a topic with the partitions of the records' topic.
+/// Creates a topic with as many partitions as the workload topic.
 pub(super) async fn create_topic(observer: &Observer, brokers: usize, name: &str) -> Result<(), DrillError> {
     let replicas = brokers.min(REPLICAS);
     let mut create = CreateTopicRequest {
@@ -113,18 +113,18 @@ impl DrillRun<'_> {
         self.records.as_ref().ok_or_else(|| DrillError::usage("this drill needs brokers"))
     }
 
-    /// The records' topic, as the controller describes it.
+    /// The workload topic, as the controller describes it.
     pub(crate) async fn record_topic(&self) -> Result<TopicInfo, DrillError> {
         let records = self.record_workload()?;
         Ok(patient_client(&self.observer).call(&api::topic(records.topic())).await?)
     }
 
-    /// All partitions of the records' topic.
+    /// All partitions of the workload topic.
     pub(crate) fn record_partitions(&self) -> Vec<PartitionId> {
         self.records.as_ref().map(RecordWorkload::partitions).unwrap_or_default()
     }
 
-    /// The current end of each partition of the records' topic.
+    /// The current end offset of each partition in the workload topic.
     pub(crate) async fn record_ends(&self) -> Result<BTreeMap<PartitionId, Offset>, DrillError> {
         let client = connect(&kafka_addresses(&self.observer).await?);
         let ends = log_ends(&client, self.record_workload()?.topic(), &self.record_partitions()).await?;
@@ -175,13 +175,13 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Marks the current position in the records' history.
+    /// Marks the current position in the record history.
     pub(crate) fn mark_records(&self) -> Result<HistoryMark, DrillError> {
         Ok(self.record_workload()?.history().mark())
     }
 
     /// Waits until records that were sent after the mark are acknowledged and read in each of these
-    /// partitions. Returns the times of both.
+    /// partitions. Returns the acknowledgement time and the read time.
     pub(crate) async fn wait_for_records(
         &self,
         since: &HistoryMark,
@@ -200,7 +200,7 @@ impl DrillRun<'_> {
         Ok((written.into_std(), read.ok_or_else(|| late("read"))?.into_std()))
     }
 
-    /// Starts to move every partition of the records' topic to random ONLINE brokers.
+    /// Starts to move every partition of the workload topic to random ONLINE brokers.
     pub(crate) async fn move_records(&self, random: &mut fastrand::Rng) -> Result<(), DrillError> {
         let topic = self.record_topic().await?;
         let brokers = patient_client(&self.observer).call(&api::brokers()).await?.into_iter();
@@ -214,14 +214,15 @@ impl DrillRun<'_> {
         let request = ReassignRequest { reassignments: reassignments.collect() };
         let response = patient_client(&self.observer).call(&api::reassign_partitions(&request)).await?;
         let problems = response.results.into_iter().filter_map(|result| result.problem);
-        // A broker may have become OFFLINE since. Its partition then stays where it is.
+        // A broker may have become OFFLINE in the meantime. The affected partition then stays where
+        // it is.
         match problems.into_iter().find(|problem| problem.code != ErrorCode::InvalidAssignment) {
             Some(problem) => Err(DrillError::failed(problem)),
             None => Ok(()),
         }
     }
 
-    /// Waits until all replicas of the records' topic are in sync.
+    /// Waits until all replicas of the workload topic are in sync.
     pub(crate) async fn wait_until_in_sync(&self) -> Result<(), DrillError> {
         if self.records.is_none() {
             return Ok(());

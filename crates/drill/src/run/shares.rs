@@ -1,4 +1,4 @@
-//! The part of a run with a share group on the records' topic.
+//! The part of a run with a share group on the workload topic.
 
 use http_api::ErrorCode;
 use metadata_client::{CallError, api};
@@ -17,7 +17,7 @@ use crate::{
 const EXAMPLES: usize = 3;
 
 impl DrillRun<'_> {
-    /// Starts a share group, and waits until it accepts records of each partition.
+    /// Starts a share group, and waits until it accepts records from each partition.
     pub(crate) async fn start_shares(&self) -> Result<ShareWorkload, DrillError> {
         let topic = self.record_topic().await?.topic_name.to_string();
         let (shares, begun) = (ShareWorkload::start(self.cluster.broker_urls()?, topic), Instant::now());
@@ -25,7 +25,7 @@ impl DrillRun<'_> {
         Ok(shares)
     }
 
-    /// Measures the time from now until the group accepts records of each partition.
+    /// Measures the time from now until the group accepts records from each partition.
     pub(crate) async fn measure_share_outage(&mut self, shares: &ShareWorkload) -> Result<(), DrillError> {
         let since = Instant::now();
         shares.wait_until_resumed(&self.record_partitions(), since).await.map_err(DrillError::failed)?;
@@ -34,7 +34,7 @@ impl DrillRun<'_> {
     }
 
     /// Waits until the group has finished all current records, then checks its history. Deletes the
-    /// group and its dead letters if it has kept all guarantees.
+    /// group and its dead letters if no guarantee was violated.
     pub(crate) async fn check_shares(&mut self, shares: ShareWorkload) -> Result<(), DrillError> {
         shares.drain();
         let ends = self.record_ends().await?;
@@ -65,7 +65,7 @@ impl DrillRun<'_> {
             _ => {}
         }
         match topics::delete(&patient_client(&self.observer), &format!("dlq.{group}")).await {
-            // No record was rejected.
+            // The dead letter topic does not exist if no record was rejected.
             Err(CallError::Problem(problem)) if problem.code == ErrorCode::UnknownTopic => Ok(()),
             deleted => Ok(deleted?),
         }

@@ -1,4 +1,4 @@
-//! The part of a run that copies the records' topic to object storage.
+//! The part of a run that copies the workload topic to object storage.
 
 use std::{
     collections::BTreeMap,
@@ -13,7 +13,7 @@ use metadata_client::api;
 use super::{DEADLINE, DrillRun, patient_client};
 use crate::error::DrillError;
 
-/// Settings with which records are copied and leave the local disks after a few seconds.
+/// Settings that make brokers upload records and delete the local copies within a few seconds.
 const TOPIC_SETTINGS: [(&str, &str); 4] = [
     ("remote.storage.enable", "true"),
     ("remote.copy.lag.bytes", "8192"),
@@ -21,15 +21,15 @@ const TOPIC_SETTINGS: [(&str, &str); 4] = [
     ("segment.bytes", "16384"),
 ];
 
-/// The time limit for the first records to leave the local disks. Their segment has to be full
-/// first.
+/// The time limit for the first records to be deleted from the local disks. Their segment has to
+/// fill up first.
 const LOCAL_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The file with the first records of a partition.
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
 impl DrillRun<'_> {
-    /// Enables tiered storage for the records' topic. Waits until the first records of each
+    /// Enables tiered storage for the workload topic. Waits until the first records of each
     /// partition are only in object storage.
     pub(crate) async fn start_copying(&self) -> Result<(), DrillError> {
         self.cluster.object_store()?.start()?;
@@ -49,7 +49,7 @@ impl DrillRun<'_> {
         left.await.map_err(DrillError::failed)
     }
 
-    /// The files on local disks that have the first records of a partition.
+    /// The files on local disks that contain the first records of a partition.
     fn first_segments(&self, topic: &str) -> Result<Vec<String>, DrillError> {
         let mut found = Vec::new();
         for broker in self.cluster.brokers()? {
@@ -72,7 +72,8 @@ impl DrillRun<'_> {
         Ok(partitions.map(|partition| (partition.id, end(partition.tier.as_deref()))).collect())
     }
 
-    /// Waits until the object store has all current records, and adds the time since the fault.
+    /// Waits until the object store has all current records, and records the time elapsed since the
+    /// fault.
     pub(crate) async fn measure_copying(
         &mut self,
         name: &'static str,

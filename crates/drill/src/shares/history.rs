@@ -1,4 +1,4 @@
-//! The checker of a share group. Pure.
+//! The history checker for a share group. It has no side effects.
 //!
 //! - A record that a worker has accepted or rejected is not delivered again.
 //! - Each record before the end is accepted or has a dead letter.
@@ -15,8 +15,8 @@ use common::{Offset, PartitionId};
 use http_api::group_reading::AckRefusal;
 use tokio::time::Instant;
 
-/// A rejection waits this long for its dead letter. If the leader fails later, it can lose the
-/// reason.
+/// How long a rejection waits for its dead letter to be written. If the leader fails after that,
+/// the reason can be lost.
 const LETTER_WAIT: Duration = Duration::from_secs(2);
 
 /// The position of a record in its topic.
@@ -36,21 +36,21 @@ pub(crate) struct ShareEvent {
 /// The action of a worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ShareAction {
-    /// It received the record. The number counts the deliveries.
+    /// The worker received the record. Contains the delivery count.
     Receive(i16),
-    /// The group has accepted its acknowledgement.
+    /// The group accepted the worker's acknowledgement.
     Accept,
-    /// The group has accepted its rejection, with this reason.
+    /// The group accepted the worker's rejection, with this reason.
     Reject(Arc<str>),
-    /// It replied to a record that was already finished, possibly by an earlier attempt.
+    /// The worker replied to a record that was already finished, possibly by an earlier attempt.
     AlreadyFinished,
-    /// The group has refused its reply for another reason.
+    /// The group refused the worker's reply for another reason.
     Refused(AckRefusal),
-    /// It has sent an acknowledgement or a rejection, but does not know whether it counts.
+    /// The worker sent an acknowledgement or a rejection, but does not know whether it took effect.
     ReplyWithoutResult,
-    /// It returned the record to the group.
+    /// The worker released the record back to the group.
     Release,
-    /// It crashed.
+    /// The worker crashed.
     Crash,
 }
 
@@ -58,11 +58,11 @@ pub(crate) enum ShareAction {
 #[derive(Debug, Default)]
 pub(crate) struct ShareHistory {
     records: BTreeMap<Position, Vec<ShareEvent>>,
-    /// The start of the last request in each partition that accepted records.
+    /// For each partition, the start time of the last request that accepted records.
     last_accepted: BTreeMap<PartitionId, Instant>,
     /// The reasons in the dead letters of each record.
     letters: BTreeMap<Position, Vec<String>>,
-    /// The end of the records that must be finished.
+    /// For each partition, the offset below which all records must be finished.
     ends: BTreeMap<PartitionId, Offset>,
 }
 
@@ -83,7 +83,7 @@ impl ShareHistory {
         self.letters.entry(position).or_default().push(reason);
     }
 
-    /// Sets the end of the records that must be finished in a partition.
+    /// Sets the offset below which all records in a partition must be finished.
     pub(crate) fn set_end(&mut self, partition: PartitionId, end: Offset) {
         self.ends.insert(partition, end);
     }
@@ -93,7 +93,7 @@ impl ShareHistory {
         (self.records.len(), self.letters.len())
     }
 
-    /// Returns a partition without records that were accepted by a request after `since`.
+    /// Returns a partition in which no request sent after `since` has accepted records.
     pub(crate) fn find_idle(&self, partitions: &[PartitionId], since: Instant) -> Option<PartitionId> {
         let is_active = |id: &PartitionId| self.last_accepted.get(id).is_some_and(|begun| *begun >= since);
         partitions.iter().find(|id| !is_active(id)).copied()
@@ -163,7 +163,7 @@ impl ShareHistory {
     }
 }
 
-/// Finds a worker that received a record with a request after the record was finished.
+/// Finds a worker that received a record from a request sent after the record was finished.
 fn find_repetition(events: &[ShareEvent]) -> Option<String> {
     let is_final = |event: &&ShareEvent| {
         matches!(event.action, ShareAction::Accept | ShareAction::Reject(_) | ShareAction::AlreadyFinished)

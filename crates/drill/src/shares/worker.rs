@@ -38,17 +38,17 @@ const CRASH_MS_MAX: u64 = 10;
 /// Pause after a refused poll.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
 
-/// The behavior of a worker with the records of a poll.
+/// How a worker handles the records from a poll.
 enum Behavior {
-    /// It accepts all records.
+    /// The worker accepts all records.
     Accept,
-    /// It rejects some records, and accepts the others.
+    /// The worker rejects some records and accepts the others.
     RejectSome,
-    /// It accepts some records, and returns the others to the group.
+    /// The worker accepts some records and releases the others.
     ReleaseSome,
-    /// It crashes. Its records stay leased.
+    /// The worker crashes, and its records stay leased.
     Crash,
-    /// It crashes after it has sent an acknowledgement.
+    /// The worker crashes after sending an acknowledgement.
     CrashAfterAcknowledgement,
 }
 
@@ -64,7 +64,7 @@ impl Behavior {
     }
 }
 
-/// A worker. After a crash, the next one has a different name.
+/// A worker. After a crash, its replacement has a different name.
 pub(super) struct Worker {
     state: Arc<WorkloadState>,
     number: usize,
@@ -92,7 +92,7 @@ struct PolledRecord {
 /// The reply of a worker for some of its records.
 enum Reply {
     Accept,
-    /// Accepts the records and returns all others of the lease.
+    /// Accepts the records and releases the rest of the lease.
     AcceptAndRelease,
     Reject(Arc<str>),
 }
@@ -149,7 +149,7 @@ impl Worker {
         self.name = format!("worker {}.{}", self.number, self.crashes).into();
     }
 
-    /// Returns the lease and its records, or `None` without records.
+    /// Returns the lease and its records, or `None` if the poll returned no records.
     async fn poll(&mut self) -> Option<(String, Vec<Position>)> {
         let records_max = self.random.usize(1..=RECORDS_MAX);
         let topics = [&self.state.target.topic];
@@ -158,7 +158,7 @@ impl Worker {
         });
         let poll: Call<PolledRecords> =
             Call::leader(Method::POST, paths::group_poll(&self.state.target.group)).json(&request);
-        // The records of a lost response stay leased.
+        // If the response is lost, its records stay leased.
         let begun = Instant::now();
         let polled = match self.state.rest.call(poll).await {
             Ok(polled) => polled,

@@ -1,4 +1,4 @@
-//! [`ShareWorkload`]: a share group on the records' topic. Each request of its workers goes to a
+//! [`ShareWorkload`]: a share group on the workload topic. Each request of its workers goes to a
 //! random broker.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -19,7 +19,7 @@ use crate::{
 /// The number of workers.
 const WORKERS: usize = 4;
 
-/// Time for one attempt. A rejection waits up to 2 s for its dead letters.
+/// Timeout for one attempt. A rejection waits up to 2 s for its dead letters.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The group of a workload, and the topic that it reads.
@@ -40,7 +40,7 @@ pub(crate) struct ShareWorkload {
 /// The result of a workload.
 pub(crate) struct FinishedShares {
     pub(crate) history: ShareHistory,
-    /// Errors that a retry cannot solve.
+    /// Non-retriable errors.
     pub(crate) errors: Vec<String>,
 }
 
@@ -61,7 +61,7 @@ impl ShareWorkload {
         &self.state.target.group
     }
 
-    /// Waits until requests that were sent after `since` have accepted records of each partition.
+    /// Waits until requests that were sent after `since` have accepted records from each partition.
     pub(crate) async fn wait_until_resumed(
         &self,
         partitions: &[PartitionId],
@@ -76,13 +76,13 @@ impl ShareWorkload {
         .await
     }
 
-    /// Lets the workers accept all further records.
+    /// Makes the workers accept all further records.
     pub(crate) fn drain(&self) {
         self.state.enter(Phase::Draining);
     }
 
-    /// Waits until the group has finished all records before `ends`, which were read after
-    /// [`drain`](Self::drain). Then stops the workers and reads the dead letters.
+    /// Waits until the group has finished all records before `ends`, which must have been read
+    /// after [`drain`](Self::drain). Then stops the workers and reads the dead letters.
     ///
     /// # Errors
     /// If no broker describes the group or its dead letters.

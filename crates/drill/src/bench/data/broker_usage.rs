@@ -26,13 +26,13 @@ pub(in crate::bench) struct UsageSampler {
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerUsage {
-    /// Id of the broker.
+    /// ID of the broker.
     pub broker: i32,
-    /// Its process.
+    /// The broker's process id.
     pub pid: u32,
     /// CPU time.
     pub cpu_seconds: f64,
-    /// CPU time in percent of one core.
+    /// CPU time as a percentage of one core.
     pub cpu_percent: f64,
     /// Resident memory at the end.
     pub memory_mib: f64,
@@ -97,8 +97,8 @@ fn parse_listening(line: &str) -> Option<(u16, u64)> {
     Some((u16::from_str_radix(port, 16).ok()?, fields.get(9)?.parse().ok()?))
 }
 
-/// Finds the processes with these sockets. Omits processes of other users, whose file descriptors
-/// this process cannot read.
+/// Finds the processes that own these sockets. Omits processes of other users, whose file
+/// descriptors this process cannot read.
 fn find_pids(sockets: BTreeSet<u64>) -> BTreeMap<u64, u32> {
     let mut found = BTreeMap::new();
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();

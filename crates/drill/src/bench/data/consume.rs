@@ -23,7 +23,8 @@ pub struct ConsumeOptions {
     pub record_timeout: Duration,
 }
 
-/// Measures a consumer. The report names a problem if the topic has fewer records.
+/// Measures a consumer. The report includes a problem if the topic has fewer records than
+/// requested.
 ///
 /// # Errors
 /// If the cluster cannot be used.

@@ -36,8 +36,8 @@ pub struct EndToEndOptions {
     pub load: LoadOptions,
 }
 
-/// Measures the latency from producer to consumer. The report names a problem if records were not
-/// acknowledged or did not arrive.
+/// Measures the latency from producer to consumer. The report includes a problem if records were
+/// not acknowledged or did not arrive.
 ///
 /// # Errors
 /// If the cluster cannot be used.

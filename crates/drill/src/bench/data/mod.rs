@@ -1,6 +1,6 @@
 //! Throughput and latency of producers and consumers, in any cluster that speaks Kafka's protocol.
 //!
-//! The client has little overhead because it shares the machine with the measured brokers. With a
+//! The client is kept lightweight because it shares the machine with the measured brokers. With a
 //! fixed rate, latencies start when a record is due, not when the client sends it. A broker that
 //! stalls is therefore charged for all records that had to wait (coordinated omission).
 

@@ -27,7 +27,7 @@ pub struct ProduceOptions {
     pub records: u64,
     /// Number of warm-up records before the measurement starts.
     pub warm_up: u64,
-    /// The records.
+    /// The load to generate.
     pub load: LoadOptions,
 }
 
@@ -58,7 +58,7 @@ impl LoadOptions {
     }
 }
 
-/// Measures producers. The report names a problem if records were not acknowledged.
+/// Measures producers. The report includes a problem if records were not acknowledged.
 ///
 /// # Errors
 /// If the cluster cannot be used.
@@ -136,14 +136,15 @@ struct ProducerRun {
     payload: Payload,
     meter: Meter,
     failures: Failures,
-    /// Unacknowledged records in sending order, with the time at which each was due.
+    /// Unacknowledged records in send order, with the time at which each was due.
     pending: VecDeque<(Delivery, Instant)>,
 }
 
 impl ProducerRun {
     fn new(bootstrap: &Bootstrap, load: &LoadOptions, topic: &str, records: u64) -> Self {
         Self {
-            // Producers with shared connections would wait for each other.
+            // Each producer has its own connections; otherwise, producers would wait for each
+            // other.
             producer: Producer::new(bootstrap.connect(), load.producer.clone()),
             topic: topic.to_owned(),
             records,

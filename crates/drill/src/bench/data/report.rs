@@ -27,14 +27,14 @@ pub struct DataReport {
     pub unknown: u64,
     /// Duration of the measurement.
     pub seconds: f64,
-    /// Throughput in records.
+    /// Throughput in records per second.
     pub records_per_second: f64,
-    /// Throughput in MiB.
+    /// Throughput in MiB per second.
     pub mib_per_second: f64,
     /// `None` if only the throughput was measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
-    /// Results of each second.
+    /// Per-second results.
     pub over_time: Vec<SecondReport>,
     /// Resources that the brokers used, if they run on this machine.
     pub brokers: Vec<BrokerUsage>,
@@ -70,13 +70,13 @@ pub struct SecondReport {
     pub second: usize,
     /// Number of records.
     pub records: u64,
-    /// Size of the records.
+    /// Total size of the records, in MiB.
     pub mib: f64,
     /// Maximum latency.
     pub max_ms: f64,
 }
 
-/// The name and the setting of a benchmark.
+/// The name of a benchmark and a description of its setup.
 pub(super) struct Subject {
     pub(super) benchmark: &'static str,
     pub(super) setting: String,
@@ -86,7 +86,7 @@ pub(super) struct Subject {
 pub(super) struct Meter {
     begun: Instant,
     latencies_us: Histogram<u64>,
-    /// By second since the start.
+    /// Totals, indexed by seconds since the start.
     seconds: Vec<SecondTotals>,
     records: u64,
     bytes: u64,

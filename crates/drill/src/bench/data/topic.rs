@@ -7,19 +7,20 @@ use kafka_client::{Cluster, ClusterError, ErrorCode, NewTopic, OffsetSpec, Start
 
 use crate::{error::DrillError, progress::progress};
 
-/// How long a deleted topic can be restored, in ms.
+/// The topic setting that controls how long a deleted topic can be restored, in ms.
 const DELETION_RETENTION: &str = "deletion.retention.ms";
 
 /// The topic of a benchmark.
 #[derive(Debug, Clone)]
 pub struct TopicOptions {
-    /// Its name. It is created if it is missing. `None` for a temporary topic.
+    /// The topic's name, or `None` for a temporary topic. The topic is created if it does not
+    /// exist.
     pub name: Option<String>,
     /// Partitions of a new topic.
     pub partitions: i32,
     /// Replicas per partition of a new topic.
     pub replication_factor: i16,
-    /// Settings of a new topic, with Kafka's names.
+    /// Settings of a new topic, by their Kafka names.
     pub configs: BTreeMap<String, String>,
 }
 
@@ -42,14 +43,14 @@ impl TopicOptions {
             configs: self.configs.clone(),
         };
         if self.name.is_none() {
-            // The topic cannot be restored, so its records are deleted with it.
+            // Disable restoring, so that deleting the topic also deletes its records.
             new_topic.configs.insert(DELETION_RETENTION.to_owned(), "0".to_owned());
         }
         let mut created = cluster.create_topic(&new_topic).await;
         if let Err(ClusterError::Refused { code: ErrorCode::INVALID_CONFIG, .. }) = created
             && new_topic.configs.remove(DELETION_RETENTION).is_some()
         {
-            // Apache Kafka and earlier releases do not support this setting.
+            // Retry without the setting, which Apache Kafka and earlier releases do not support.
             created = cluster.create_topic(&new_topic).await;
         }
         match created {
@@ -68,7 +69,7 @@ impl TopicOptions {
 }
 
 impl BenchTopic {
-    /// All partitions, each with the same start.
+    /// All partitions, each with the same start position.
     pub(super) fn all_partitions(&self, start: OffsetSpec) -> Vec<(TopicPartition, StartAt)> {
         let partition = |id: &PartitionId| (TopicPartition::new(&self.name, *id), StartAt::Listed(start));
         self.partitions.iter().map(partition).collect()

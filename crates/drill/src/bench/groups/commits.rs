@@ -1,4 +1,4 @@
-//! The commit rate of one coordinator, and the time that its successor takes to load its offsets.
+//! The commit rate of one coordinator, and how long its successor takes to load its offsets.
 
 use std::{
     collections::BTreeMap,
@@ -30,16 +30,16 @@ const COMMITS_PER_CONNECTION: usize = 4;
 /// Partitions of the topic whose offsets are committed.
 const PARTITIONS: usize = 64;
 
-/// Offsets in each commit while a large number of offsets is prepared.
+/// Number of offsets per commit when preloading a large number of offsets.
 const OFFSETS_PER_COMMIT: usize = 1000;
 
-/// Number of concurrent commits during this preparation.
+/// Number of concurrent commits when preloading offsets.
 const PREPARING_COMMITS: usize = 4;
 
-/// Commits during this time do not count, to let a JVM-based broker finish JIT compilation.
+/// Commits during this time are not measured, to let a JVM-based broker finish JIT compilation.
 const WARM_UP: Duration = Duration::from_secs(5);
 
-/// Measures concurrent commits of one offset each to one group without members.
+/// Measures concurrent single-offset commits to one group that has no members.
 pub(super) async fn measure_commits(
     cluster: &BenchCluster,
     duration: Duration,
@@ -96,8 +96,8 @@ fn partition(topic: &str, id: usize) -> TopicPartition {
     TopicPartition::new(topic, PartitionId(i32::try_from(id).unwrap_or_default()))
 }
 
-/// Commits this number of offsets to one coordinator, kills it, and measures the time until its
-/// successor returns them.
+/// Commits the given number of offsets to one coordinator, kills the coordinator, and measures the
+/// time until its successor returns them.
 pub(super) async fn measure_load(
     cluster: &mut BenchCluster,
     offsets: u64,
@@ -137,7 +137,7 @@ pub(super) async fn measure_load(
     Ok(Measurement::from_samples(name, &[duration], "<= 3000 ms to load"))
 }
 
-/// Repeats a request until it succeeds or fails permanently.
+/// Retries a request until it succeeds or fails permanently.
 async fn retry<T, F>(mut request: impl FnMut() -> F) -> Result<T, DrillError>
 where
     F: Future<Output = Result<T, GroupError>>,

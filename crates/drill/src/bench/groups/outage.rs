@@ -60,8 +60,8 @@ pub(super) async fn measure_outages(
     Ok(())
 }
 
-/// Waits until each member has completed a commit that started at `since` or later. Returns the end
-/// of the last one.
+/// Waits until each member has completed a commit that started at `since` or later. Returns the
+/// time at which the last of these commits completed.
 async fn wait_for_commits(
     last_commits: &watch::Sender<LastCommits>,
     since: Instant,

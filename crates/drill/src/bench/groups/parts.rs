@@ -19,7 +19,7 @@ use crate::{
 /// member and is part of the measured time. All other settings are Kafka's defaults.
 pub const BROKER_SETTINGS: [&str; 1] = ["group.initial.rebalance.delay.ms=500"];
 
-/// A part of the benchmark. The comments are the descriptions in the help.
+/// A part of the benchmark. The variant comments appear in the help text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum GroupsPart {
     /// All members start at once: time until every member has its partitions
@@ -62,7 +62,7 @@ pub struct GroupsOptions {
     pub commit_duration: Duration,
 }
 
-/// The compared protocols and their names.
+/// The protocols to compare, with their names.
 const PROTOCOLS: [(&str, GroupProtocol); 3] = [
     ("consumer", GroupProtocol::Consumer),
     ("classic, eager", GroupProtocol::Classic(Assignor::Range)),

@@ -116,7 +116,7 @@ impl RunningGroup {
         }
     }
 
-    /// Lets all members leave, so that the next group does not wait for them.
+    /// Makes all members leave, so that the next group does not wait for them.
     async fn stop(mut self) {
         self.stop.clear();
         while self.tasks.join_next().await.is_some() {}

@@ -44,13 +44,13 @@ const JOBS_PER_ENQUEUE: u64 = 1_000;
 /// Duration of a lease in ms. If a worker loses a response, its jobs arrive again after this time.
 const LEASE_MS: i64 = 10_000;
 
-/// Time between the last job and the end of the search for missing ones, in ms.
+/// How long to keep waiting for missing jobs after the last job is due, in ms.
 const MISSING_AFTER_MS: u64 = 30_000;
 
 /// Pause after a failed request.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
-/// The times of all jobs, which are due one after the other. In ms since 1970.
+/// The due times of all jobs, which fall due one after another, in Unix milliseconds.
 #[derive(Debug, Clone, Copy)]
 struct DueTimes {
     first_ms: u64,
@@ -85,7 +85,7 @@ struct Arrivals {
     counts: Vec<AtomicU32>,
     /// Number of jobs that have arrived at least once.
     jobs: AtomicU64,
-    /// End of the search for missing jobs, in ms since 1970.
+    /// When to stop waiting for missing jobs, in Unix milliseconds.
     deadline_ms: u64,
 }
 
@@ -95,7 +95,7 @@ impl Arrivals {
         Self { counts, jobs: AtomicU64::new(0), deadline_ms: times.of(times.count) + MISSING_AFTER_MS }
     }
 
-    /// Records the arrival of a job. Returns whether it is the first one.
+    /// Records the arrival of a job. Returns whether this is its first arrival.
     fn add(&self, number: u64) -> bool {
         let count = usize::try_from(number).ok().and_then(|number| self.counts.get(number));
         let is_first = count.is_some_and(|count| count.fetch_add(1, Ordering::Relaxed) == 0);
@@ -108,7 +108,7 @@ impl Arrivals {
         (self.counts.len() as u64).saturating_sub(self.jobs.load(Ordering::Relaxed))
     }
 
-    /// Number of jobs that have arrived several times.
+    /// Number of jobs that have arrived more than once.
     fn repeated(&self) -> u64 {
         self.counts.iter().filter(|count| count.load(Ordering::Relaxed) > 1).count() as u64
     }
@@ -144,7 +144,7 @@ impl JobsBench {
         }
         let (latenesses_us, early) = join(workers).await?;
         let lost = arrivals.missing();
-        // Jobs that have arrived but are not finished would arrive again.
+        // Count unfinished jobs too: they have arrived, but would be delivered again.
         let queue = api::queues::describe(&self.queue).send(client.http(), &self.owner.url).await?;
         let unfinished = (queue.ready + queue.scheduled + queue.taken) as u64;
         let doubled = arrivals.repeated() + unfinished.saturating_sub(lost);
@@ -183,7 +183,7 @@ impl JobsBench {
         Ok(addresses)
     }
 
-    /// Kills the broker that owns the queue at this time, and restarts it.
+    /// Kills the queue's owner at the given time, then restarts it.
     async fn fail_over(
         &self,
         client: &MetadataClient,
@@ -199,11 +199,11 @@ impl JobsBench {
     }
 }
 
-/// A worker that continues at the next broker when its connection fails.
+/// A worker that fails over to the next broker when its connection fails.
 struct DelayedWorker {
     arrivals: Arc<Arrivals>,
     queue: String,
-    /// The worker uses the first one.
+    /// Broker addresses. The first is the one currently in use.
     brokers: Vec<SocketAddr>,
     client: Option<JobClient>,
 }
@@ -215,7 +215,7 @@ impl DelayedWorker {
         let (mut latenesses_us, mut early) = (latency_histogram(), 0);
         let (take_path, ack_path) = (paths::take_jobs(&self.queue), paths::ack_jobs(&self.queue));
         while !self.arrivals.has_ended() {
-            // If a response is lost, the repeated request returns the same jobs.
+            // If a response is lost, a retry with the same lease id returns the same jobs.
             let lease = Uuid::new_v4();
             let take = TakeRequest {
                 max_jobs: JOBS_PER_REQUEST,

@@ -1,4 +1,4 @@
-//! The group and its only member, which keeps it alive.
+//! The share group, and the single member that keeps it alive.
 
 use kafka_client::{Cluster, ShareMember};
 use kafka_wire::messages::{
@@ -12,7 +12,7 @@ use crate::{bench::cluster::DEADLINE, error::DrillError};
 /// `ConfigResource.Type` of groups.
 const GROUP: i8 = 32;
 
-/// Lets a new group start with the first record.
+/// Configures a new group to start at the earliest record.
 pub(super) async fn start_at_earliest(client: &Cluster, group_id: &str) -> Result<(), DrillError> {
     let config = AlterableConfig {
         name: "share.auto.offset.reset".to_owned(),
@@ -35,7 +35,8 @@ pub(super) async fn start_at_earliest(client: &Cluster, group_id: &str) -> Resul
     }
 }
 
-/// Joins the group, and waits until it has partitions. Their states then exist.
+/// Joins the group and waits for an assignment. At that point, the share partitions have been
+/// initialized.
 pub(super) async fn join(client: &Cluster, group_id: &str, topic: &str) -> Result<ShareMember, DrillError> {
     let mut member = ShareMember::join(client.clone(), group_id, [topic.to_owned()]);
     while !member.has_partitions() {

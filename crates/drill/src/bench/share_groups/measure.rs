@@ -1,4 +1,5 @@
-//! The measurements: records that are stored already, and new records at a fixed rate.
+//! The two measurements: consuming a backlog of stored records, and consuming new records produced
+//! at a fixed rate.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -51,7 +52,7 @@ pub struct ShareGroupsOptions {
     pub value_bytes: usize,
     /// Records per second while the latency is measured.
     pub rate: u32,
-    /// Duration of this measurement.
+    /// Duration of the latency measurement.
     pub duration: Duration,
 }
 
@@ -114,7 +115,7 @@ struct ShareGroupBench<'a> {
 struct ConsumedRecords {
     /// Latencies of a fetch and its acknowledgement.
     rounds_us: Histogram<u64>,
-    /// Time from the timestamp of a record to the response to its acknowledgement.
+    /// Time from a record's timestamp until the broker confirms its acknowledgement.
     latencies_us: Histogram<u64>,
     refused: u64,
     /// Time until the last acknowledgement.
@@ -169,7 +170,7 @@ impl<'a> ShareGroupBench<'a> {
         report.problem.map_or(Ok(()), |problem| Err(DrillError::failed(problem)))
     }
 
-    /// Lets the group acknowledge this number of records.
+    /// Runs the consumers until the group has acknowledged `records` records.
     async fn run(&self, records: u64) -> Result<ConsumedRecords, DrillError> {
         let mut member = join(&self.client, &self.group_id, &self.topic.name).await?;
         tokio::select! {
@@ -249,12 +250,12 @@ async fn consume_until(
         let round_begun = Instant::now();
         let Ok(received) = timeout(CHECK_INTERVAL, consumer.next()).await else { continue };
         let received = received.map_err(DrillError::failed)?;
-        // As in the benchmark of plain consumers, checks the batches and decodes each record.
+        // As in the benchmark of plain consumers, check the batches and decode each record.
         let mut count = 0;
         for records in &received {
             records.for_each_record(|_, _| count += 1).map_err(DrillError::failed)?;
         }
-        // Accepts the records.
+        // Committing accepts the records.
         let results = consumer.commit().await;
         record(&mut consumed.rounds_us, round_begun);
         consumed.elapsed = begun.elapsed();
@@ -264,7 +265,8 @@ async fn consume_until(
     }
 }
 
-/// Adds the time since the records were written. All records of a batch count as its newest one.
+/// Records the latency since the records were written. Each record is attributed the newest
+/// timestamp in its batch.
 fn record_latencies(
     latencies_us: &mut Histogram<u64>,
     received: &[AcquiredRecords],

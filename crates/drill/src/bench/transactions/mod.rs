@@ -1,5 +1,5 @@
 //! Benchmarks of transactions from the perspective of producers, in any cluster that supports
-//! Kafka's protocol. They use the client of this project.
+//! Kafka's protocol. They use this project's own client.
 //!
 //! | module | contents |
 //! |---|---|

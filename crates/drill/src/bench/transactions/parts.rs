@@ -14,10 +14,10 @@ use crate::{
     progress::progress,
 };
 
-/// Partitions in each transaction of many producers.
+/// Number of partitions per transaction in the concurrent part.
 const PARTITIONS_PER_TRANSACTION: usize = 3;
 
-/// A part of the benchmark. The comments are the descriptions in the help.
+/// A part of the benchmark. The variant comments appear in the help text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum TransactionsPart {
     /// One producer that runs single-record transactions sequentially
@@ -39,7 +39,7 @@ pub struct TransactionsOptions {
     pub producers: usize,
     /// Number of times that the coordinator is killed.
     pub kills: u32,
-    /// No kill happens after this time, except the first.
+    /// Time limit for starting new kills. The first kill always happens.
     pub time_limit: Option<Duration>,
     /// Duration of each of the other measurements.
     pub duration: Duration,

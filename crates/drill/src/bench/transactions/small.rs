@@ -17,10 +17,11 @@ use crate::{
 };
 
 /// Partitions of the topic. Each producer writes to all of them in turn, so that the result does
-/// not depend on the brokers of a few partitions.
+/// not depend on which brokers lead a few partitions.
 pub(super) const PARTITIONS: usize = 30;
 
-/// Transactions during this time do not count, to let a JVM-based broker finish JIT compilation.
+/// Transactions during this time are not measured, to let a JVM-based broker finish JIT
+/// compilation.
 const WARM_UP: Duration = Duration::from_secs(5);
 
 /// Concurrent producers, each of which writes small transactions one after the other.
@@ -42,7 +43,7 @@ pub(super) struct SmallWriter {
 /// The results of a producer.
 #[derive(Default)]
 struct Results {
-    /// The time of each transaction and the part that its commit took.
+    /// For each transaction, its total duration and the duration of its commit.
     committed: Vec<(Duration, Duration)>,
     aborted: u64,
 }
@@ -59,7 +60,8 @@ impl SmallTransactions {
         let mut writers = Vec::new();
         for position in 0..self.producers {
             let id = format!("{topic}-{position}");
-            // Producers with shared connections would wait for each other.
+            // Each producer has its own connections; otherwise, producers would wait for each
+            // other.
             let mut writer = SmallWriter::start(cluster.connect_patiently(), &id, &topic).await?;
             writer.next_partition = position;
             writers.push(writer);
@@ -96,7 +98,7 @@ impl SmallWriter {
         Ok(Self { producer, topic: topic.to_owned(), next_partition: 0 })
     }
 
-    /// Writes transactions until `end`. Those that started before `begun` do not count.
+    /// Writes transactions until `end`. Those that started before `begun` are not measured.
     async fn run(mut self, partitions: usize, begun: Instant, end: Instant) -> Result<Results, DrillError> {
         let mut results = Results::default();
         loop {

@@ -21,14 +21,14 @@ const PARTITIONS: usize = 6;
 const TRANSACTION_TIME: Duration = Duration::from_millis(100);
 
 /// The two producers take turns in short rounds, so that fluctuations in machine load affect both.
-/// The first round does not count.
+/// The first round is a warm-up.
 const ROUNDS: u32 = 10;
 
 /// The value of each record.
 const VALUE: [u8; 1024] = [b'x'; 1024];
 
-/// Maximum size of unacknowledged records. A commit has to wait for them, so more would make the
-/// transactions longer.
+/// Maximum size of unacknowledged records. A commit has to wait for them, so a larger buffer would
+/// make the transactions longer.
 const BUFFER_BYTES: usize = 8 << 20;
 
 /// A producer with or without transactions.
@@ -37,7 +37,7 @@ enum Writer {
     Transactional(Box<TransactionalProducer>),
 }
 
-/// The records of a producer.
+/// The results for the records that one producer wrote.
 struct Written {
     latencies_us: Histogram<u64>,
     failed: u64,
