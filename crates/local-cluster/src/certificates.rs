@@ -6,20 +6,20 @@ use ::certificates::{CLIENT_NAME, CertificateAuthority, CertificateError, DAY};
 use common::{ClusterMember, Endpoint, NodeName};
 use settings::services_json::ClusterConfig;
 
-/// The validity of a new CA.
+/// The validity period of a new CA.
 pub const CA_VALIDITY: Duration = Duration::from_secs(10 * 365 * DAY.as_secs());
 
-/// The validity of the certificate of a node.
+/// The validity period of a node certificate.
 pub const NODE_VALIDITY: Duration = Duration::from_secs(365 * DAY.as_secs());
 
-/// The user with all permissions in a cluster that this machine has created.
+/// The user with all permissions in a cluster created on this machine.
 pub const ADMIN: &str = "admin";
 
-/// The names of this machine.
+/// The host names and addresses of this machine.
 const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// Creates a new certificate for each process of `config` in its `security.directory`. Creates the
-/// CAs if they do not exist, and a certificate with which programs on this machine log in as
+/// CAs if they do not exist, and a certificate that programs on this machine use to log in as
 /// [`ADMIN`].
 ///
 /// # Errors

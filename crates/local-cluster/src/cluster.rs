@@ -32,7 +32,7 @@ use crate::{
 /// How long a process may take to exit after SIGTERM.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The error of starting or using a cluster.
+/// An error that occurred while starting or using a cluster.
 #[derive(Debug, Error)]
 pub enum ClusterError {
     /// A file or a port cannot be used.
@@ -55,10 +55,10 @@ pub enum ClusterError {
     /// The certificates of an encrypted cluster cannot be created.
     #[error(transparent)]
     Certificates(#[from] CertificateError),
-    /// The processes are not ready in time.
+    /// The processes did not become ready in time.
     #[error(transparent)]
     NotReady(#[from] NotReadyError),
-    /// A process exited without a request.
+    /// A process exited unexpectedly.
     #[error("{name} exited with {status}; the end of its log:\n{log}")]
     Ended {
         /// Its name.
@@ -80,16 +80,16 @@ pub enum ClusterError {
     },
 }
 
-/// A cluster whose processes are children of this one. Dropping it kills them.
+/// A cluster whose processes are children of the current process. Dropping it kills them.
 #[derive(Debug)]
 pub struct LocalCluster {
     launch: LaunchOptions,
     processes: Vec<Process>,
-    /// In front of the REST ports of the metadata nodes.
+    /// The proxies in front of the metadata nodes' REST ports.
     proxies: BTreeMap<NodeId, FaultProxy>,
-    /// In front of the Kafka ports of the brokers.
+    /// The proxies in front of the brokers' Kafka ports.
     kafka_proxies: BTreeMap<BrokerId, FaultProxy>,
-    /// The changeable wall clocks, by process name.
+    /// The adjustable wall clocks, by process name.
     clocks: BTreeMap<String, SkewedClock>,
     _ports: Vec<ReservedPort>,
 }
@@ -191,7 +191,7 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Sets the wall clock of a process to a difference from the correct time, such as `+10d` or
+    /// Offsets the wall clock of a process from the correct time by `difference`, such as `+10d` or
     /// `+0`.
     ///
     /// # Errors
@@ -241,7 +241,7 @@ impl LocalCluster {
     /// certificate if the cluster is encrypted.
     ///
     /// # Errors
-    /// Returns an error if the configuration is then invalid, or a file cannot be written.
+    /// Returns an error if the resulting configuration is invalid, or a file cannot be written.
     pub fn add_broker(&mut self, broker: BrokerEntry) -> Result<(), ClusterError> {
         let mut launch = self.launch.clone();
         launch.config.brokers.push(broker.clone());
@@ -252,7 +252,7 @@ impl LocalCluster {
         }
         write_services_file(&launch)?;
         if let Some(added) = launch.processes().pop() {
-            // The broker may have been removed before.
+            // Drop any stale entry left by an earlier removal of this broker.
             self.processes.retain(|process| process.name() != added.name());
             self.processes.push(added);
         }
@@ -283,7 +283,8 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Starts all processes with a role that are not running. Does not wait until they are ready.
+    /// Starts all processes with this role that are not running. Does not wait until they are
+    /// ready.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -330,8 +331,8 @@ impl LocalCluster {
         std::future::pending().await
     }
 
-    /// Returns the processes that have exited since [`LocalCluster::next_exit`] returned the last
-    /// one. Does not wait.
+    /// Returns the processes that have exited and that [`LocalCluster::next_exit`] has not reported
+    /// yet. Does not wait.
     pub fn take_exited(&mut self) -> Vec<(String, ExitStatus)> {
         let ended = self.processes.iter_mut().filter_map(|process| {
             let status = process.try_exit_status()?;
@@ -340,22 +341,22 @@ impl LocalCluster {
         ended.collect()
     }
 
-    /// Its configuration.
+    /// The cluster's configuration.
     pub fn config(&self) -> &ClusterConfig {
         &self.launch.config
     }
 
-    /// The program with which its processes were created.
+    /// The program that the processes were created with.
     pub fn program(&self) -> &Path {
         &self.launch.program
     }
 
-    /// The directory with its data and logs.
+    /// The directory that holds the cluster's data and logs.
     pub fn directory(&self) -> &Path {
         &self.launch.directory
     }
 
-    /// Its `services.json`.
+    /// The path of the cluster's `services.json`.
     pub fn services_file(&self) -> PathBuf {
         self.launch.services_file.clone()
     }
@@ -371,7 +372,7 @@ impl LocalCluster {
         members.filter(|member| member.role == Role::Metadata).map(|member| member.url).collect()
     }
 
-    /// An outside view of its metadata nodes.
+    /// An external observer of the metadata nodes.
     pub fn observer(&self) -> Observer {
         let nodes = self.members().into_iter().filter(|member| member.role == Role::Metadata);
         Observer::new(nodes.map(|member| (NodeId(member.id), member.url)).collect())
@@ -399,7 +400,7 @@ impl LocalCluster {
         ClusterError::Unknown { name: name.to_owned(), known: known.join(", ") }
     }
 
-    /// Whether the network of this cluster can be broken.
+    /// Whether network faults can be injected into this cluster.
     pub fn has_fault_proxies(&self) -> bool {
         !self.proxies.is_empty()
     }
@@ -424,7 +425,7 @@ impl LocalCluster {
         }
     }
 
-    /// Breaks the network between two brokers in one direction. Neither requests nor responses of
+    /// Breaks the network between two brokers in one direction. Neither requests nor responses from
     /// `from` reach `to`. Clients still reach both.
     pub fn block_traffic(&self, from: BrokerId, to: BrokerId, fault: Fault) {
         if let Some(proxy) = self.kafka_proxies.get(&to) {
@@ -449,15 +450,15 @@ impl LocalCluster {
     /// Returns an error if a process had to be killed.
     pub async fn stop(mut self) -> Result<(), ClusterError> {
         let ends = self.stop_all().await;
-        // One error is enough. Dropping `self` kills the remaining processes.
+        // Return only the first error. Dropping `self` kills the remaining processes.
         ends.into_iter()
             .filter_map(|(_, end)| end.err())
             .next_back()
             .map_or(Ok(()), |error| Err(error.into()))
     }
 
-    /// Stops all processes like [`LocalCluster::stop`]. Returns the exit status of each running
-    /// one.
+    /// Stops all processes like [`LocalCluster::stop`]. Returns the exit status of each process
+    /// that was running.
     pub async fn stop_all(&mut self) -> Vec<(String, Result<ExitStatus, ProcessError>)> {
         let mut ends = Vec::new();
         for role in [Role::Broker, Role::Metadata] {

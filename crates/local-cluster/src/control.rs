@@ -2,12 +2,12 @@
 //!
 //! `dmq up` writes a state file (`cluster.json`) with the process ids of all members, and serves a
 //! Unix socket next to it. Any process can pause and resume members with signals. Only `dmq up` can
-//! start them, because it is the parent. It also stops them on request, because it would restart a
-//! process that ends unexpectedly.
+//! start them, because it is the parent. It also stops them on request, because it would otherwise
+//! restart a process that ends unexpectedly.
 //!
-//! The protocol has one line in each direction: `start metadata-1`, `stop metadata-1 SIGKILL` or
-//! `add broker-104 8084 19095` with the REST port and the Kafka port, or `forget broker-104`. The
-//! response is `ok 4711` with the process id, or `error <reason>`.
+//! Each request and each response is a single line. The requests are `start metadata-1`,
+//! `stop metadata-1 SIGKILL`, `add broker-104 8084 19095` (with the REST port and the Kafka port)
+//! and `forget broker-104`. The response is `ok 4711` with the process id, or `error <reason>`.
 
 use std::{
     fs::{File, TryLockError},
@@ -64,7 +64,7 @@ pub struct ClusterState {
     pub members: Vec<Member>,
 }
 
-/// The error of controlling a running cluster.
+/// An error that occurred while controlling a running cluster.
 #[derive(Debug, Error)]
 pub enum ControlError {
     /// The state file is missing, or no process serves the socket.
@@ -77,10 +77,10 @@ pub enum ControlError {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// The socket or the state file failed.
+    /// An operation on the socket, the state file or a process failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file.
+        /// The path of the file, or the name of the process.
         path: String,
         /// The error of the operating system.
         source: io::Error,
@@ -118,7 +118,7 @@ pub struct ControlRequest {
     stream: UnixStream,
 }
 
-/// The requested change of a process.
+/// The action requested for a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     /// Start it.
@@ -157,7 +157,7 @@ impl ControlServer {
             _ => {}
         }
         let listener = UnixListener::bind(&socket).map_err(|error| match error.kind() {
-            // Linux limits the path to 107 bytes.
+            // Linux limits socket paths to 107 bytes.
             io::ErrorKind::InvalidInput => {
                 io::Error::new(error.kind(), "the path is too long for a socket; use a shorter --data-dir")
             }
@@ -236,7 +236,7 @@ impl ControlRequest {
 
 impl Drop for ControlServer {
     fn drop(&mut self) {
-        // The next run replaces files that cannot be removed.
+        // Ignore errors: the next run replaces any leftover files.
         let _ = std::fs::remove_file(&self.socket);
         let _ = std::fs::remove_file(&self.state_file);
     }
@@ -256,8 +256,8 @@ impl ControlClient {
     pub fn open(directory: impl Into<PathBuf>) -> Result<Self, ControlError> {
         let controller = Self { directory: directory.into() };
         controller.state()?;
-        // After a SIGKILL, the state file of `dmq up` remains. Its process ids may belong to other
-        // processes now.
+        // If `dmq up` was killed with SIGKILL, its state file remains and may list process ids that
+        // have since been reused.
         let socket = controller.directory.join(SOCKET);
         std::os::unix::net::UnixStream::connect(&socket)
             .map_err(|source| ControlError::NotRunning { path: socket.display().to_string(), source })?;
@@ -308,7 +308,7 @@ impl ControlClient {
         self.signal_process(name, signal).map(drop)
     }
 
-    /// Sends a signal to a process. Returns its id.
+    /// Sends a signal to a process. Returns the process id.
     fn signal_process(&self, name: &str, signal: Signal) -> Result<u32, ControlError> {
         let no_process = || ControlError::NoProcess(name.to_owned());
         let members = self.state()?.members;
@@ -349,7 +349,7 @@ impl ControlClient {
             let members = self.state().map_err(|error| error.to_string())?.members;
             match members.iter().find(|member| member.name == name).and_then(|member| member.pid) {
                 Some(pid) => Err(format!("it still runs as process {pid}")),
-                // It has closed its port, but may still use its data directory.
+                // The process has closed its port, but may still be using its data directory.
                 None if is_running(stopped) => Err(format!("process {stopped} has not exited")),
                 None => Ok(()),
             }

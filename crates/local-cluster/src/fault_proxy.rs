@@ -27,7 +27,7 @@ use tokio::{
 pub use peer::Peer;
 use peer::{PEER_BYTES_MAX, Protocol};
 
-/// A fault of a connection.
+/// A fault injected into a connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Fault {
     /// No fault.
@@ -58,7 +58,7 @@ struct Rules(BTreeMap<(Peer, Direction), Fault>);
 impl Rules {
     fn of(&self, peer: Peer, direction: Direction) -> Fault {
         let own = self.0.get(&(peer, direction));
-        // Faults of clients also apply to brokers without faults of their own.
+        // A broker that has no fault of its own inherits the fault set for clients.
         let fallback = || self.0.get(&(Peer::Other, direction));
         let fault = if matches!(peer, Peer::Node(_)) { own } else { own.or_else(fallback) };
         fault.copied().unwrap_or_default()
@@ -102,8 +102,8 @@ impl FaultProxy {
         Self::serve(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?, protocol, target)
     }
 
-    /// Not async, so that the code of the tasks is compiled in this crate and not in each one that
-    /// starts proxies.
+    /// This function is not async, so that the task code is compiled in this crate rather than in
+    /// every crate that starts proxies.
     fn serve(listener: TcpListener, protocol: Protocol, target: SocketAddr) -> io::Result<Self> {
         let address = listener.local_addr()?;
         let (rules, _) = watch::channel(Rules::default());
@@ -112,27 +112,27 @@ impl FaultProxy {
         Ok(Self { address, rules, _tasks: tasks })
     }
 
-    /// The address on which it listens.
+    /// The address on which the proxy listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Sets the fault of one direction on the connections of `from`.
+    /// Sets the fault for one direction of the connections opened by `from`.
     pub fn set_direction(&self, from: Peer, direction: Direction, fault: Fault) {
         self.rules.send_modify(|rules| rules.set(from, direction, fault));
     }
 
-    /// Sets the fault of both directions on the connections of a metadata node.
+    /// Sets the fault for both directions of the connections opened by a metadata node.
     pub fn set(&self, from: NodeId, fault: Fault) {
         self.set_both(Peer::Node(from), fault);
     }
 
-    /// Sets the fault of both directions on the connections of a broker.
+    /// Sets the fault for both directions of the connections opened by a broker.
     pub fn set_broker(&self, from: BrokerId, fault: Fault) {
         self.set_both(Peer::Broker(from), fault);
     }
 
-    /// Sets the fault of all connections that metadata nodes did not open.
+    /// Sets the fault for all connections not opened by a metadata node.
     pub fn set_clients(&self, fault: Fault) {
         self.set_both(Peer::Other, fault);
     }

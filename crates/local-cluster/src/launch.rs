@@ -24,7 +24,7 @@ pub struct LaunchOptions {
     pub program: PathBuf,
     /// The directory for logs and for the files through which drills find the cluster.
     pub directory: PathBuf,
-    /// Its configuration. Relative paths start from the working directory.
+    /// The cluster's configuration. Relative paths are resolved against the working directory.
     pub config: ClusterConfig,
     /// The configuration is written to this file, which the processes read.
     pub services_file: PathBuf,
@@ -32,7 +32,7 @@ pub struct LaunchOptions {
     pub secrets: Vec<(String, String)>,
     /// Log level and format of all processes.
     pub log: LogOptions,
-    /// Also receives each line that the processes write to their logs.
+    /// If set, receives a copy of each line that the processes write to their logs.
     pub echo: Option<mpsc::Sender<OutputLine>>,
 }
 

@@ -1,4 +1,4 @@
-//! An outside view of the metadata nodes through their REST API.
+//! Observes the metadata nodes from the outside, through their REST API.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,11 +16,11 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The leader that all nodes agree on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leadership {
-    /// Its id.
+    /// The leader's id.
     pub id: NodeId,
-    /// Base URL of its REST API.
+    /// Base URL of the leader's REST API.
     pub url: String,
-    /// Its term.
+    /// The leader's term.
     pub term: Term,
 }
 
@@ -39,7 +39,7 @@ impl Observer {
         Self { http, nodes }
     }
 
-    /// The HTTP client that it uses.
+    /// The observer's HTTP client.
     pub fn http(&self) -> &HttpClient {
         &self.http
     }
@@ -84,7 +84,7 @@ impl Observer {
     /// Waits until all nodes of this view name the same leader, and that node confirms it.
     ///
     /// # Errors
-    /// Returns an error if they do not within `deadline`.
+    /// Returns an error if the nodes do not agree within `deadline`.
     pub async fn wait_for_leader(&self, deadline: Duration) -> Result<Leadership, WaitError> {
         wait_for("all nodes agree on a leader", deadline, async || {
             let mut leaders = Vec::new();
@@ -112,7 +112,7 @@ impl Observer {
     /// Waits until all nodes of this view have applied the log up to `index`.
     ///
     /// # Errors
-    /// Returns an error if they have not within `deadline`.
+    /// Returns an error if a node has not caught up within `deadline`.
     pub async fn wait_until_applied(&self, index: u64, deadline: Duration) -> Result<(), WaitError> {
         wait_for(&format!("all nodes apply index {index}"), deadline, async || {
             for (node, status) in self.raft_statuses().await {

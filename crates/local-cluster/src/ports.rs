@@ -1,9 +1,9 @@
 //! Reserves ports for processes that are killed and restarted.
 //!
 //! A free port from the operating system is not enough. It belongs to the ephemeral range, and
-//! while the process is down, an outgoing connection may use it as its source port. These ports are
-//! below that range. A lock file for each port prevents conflicts between the clusters of several
-//! test processes.
+//! while the process is down, an outgoing connection may use it as its source port. The ports
+//! reserved here are below that range. A lock file for each port prevents conflicts between the
+//! clusters of several test processes.
 
 use std::{
     fs::{File, OpenOptions},
@@ -22,7 +22,7 @@ const PORTS: u16 = 16_000;
 #[derive(Debug)]
 pub struct ReservedPort {
     port: u16,
-    /// The lock ends when the file is closed.
+    /// The lock is released when the file is closed.
     _lock: File,
 }
 

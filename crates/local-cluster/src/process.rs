@@ -90,7 +90,7 @@ pub struct Member {
     pub pid: Option<u32>,
 }
 
-/// The error of starting, stopping or signaling a process.
+/// An error that occurred while starting, stopping or signaling a process.
 #[derive(Debug, Error)]
 pub enum ProcessError {
     /// The program cannot be started.
@@ -115,8 +115,8 @@ pub enum ProcessError {
         /// The name of the process.
         name: String,
     },
-    /// A signal or a wait failed.
-    #[error("{name}: {source}")]
+    /// Signaling or waiting for the process failed.
+    #[error("cannot signal or wait for {name}: {source}")]
     System {
         /// The name of the process.
         name: String,
@@ -135,7 +135,8 @@ pub enum ProcessError {
     },
 }
 
-/// A process that can be started repeatedly. It ends when this process ends, for any reason.
+/// A process that can be started repeatedly. It is killed when the current process exits for any
+/// reason.
 #[derive(Debug)]
 pub struct Process {
     member: Member,
@@ -181,7 +182,7 @@ impl Process {
         self.environment.push((name.into(), value.into()));
     }
 
-    /// Its description, with the current process id.
+    /// The member that this process runs, with the current process id.
     pub fn member(&self) -> Member {
         Member { pid: self.pid(), ..self.member.clone() }
     }
@@ -297,7 +298,7 @@ impl Process {
     /// Returns an error if it is not running.
     pub fn signal(&self, signal: Signal) -> Result<(), ProcessError> {
         let not_running = || ProcessError::NotRunning { name: self.member.name.clone() };
-        // Until its exit status is read, the process id cannot belong to another process.
+        // Until its exit status is read, the process id cannot be reused by another process.
         let pid = self.pid().and_then(|pid| i32::try_from(pid).ok()).ok_or_else(not_running)?;
         kill(Pid::from_raw(pid), signal)
             .map_err(|errno| ProcessError::System { name: self.member.name.clone(), source: errno.into() })
@@ -357,10 +358,11 @@ fn copy_output(
             if !matches!(read, Ok(1..)) {
                 return;
             }
-            // If the log cannot be written (full disk), the process continues to run.
+            // If the log cannot be written, for example because the disk is full, the process
+            // continues to run.
             let _ = log.write_all(&line);
             let line = String::from_utf8_lossy(&line).trim_end().to_owned();
-            // If the receiver was dropped, the log continues.
+            // If the receiver was dropped, output is still written to the log.
             let _ = echo.blocking_send(OutputLine { name: name.clone(), line });
         }
     })?;

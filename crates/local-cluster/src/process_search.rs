@@ -12,7 +12,7 @@ use nix::{
 
 use crate::process::{Member, Role};
 
-/// The sockets of this machine on Linux.
+/// The files in which Linux lists this machine's TCP sockets.
 const SOCKET_TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 
 /// The state of a listening socket in [`SOCKET_TABLES`].
@@ -66,7 +66,7 @@ pub fn command_line(pid: u32) -> Vec<String> {
     arguments.map(|argument| String::from_utf8_lossy(argument).into_owned()).collect()
 }
 
-/// Whether this process runs. A zombie does not.
+/// Whether the process with this id is running. Zombies do not count as running.
 pub fn is_running(pid: u32) -> bool {
     let Ok(id) = i32::try_from(pid) else { return false };
     let exists = kill(Pid::from_raw(id), None::<Signal>) != Err(Errno::ESRCH);
@@ -88,7 +88,7 @@ fn listening_sockets(table: &str, port: u16) -> BTreeSet<String> {
     table.lines().skip(1).filter_map(inode).collect()
 }
 
-/// Whether these arguments, which are separated by zero bytes, start a server with this role.
+/// Whether these NUL-separated arguments start a server with this role.
 fn is_server(command_line: &[u8], role: Role) -> bool {
     let command: &[u8] = match role {
         Role::Metadata => b"metadata-node",
@@ -97,7 +97,8 @@ fn is_server(command_line: &[u8], role: Role) -> bool {
     command_line.split(|byte| *byte == 0).skip(1).any(|argument| argument == command)
 }
 
-/// Whether a program with its arguments is this member: `dmq broker --id 101`, or `metadata-node`.
+/// Whether a command line starts this member, as in `dmq broker --id 101` or its `metadata-node`
+/// equivalent.
 fn starts_member(command_line: &[String], member: ClusterMember) -> bool {
     let (name, id) = match member {
         ClusterMember::MetadataNode(id) => ("metadata-node", id.to_string()),

@@ -15,9 +15,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Error)]
 #[error("not ready after {} ms: {}", .after.as_millis(), .answers.join("; "))]
 pub struct NotReadyError {
-    /// The deadline.
+    /// How long the wait lasted.
     pub after: Duration,
-    /// The last response of each of them.
+    /// The last response from each process that was not ready.
     pub answers: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! A wrong wall clock for a process. Its monotonic clock stays correct.
+//! Skews the wall clock of a process. Its monotonic clock is not affected.
 //!
 //! The library `libfaketime` (Debian package `libfaketime`) intercepts the calls that read the time
 //! of day.
@@ -58,7 +58,7 @@ impl SkewedClock {
     }
 }
 
-/// The variant of the library for programs with threads. Its directory depends on the architecture.
+/// Finds the multithreaded variant of the library. Its directory depends on the architecture.
 fn library() -> Option<PathBuf> {
     let directories = fs::read_dir("/usr/lib").ok()?.flatten().map(|entry| entry.path());
     let library = |directory: PathBuf| directory.join(Path::new("faketime/libfaketimeMT.so.1"));

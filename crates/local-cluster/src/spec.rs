@@ -40,12 +40,12 @@ pub struct ClusterSpec {
     /// Whether [`LocalCluster::set_clock`](crate::LocalCluster::set_clock) can change the wall
     /// clock of each process. Needs `libfaketime`.
     pub skewed_clocks: bool,
-    /// Settings of all brokers with Kafka's names, such as `num.partitions=4`.
+    /// Settings for all brokers, by their Kafka names, such as `num.partitions=4`.
     pub settings: Vec<String>,
     /// Whether connections are encrypted. The functions of this crate use plain connections unless
     /// the process has TLS settings (`transport::install`).
     pub security: SecurityMode,
-    /// Whether ACLs limit the users. Programs on this machine log in as [`ADMIN`].
+    /// Whether ACLs are enforced. Programs on this machine log in as [`ADMIN`].
     pub authorization: AuthorizationMode,
     /// Whether the processes log in JSON.
     pub json_logs: bool,
@@ -61,7 +61,7 @@ pub enum Database {
     Sqlite,
     /// Each node has a Postgres database.
     Postgres {
-        /// The URLs in the order of the node ids.
+        /// The database URLs, ordered by node id.
         urls: Vec<String>,
     },
 }
@@ -82,7 +82,7 @@ pub struct BrokerTimings {
     pub heartbeat_ms: u64,
     /// Time without a heartbeat after which a broker is OFFLINE.
     pub session_timeout_ms: u64,
-    /// Interval at which a broker pulls metadata without a notification.
+    /// Interval at which a broker pulls metadata even if it receives no notification.
     pub metadata_refresh_ms: u64,
 }
 

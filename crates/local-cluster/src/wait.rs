@@ -9,8 +9,9 @@ use tokio::time::Instant;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Returns the pause between two checks after a wait of this duration. It grows with the duration,
-/// because checks need CPU time. Measured times are at most 5 % or 5 ms too long.
+/// Returns the pause before the next check, given the time waited so far. The pause grows over
+/// time, because checks consume CPU. As a result, measured times are overestimated by at most 5% or
+/// 5 ms.
 pub(crate) fn pause_after(waited: Duration) -> Duration {
     (waited / 20).clamp(PAUSE_MIN, PAUSE_MAX)
 }
@@ -21,14 +22,14 @@ pub(crate) fn pause_after(waited: Duration) -> Duration {
 pub struct WaitError {
     /// The condition.
     pub what: String,
-    /// How long it had.
+    /// The time limit.
     pub deadline: Duration,
     /// The result of the last check.
     pub last: String,
 }
 
-/// Repeats `check` until it returns a value. Its error says what is still missing. A check that
-/// hangs ends at the deadline.
+/// Repeats `check` until it returns a value. The errors from `check` describe what is still
+/// missing. A check that hangs is canceled at the deadline.
 ///
 /// # Errors
 /// Returns an error if all checks fail until `deadline`.

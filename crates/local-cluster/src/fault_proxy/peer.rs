@@ -1,12 +1,13 @@
-//! Identifies the peer that opened a connection by its first bytes.
+//! Identifies the peer that opened a connection from the first bytes that it sends.
 //!
 //! Requests between metadata nodes contain the id of the sender (`"from":<id>`) at the start of the
-//! body. Brokers identify themselves with `user-agent` to nodes, and with their client id
-//! (`dmq-broker-<id>-...`) to other brokers. All requests of a connection come from the same peer.
+//! body. Brokers identify themselves to nodes with the `user-agent` header, and to other brokers
+//! with their client id (`dmq-broker-<id>-...`). All requests on a connection come from the same
+//! peer.
 
 use common::{BrokerId, NodeId};
 
-/// Number of bytes that contain the head and the start of the body of a request.
+/// Maximum number of bytes to inspect: enough for a request's head and the start of its body.
 pub(super) const PEER_BYTES_MAX: usize = 4 * 1024;
 
 /// The peer that opened a connection.
@@ -79,7 +80,7 @@ fn parse_kafka(bytes: &[u8]) -> Option<Peer> {
     let length = bytes.get(BEFORE_BYTES..BEFORE_BYTES + 2)?;
     let length = length.iter().fold(0, |length, byte| length << 8 | usize::from(*byte));
     if length > PEER_BYTES_MAX / 2 {
-        // The client id is missing (-1) or too long for a broker.
+        // The client id is missing (-1) or too long to be a broker's.
         return Some(Peer::Other);
     }
     let id = bytes.get(BEFORE_BYTES + 2..BEFORE_BYTES + 2 + length)?;
