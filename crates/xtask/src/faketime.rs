@@ -1,4 +1,4 @@
-//! Installs `libfaketime`, which gives tests a wrong clock.
+//! Installs `libfaketime`, which tests use to skew the clock.
 
 use crate::postgres::run_steps;
 

@@ -24,7 +24,8 @@ enum Command {
     BuildTests,
     /// Run all fuzz targets, or the given ones, on mutated inputs. `-- --help` shows the options.
     Fuzz {
-        /// Cargo's profile, before all other arguments. `dev` uses the build of `cargo xtask test`.
+        /// Cargo profile; must precede all other arguments. `dev` reuses the build from
+        /// `cargo xtask test`.
         #[arg(long, default_value = suite::RANDOM_TEST_PROFILE)]
         profile: String,
         /// Arguments for the runner: `--seconds 60`, names of targets.
@@ -33,7 +34,8 @@ enum Command {
     },
     /// Simulate clusters with random faults for 100 seconds. `-- --help` shows the options.
     Sim {
-        /// Cargo's profile, before all other arguments. `dev` uses the build of `cargo xtask test`.
+        /// Cargo profile; must precede all other arguments. `dev` reuses the build from
+        /// `cargo xtask test`.
         #[arg(long, default_value = suite::RANDOM_TEST_PROFILE)]
         profile: String,
         /// Arguments for the simulator: `--seconds N`, `--seed N`, `--shrink`, `--plan FILE`.
@@ -46,12 +48,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Cut the power of a real file system repeatedly while a log is written. Needs root.
+    /// Repeatedly simulate power loss on a real file system while a log is being written. Needs
+    /// root.
     PowerCut {
         /// Number of power cuts.
         #[arg(long, default_value_t = 200)]
         cycles: u32,
-        /// Seed of the random times.
+        /// Seed for the random timing of the cuts.
         #[arg(long, default_value_t = 1)]
         seed: u32,
     },

@@ -10,7 +10,7 @@ const DIRECTORY: &str = "target/minio";
 
 const PACKAGE: &str = "minio-server=2025.01.20.14.49.07";
 
-/// Programs that install packages from conda-forge. They have the same options.
+/// Programs that install packages from conda-forge. They all accept the same options.
 const INSTALLERS: [&str; 3] = ["micromamba", "mamba", "conda"];
 
 /// Installs the server in `target` if it is missing. If this is not possible, prints the reason:
@@ -28,7 +28,7 @@ pub fn install() {
         return;
     };
     eprintln!("xtask: installing {PACKAGE}, whose S3 server the tests start");
-    // An interrupted installation leaves files.
+    // Remove any files left by an interrupted installation.
     let _ = std::fs::remove_dir_all(DIRECTORY);
     let options =
         ["--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix", DIRECTORY];

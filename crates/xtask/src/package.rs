@@ -2,7 +2,7 @@
 
 use crate::{postgres::run_steps, programs, suite};
 
-/// The directory for the program of `cargo install`.
+/// The directory into which `cargo install` installs the binary.
 const INSTALLED: &str = "target/install";
 
 /// Installs `dmq` with cargo, builds all packages, and starts servers from the Debian package.

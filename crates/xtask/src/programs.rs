@@ -7,8 +7,8 @@ use crate::{
     postgres::{self, run_steps},
 };
 
-/// The programs in the commands of the README and the tour. Each is also the name of its Debian
-/// package.
+/// The programs used by the commands in the README and the tour. Each has a Debian package of the
+/// same name.
 const TYPED: &[&str] = &["curl", "kcat", "sqlite3"];
 
 /// Installs the programs that the tests of the workspace need.

@@ -1,4 +1,4 @@
-//! Runs cargo, and all tests with a single summary.
+//! Runs cargo commands, and runs the whole test suite with a single summary.
 
 use std::{
     env,
@@ -32,11 +32,11 @@ fn finish(command: &mut Command, args: &[&str]) -> Result<(), String> {
 /// The default profile of tests with random inputs: optimized, with debug assertions.
 pub const RANDOM_TEST_PROFILE: &str = "fuzzing";
 
-/// Cargo's profile of the workspace's tests.
+/// The Cargo profile for the workspace's tests.
 const TEST_PROFILE: &str = "dev";
 
-/// Brokers of tests report their disk as almost full only below this free space. Many tests expect
-/// a healthy cluster, and must not depend on how full the disk of the machine is.
+/// Test brokers report their disk as almost full only if the free space drops below this value.
+/// Many tests expect a healthy cluster, and must not depend on how full the disk of the machine is.
 const MIN_FREE_BYTES: &str = "100000000";
 
 /// Compiles all tests, and all programs that they start.
@@ -44,9 +44,9 @@ const BUILD_TESTS: [&str; 4] = ["test", "--workspace", "--no-run", "--quiet"];
 
 /// Builds and runs the program of the crate `fuzz` or `sim`.
 ///
-/// With the profile `dev`, it uses the build of the workspace's tests. Otherwise, both programs are
-/// built with the features that they need together, so that cargo compiles their common
-/// dependencies once.
+/// With the `dev` profile, reuses the workspace's test build. Otherwise, both programs are built
+/// together with the union of their features, so that cargo compiles their common dependencies
+/// once.
 pub fn run_random_test(name: &str, profile: &str, args: &[String]) -> Result<(), String> {
     if profile == TEST_PROFILE {
         cargo(&BUILD_TESTS)?;
@@ -54,7 +54,7 @@ pub fn run_random_test(name: &str, profile: &str, args: &[String]) -> Result<(),
         let packages = ["--package", "fuzz", "--package", "sim", "--bin", name];
         cargo(&[&["build", "--quiet", "--profile", profile][..], &packages].concat())?;
     }
-    // This program is in the directory of its own profile.
+    // This executable is in `target/<profile>`, so the target directory is two levels up.
     let own = env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
     let target = own.parent().and_then(Path::parent).unwrap_or_else(|| Path::new("target"));
     let directory = if profile == TEST_PROFILE { "debug" } else { profile };
@@ -93,13 +93,14 @@ pub fn test(extra: &[String]) -> Result<(), String> {
 }
 
 /// Compiles all tests, and meanwhile installs the programs that they need, a browser, and other
-/// Kafka clients with their tests. The compiler often uses a single core, and downloads use none.
+/// Kafka clients with their tests. The compiler often uses a single core, and downloads need almost
+/// no CPU.
 pub fn build_tests() -> Result<(), String> {
     let mut build = Command::new(cargo_path())
         .args(BUILD_TESTS)
         .spawn()
         .map_err(|error| format!("cannot start `cargo {}`: {error}", BUILD_TESTS.join(" ")))?;
-    // The build can take long, so the reason for a failure is also printed at once.
+    // The build can take a long time, so the reason for a failure is also printed at once.
     let programs = programs::install_all().inspect_err(|failure| eprintln!("xtask: {failure}"));
     // Errors are ignored here, because the scripts repeat each failed step before their tests.
     let install = "scripts/console/run.sh --install; scripts/clients/run.sh --install; \
@@ -113,7 +114,7 @@ pub fn build_tests() -> Result<(), String> {
 }
 
 /// A script that tests `dmq`. It uses the binary that the tests have built next to this program.
-/// Building only this binary would compile most crates again, because it needs fewer features.
+/// Building that binary on its own would recompile most crates, because it enables fewer features.
 fn script(path: &str) -> Command {
     let mut command = Command::new(path);
     let built = env::current_exe().map(|program| program.with_file_name("dmq"));

@@ -38,7 +38,7 @@ pub struct SourceFile {
 
 impl SourceFile {
     /// Parses the file. This takes much longer than reading it, so a rule first checks whether the
-    /// text can violate it.
+    /// text might violate the rule.
     pub fn syntax(&self) -> Result<syn::File, String> {
         syn::parse_file(&self.text).map_err(|error| format!("cannot be parsed: {error}"))
     }
@@ -153,7 +153,7 @@ impl Workspace {
 }
 
 impl NodeDependency {
-    /// Whether it is more than a development dependency.
+    /// Whether this is a normal or build dependency, rather than only a development dependency.
     fn is_shipped(&self) -> bool {
         self.dep_kinds.iter().any(|kind| kind.kind.as_deref() != Some("dev"))
     }

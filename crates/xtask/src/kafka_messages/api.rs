@@ -1,4 +1,4 @@
-//! Generates the file of an API with its request and response.
+//! Generates the source file for an API, containing its request and response.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ impl Api {
             notice(kafka_version),
         );
         let (request, response) = (self.names(&self.request), self.names(&self.response));
-        // If both messages declare a structure with the same name, it gets a prefix.
+        // If both messages declare a structure with the same name, each gets a prefix.
         let shared: BTreeSet<&str> = request.intersection(&response).copied().collect();
         for (schema, side) in [(&self.request, "Request"), (&self.response, "Response")] {
             let rename =

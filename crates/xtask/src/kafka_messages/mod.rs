@@ -31,7 +31,8 @@ use lists::{APIS, INTERNAL_TOPICS, InternalTopic, KAFKA_VERSION};
 use record::CoordinatorRecord;
 use schema::Schema;
 
-/// Writes the messages to the source tree. With `check`, only compares them.
+/// Writes the messages to the source tree. With `check`, only compares them with the existing
+/// files.
 ///
 /// # Errors
 /// Returns an error if a jar cannot be fetched, the generator does not support a schema, or (with

@@ -3,8 +3,9 @@
 
 use super::schema::{Field, Schema};
 
-/// The message, the structure with the field (for top-level fields, the message again), and the
-/// field as in a schema file. Kafka's tags start at 0, those of this project at 1000.
+/// Each entry holds the message name, the structure that contains the field (the message itself for
+/// top-level fields), and the field in schema file syntax. Kafka's tags start at 0; this project's
+/// start at 1000.
 const OWN_FIELDS: &[(&str, &str, &str)] = &[
     (
         "ProduceResponse",
@@ -28,7 +29,7 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Adds the fields of a message.
+/// Adds this project's own fields to a message schema.
 pub(super) fn add(schema: &mut Schema) -> Result<(), String> {
     for (_, structure, field) in OWN_FIELDS.iter().filter(|(message, ..)| *message == schema.name) {
         let field: Field = serde_json::from_str(field).map_err(|error| format!("{structure}: {error}"))?;

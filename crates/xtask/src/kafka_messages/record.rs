@@ -1,4 +1,4 @@
-//! Generates the file of a record of an internal topic with its key and value.
+//! Generates the source file for an internal topic's record type, containing its key and value.
 
 use super::{
     api::{notice, structures},
@@ -6,8 +6,8 @@ use super::{
     structs::snake_case,
 };
 
-/// A kind of record. Each key starts with its number, where older Kafka versions had the version of
-/// the key.
+/// A record type. Each key starts with the type number, in the position where older Kafka versions
+/// stored the key version.
 pub(super) struct CoordinatorRecord {
     pub(super) number: i16,
     pub(super) name: String,

@@ -162,7 +162,8 @@ fn version_line(body: &str, codec: &str) -> String {
     if used { format!("let version = {codec}.version();\n") } else { String::new() }
 }
 
-/// Statements for certain versions. Adjacent statements for the same versions share one `if`.
+/// Statements that apply only to certain versions. Adjacent statements for the same versions share
+/// one `if`.
 #[derive(Default)]
 struct Branches {
     text: String,
@@ -257,7 +258,8 @@ fn simple_type(kind: &str, rename: &dyn Fn(&str) -> String) -> Result<(TypeKind,
 }
 
 impl Member<'_> {
-    /// The versions in which the field can be null; `None` if it can be null in all of them.
+    /// The versions in which the field can be null; `None` if it is nullable in all of its versions
+    /// or in none.
     fn nulls_differ(&self) -> Option<Versions> {
         let nulls = self.field.nullable_versions.and(self.versions);
         (self.nullable && nulls != self.versions).then_some(nulls)
@@ -268,7 +270,8 @@ impl Member<'_> {
         self.field.tag.is_some() && self.nullable && self.kind == TypeKind::Struct
     }
 
-    /// The default value in the schema. Without one, it is the empty value, not null.
+    /// The default value from the schema. If the schema has none, the default is the empty value,
+    /// not null.
     fn default_text(&self) -> String {
         match &self.field.default {
             None => String::new(),
@@ -362,7 +365,7 @@ fn doc(about: &str, remarks: &str, indent: usize) -> String {
     lines.iter().map(|line| format!("/// {line}\n")).collect()
 }
 
-/// Converts `FetchOffset` to `fetch_offset`. Several capitals in a row are one word.
+/// Converts `FetchOffset` to `fetch_offset`. A run of capitals counts as one word.
 pub(super) fn snake_case(name: &str) -> String {
     let letters: Vec<char> = name.chars().collect();
     let mut out = String::new();

@@ -10,7 +10,7 @@ use syn::{
 use super::Finding;
 use crate::workspace::SourceFile;
 
-/// The last segments of a path, and the alternative.
+/// The trailing segments of a banned path, and the suggested alternative.
 pub(super) type BannedPath = (&'static [&'static str], &'static str);
 
 /// Returns all uses of `banned` paths. `place` is where they are forbidden.
@@ -25,8 +25,8 @@ pub(super) fn find(file: &SourceFile, banned: &'static [BannedPath], place: &'st
     })
 }
 
-/// Whether a line of code contains the last name of a banned path. Parsing a file takes much
-/// longer.
+/// Whether a line of code contains the last segment of a banned path. This is a cheap check that
+/// avoids parsing most files.
 fn may_use(text: &str, banned: &[BannedPath]) -> bool {
     let mut code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
     code.any(|line| {

@@ -44,13 +44,13 @@ pub(super) fn check(file: &SourceFile) -> Vec<Finding> {
     })
 }
 
-/// Whether the text can exceed a limit. Relies on the format of `cargo fmt`: a function or module
+/// Whether the text might exceed a limit. Relies on `cargo fmt` formatting: a function or module
 /// ends at the next `}` with the same indentation.
 fn may_violate(text: &str, lines_max: usize) -> bool {
     if !text.starts_with("//!") || text.lines().count() > lines_max {
         return true;
     }
-    // The last allowed line of the open block with each indentation.
+    // Maps each indentation level to the last line on which its open block may end.
     let mut ends: BTreeMap<usize, usize> = BTreeMap::new();
     text.lines().enumerate().any(|(number, line)| {
         let code = line.trim_start();
@@ -61,7 +61,7 @@ fn may_violate(text: &str, lines_max: usize) -> bool {
         let lines_max = match code {
             _ if code.starts_with("//") => return false,
             _ if code.contains("fn ") => FUNCTION_LINES_MAX,
-            // The attributes above it count, too.
+            // Leave room for the attributes above the module, which also count.
             _ if code.contains("mod ") && code.ends_with('{') => INLINE_TESTS_LINES_MAX - 10,
             _ => return false,
         };

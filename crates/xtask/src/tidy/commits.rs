@@ -1,5 +1,5 @@
-//! Commit subjects have the form `area: summary` and at most 72 characters. A change of several
-//! areas lists them: `backup, mirror: summary`.
+//! Commit subjects have the form `area: summary` and at most 72 characters. A change that affects
+//! several areas lists them: `backup, mirror: summary`.
 
 use std::{path::Path, process::Command};
 

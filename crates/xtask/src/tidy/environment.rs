@@ -10,7 +10,7 @@ use crate::workspace::SourceFile;
 /// The crates that run outside of servers: they start real processes and measure real time.
 const TOOLS: &[&str] = &["certificates", "cli", "drill", "fuzz", "local-cluster", "sim", "testkit", "xtask"];
 
-/// The files that access the operating system for all others.
+/// The only files that may access the operating system directly; all other code goes through them.
 const ALLOWED: &[&str] =
     &["crates/runtime/src/blocking.rs", "crates/runtime/src/clock.rs", "crates/runtime/src/parent.rs"];
 

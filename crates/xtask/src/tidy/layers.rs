@@ -34,13 +34,13 @@ const LAYERS: &[&[&str]] = &[
 /// Only tests may depend on these crates, which may depend on any crate.
 const DEVELOPMENT_ONLY: &[&str] = &["testkit", "xtask", "fuzz", "sim"];
 
-/// A pure crate must not reach these crates, directly or indirectly: runtimes, sockets, databases,
-/// randomness.
+/// A pure crate must not depend on these crates, directly or indirectly: runtimes, sockets,
+/// databases, randomness.
 const IMPURE: &[&str] =
     &["tokio", "axum", "sqlx", "reqwest", "hyper", "mio", "rand", "chrono", "time", "openraft"];
 
 /// TLS libraries other than rustls with aws-lc-rs. With two providers, rustls panics at the first
-/// connection that does not name one.
+/// connection that does not select one explicitly.
 const OTHER_TLS_LIBRARIES: &[&str] = &["ring", "openssl", "native-tls"];
 
 pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {

@@ -8,10 +8,10 @@ use std::{
 
 use super::Finding;
 
-/// Directories with build results and data of clusters.
+/// Directories that contain build output or cluster data.
 const IGNORED: &[&str] = &[".git", "target", "data", "logs", "node_modules"];
 
-/// The first directories of paths that start at the root.
+/// The top-level directories with which a root-relative path can start.
 const ROOTS: &[&str] = &["crates", "docs", "migrations", "scripts"];
 
 /// File extensions that distinguish a partial path from other text with a slash.
@@ -94,8 +94,8 @@ impl Tree {
         self.paths.contains(&path) && (heading.is_empty() || self.pages.get(&path).is_some_and(in_page))
     }
 
-    /// Whether a word is an existing path, or not a path at all. A path may start at the root, or
-    /// anywhere if it has the extension of a source file.
+    /// Whether a word is an existing path, or not a path at all. A path is relative to the root, or
+    /// may be partial if it has a source file extension.
     fn is_valid_path(&self, word: &str) -> bool {
         let word = word.trim_matches(|c: char| "\"'(),;:".contains(c)).trim_end_matches('/');
         let path = Path::new(word);

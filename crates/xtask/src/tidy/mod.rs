@@ -24,7 +24,7 @@ pub struct Finding {
     pub path: PathBuf,
     /// Line number, starting at 1; 0 for the whole file.
     pub line: usize,
-    /// The problem and its solution.
+    /// The problem and how to fix it.
     pub message: String,
 }
 

@@ -1,5 +1,5 @@
-//! A pure crate reads neither the time, nor random numbers, files or the environment. They are
-//! arguments.
+//! A pure crate must not read the clock, random numbers, files or the environment. It receives such
+//! inputs as arguments.
 
 use super::{
     Finding,
