@@ -64,7 +64,7 @@ pub struct Cluster {
     local: LocalCluster,
     observer: Observer,
     client: MetadataClient,
-    /// `None` after a failed test has kept the files.
+    /// `None` if the test failed and the files are being kept.
     directory: Option<TempDir>,
 }
 
@@ -116,7 +116,7 @@ impl Cluster {
         &mut self.local
     }
 
-    /// An outside view of the metadata nodes.
+    /// An external observer of the metadata nodes.
     pub fn observer(&self) -> &Observer {
         &self.observer
     }

@@ -1,5 +1,5 @@
-//! An identity provider with OpenID Connect on this machine. It serves its keys over HTTPS and
-//! signs any token. It stops with the test process.
+//! A local OpenID Connect identity provider. It serves its keys over HTTPS and signs any token. It
+//! stops with the test process.
 
 #![expect(clippy::unwrap_used, reason = "an error in a test helper fails the test")]
 
@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 /// The audience of all tokens.
 pub const AUDIENCE: &str = "dmq";
 
-/// The validity of a token.
+/// The validity period of a token.
 const TOKEN_SECONDS: u64 = 300;
 
 /// The time limit for a request.
@@ -47,7 +47,7 @@ impl IdentityProvider {
         let (issuer, published) = (url.clone(), Arc::clone(&key));
         let serve = move || {
             for socket in listener.incoming() {
-                // Clients without the certificate of the CA disconnect.
+                // Ignore errors: clients that do not trust the CA disconnect.
                 let _ = socket.and_then(|socket| respond(socket, &config, &issuer, &published));
             }
         };
@@ -60,7 +60,7 @@ impl IdentityProvider {
         &self.url
     }
 
-    /// The certificate of the CA that has signed the certificate of the provider, in PEM format.
+    /// The certificate of the CA that signed the provider's certificate, in PEM format.
     pub fn ca_certificate(&self) -> &str {
         &self.ca
     }
@@ -74,8 +74,8 @@ impl IdentityProvider {
         self.key.lock().unwrap_or_else(PoisonError::into_inner).sign(&claims)
     }
 
-    /// Replaces the key. Servers refuse tokens with the previous key after they have fetched the
-    /// keys again.
+    /// Replaces the key. Servers refuse tokens signed with the previous key once they have
+    /// refreshed their keys.
     pub fn replace_key(&self, id: &str) {
         *self.key.lock().unwrap_or_else(PoisonError::into_inner) = SigningKey::rsa(id);
     }

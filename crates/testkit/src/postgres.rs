@@ -36,7 +36,7 @@ rm -rf "$2"
 /// How long a server may take to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The error of starting or using the server.
+/// An error that occurred while starting or using the server.
 #[derive(Debug, thiserror::Error)]
 pub enum PostgresError {
     /// The package is not installed.
@@ -144,7 +144,7 @@ impl PostgresServer {
 
     /// Ends the supervisor but keeps the directory for the next attempt.
     fn abandon(mut self) {
-        // The supervisor would remove the directory, so it is killed before its input is closed.
+        // Kill the supervisor before closing its input; otherwise, it would remove the directory.
         self.supervisor.kill().ok();
         self.supervisor.wait().ok();
         fs::remove_file(self.dir.join("postgres.log")).ok();
@@ -212,7 +212,7 @@ impl PostgresServer {
         run(&mut psql)
     }
 
-    /// Restarts the server like after a crash: SIGQUIT, then recovery from the WAL.
+    /// Restarts the server as if it had crashed: SIGQUIT, then recovery from the WAL.
     pub fn crash_and_restart(&mut self) -> Result<(), PostgresError> {
         let user = server_user()?;
         let pid =

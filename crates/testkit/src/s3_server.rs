@@ -48,7 +48,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for a request that checks whether the server is ready.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The error of starting the server.
+/// An error that occurred while starting the server.
 #[derive(Debug, thiserror::Error)]
 pub enum S3ServerError {
     /// The program is not installed.
@@ -137,7 +137,7 @@ impl S3Server {
         format!("s3://{BUCKET}/{directory}")
     }
 
-    /// Returns the environment variables with which programs use the server.
+    /// Returns the environment variables that programs need to connect to the server.
     pub fn variables(&self) -> Vec<(String, String)> {
         let endpoint = format!("http://127.0.0.1:{}", self.port);
         let variables = [
@@ -153,30 +153,30 @@ impl S3Server {
     /// Stops the server with SIGSTOP. Its port still accepts connections and data.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Returns an error if the signal cannot be sent.
     pub fn pause(&self) -> io::Result<()> {
         self.signal(Signal::SIGSTOP)
     }
 
-    /// Continues after [`Self::pause`].
+    /// Resumes the server after [`Self::pause`].
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Returns an error if the signal cannot be sent.
     pub fn resume(&self) -> io::Result<()> {
         self.signal(Signal::SIGCONT)
     }
 
-    /// Sends a signal to the supervisor and the server, which are a process group.
+    /// Sends a signal to the supervisor and the server, which share a process group.
     fn signal(&self, signal: Signal) -> io::Result<()> {
         let group = i32::try_from(self.supervisor.id()).map_err(io::Error::other)?;
         killpg(Pid::from_raw(group), signal).map_err(io::Error::from)
     }
 
-    /// Returns the largest number of bytes that a connection has received and the server has not
-    /// read. While the server is paused, this shows which requests have been sent.
+    /// Returns the largest number of unread bytes on any of the server's connections. While the
+    /// server is paused, this shows which requests have been sent.
     ///
     /// # Errors
-    /// The error of reading `/proc/net/tcp`.
+    /// Returns an error if `/proc/net/tcp` cannot be read.
     pub fn unread_bytes(&self) -> io::Result<u64> {
         let connections = fs::read_to_string("/proc/net/tcp")?;
         Ok(connections.lines().filter_map(|line| unread_bytes(line, self.port)).max().unwrap_or(0))

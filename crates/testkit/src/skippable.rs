@@ -1,5 +1,5 @@
-//! Runs a test that needs more than this machine may have. If it cannot run, it is reported as
-//! skipped, never as passed. With `--required`, it then fails.
+//! Runs a test whose requirements this machine may not meet. If the test cannot run, it is reported
+//! as skipped, never as passed. With `--required`, it fails instead.
 
 #![expect(clippy::print_stdout, reason = "this replaces the output of the test harness")]
 

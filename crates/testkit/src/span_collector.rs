@@ -29,7 +29,7 @@ pub struct SpanCollector {
 pub struct ReceivedSpan {
     /// The process, for example `broker-101`.
     pub process: String,
-    /// The JSON of OTLP.
+    /// The span in OTLP's JSON encoding.
     pub json: Value,
 }
 
@@ -42,7 +42,7 @@ impl SpanCollector {
         let received = Arc::clone(&requests);
         let serve = move || {
             for socket in listener.incoming() {
-                // A process can end during a request.
+                // Ignore errors: a process can exit in the middle of a request.
                 if let Ok(request) = socket.and_then(receive) {
                     received.lock().unwrap_or_else(PoisonError::into_inner).push(request);
                 }
@@ -65,12 +65,12 @@ impl SpanCollector {
 }
 
 impl ReceivedSpan {
-    /// Returns a field that is a text.
+    /// Returns a string field.
     pub fn field(&self, name: &str) -> &str {
         self.json.get(name).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// Returns an attribute. Numbers are text.
+    /// Returns an attribute. Numbers are returned as strings.
     pub fn attribute(&self, key: &str) -> &str {
         attribute(&self.json, key)
     }

@@ -1,10 +1,11 @@
-//! Queries the database of a metadata node, like an operator.
+//! Queries the database of a metadata node, directly, as an operator would.
 
 use sqlx::{
     ConnectOptions as _, Connection as _, Row as _, postgres::PgConnectOptions, sqlite::SqliteConnectOptions,
 };
 
-/// Returns the first column of the first row as a number. `url` is a `database` of `services.json`.
+/// Returns the first column of the first row as a number. `url` is a `database` value from
+/// `services.json`.
 ///
 /// # Errors
 /// Returns an error if the query fails or does not return a number.
