@@ -1,4 +1,4 @@
-//! Measures the cost of a rebalance in the coordinator itself, without log and network: members
+//! Measures the cost of a rebalance in the coordinator itself, without a log or a network: members
 //! join a consumer group one after the other and send heartbeats until the group is stable.
 //!
 //! `cargo run --release -p coordinator --example rebalance_cost`

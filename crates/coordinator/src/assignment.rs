@@ -1,5 +1,5 @@
-//! A set of partitions that is assigned to a member. The assignors in `group::consumer::assignor`
-//! compute it.
+//! A set of partitions assigned to a member. The assignors in `group::consumer::assignor` compute
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ impl Assignment {
             .all(|(topic_id, partitions)| other.0.get(topic_id).is_some_and(|all| partitions.is_subset(all)))
     }
 
-    /// Whether both sets have a partition in common.
+    /// Whether the two sets have a partition in common.
     pub(crate) fn intersects(&self, other: &Self) -> bool {
         self.0.iter().any(|(topic_id, partitions)| {
             other.0.get(topic_id).is_some_and(|all| !partitions.is_disjoint(all))

@@ -1,4 +1,4 @@
-//! The macro `calls`: declares the requests of a coordinator, with the reply to each.
+//! The `calls` macro, which declares a coordinator's request types and their reply types.
 
 /// Declares the enums `Request` and `Reply`, and the trait `Call`.
 macro_rules! calls {

@@ -1,4 +1,4 @@
-//! The configuration of a coordinator, with the names and defaults of Kafka.
+//! The configuration of a coordinator, with Kafka's setting names and defaults.
 
 use std::{collections::BTreeMap, str::FromStr, sync::Arc};
 
@@ -16,11 +16,11 @@ pub enum MigrationPolicy {
     Upgrade,
     /// From consumer to classic only.
     Downgrade,
-    /// In no direction.
+    /// In neither direction.
     Disabled,
 }
 
-/// Parses a Kafka name.
+/// Parses a policy name as Kafka spells it.
 impl FromStr for MigrationPolicy {
     type Err = UnknownMigrationPolicy;
 
@@ -47,8 +47,8 @@ pub struct CoordinatorConfig {
     pub group_min_session_timeout_ms: i32,
     /// `group.max.session.timeout.ms`: the maximum session timeout of a classic member.
     pub group_max_session_timeout_ms: i32,
-    /// `group.initial.rebalance.delay.ms`: the time that an empty group waits for more members
-    /// before it rebalances.
+    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members before it
+    /// rebalances.
     pub group_initial_rebalance_delay_ms: i32,
     /// `group.max.size`: the maximum number of members of a classic group.
     pub group_max_size: usize,
@@ -57,7 +57,7 @@ pub struct CoordinatorConfig {
     pub offset_metadata_max_bytes: usize,
     /// `max.message.bytes` of `__consumer_offsets`: the maximum size of a record.
     pub record_bytes_max: usize,
-    /// `group.coordinator.memory.max.bytes`: the maximum memory of the groups and offsets of all
+    /// `group.coordinator.memory.max.bytes`: the memory limit for groups and offsets, across all
     /// coordinators that share a [`MemoryBudget`](crate::MemoryBudget).
     pub memory_bytes_max: usize,
     /// `offsets.retention.minutes`, in ms.
@@ -87,22 +87,22 @@ pub struct CoordinatorConfig {
     pub group_configs: Arc<BTreeMap<GroupId, GroupConfig>>,
 }
 
-/// The configuration of one group. Times are in ms. The [configuration](CoordinatorConfig) of the
-/// coordinator applies to fields that are `None`.
+/// The configuration of one group. Times are in ms. Fields that are `None` fall back to the
+/// coordinator's [configuration](CoordinatorConfig).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct GroupConfig {
     /// `consumer.session.timeout.ms`: the session timeout of its members.
     pub consumer_session_timeout_ms: Option<i32>,
     /// `consumer.heartbeat.interval.ms`: the heartbeat interval of its members.
     pub consumer_heartbeat_interval_ms: Option<i32>,
-    /// `share.session.timeout.ms`: the session timeout of the members of a share group.
+    /// `share.session.timeout.ms`: the session timeout for share group members.
     pub share_session_timeout_ms: Option<i32>,
-    /// `share.heartbeat.interval.ms`: the heartbeat interval of the members of a share group.
+    /// `share.heartbeat.interval.ms`: the heartbeat interval for share group members.
     pub share_heartbeat_interval_ms: Option<i32>,
 }
 
 impl CoordinatorConfig {
-    /// The session timeout of members of this consumer group, in ms.
+    /// The session timeout for this consumer group, in ms.
     pub(crate) fn consumer_session_timeout_ms(&self, group_id: &GroupId) -> i32 {
         let own = self.group_configs.get(group_id).and_then(|own| own.consumer_session_timeout_ms);
         own.unwrap_or(self.group_consumer_session_timeout_ms)

@@ -21,8 +21,8 @@ impl Context<'_> {
         self.decision.replies.push((token, reply));
     }
 
-    /// Checks that the members of groups may use `more` bytes of memory. Do not call this for
-    /// requests that need no more memory.
+    /// Checks that the budget has room for `more` bytes of member data. Do not call this for
+    /// requests that need no additional memory.
     pub(crate) fn check_memory(&self, more: usize) -> Result<(), GroupError> {
         let max = self.config.memory_bytes_max;
         if self.memory.has_room(more, max) { Ok(()) } else { Err(GroupError::GroupMemoryExhausted { max }) }

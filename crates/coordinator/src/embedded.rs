@@ -1,5 +1,5 @@
-//! Converts the assignments that members of classic consumer groups receive. Data of other protocol
-//! types is opaque.
+//! Encodes and decodes the assignments sent to members of classic consumer groups. Data of other
+//! protocol types is opaque.
 
 use bytes::Bytes;
 use kafka_wire::consumer_protocol::{self, NamedPartitions};
@@ -12,7 +12,7 @@ pub(crate) fn assigned_partitions(data: &[u8], topics: &Topics) -> Assignment {
     known_partitions(&consumer_protocol::parse_assignment(data).unwrap_or_default(), topics)
 }
 
-/// Returns the partitions of the topics that exist.
+/// Returns the partitions whose topics exist.
 pub(crate) fn known_partitions(named: &[NamedPartitions<'_>], topics: &Topics) -> Assignment {
     let known = named.iter().filter_map(|(name, partitions)| Some((topics.get(name)?.id, partitions)));
     known.flat_map(|(id, partitions)| partitions.iter().map(move |partition| (id, *partition))).collect()

@@ -53,7 +53,7 @@ pub enum GroupError {
         /// The maximum.
         max: usize,
     },
-    /// GROUP_MAX_SIZE_REACHED (81): the closest error that no client retries at once.
+    /// GROUP_MAX_SIZE_REACHED (81): the closest error that no client retries immediately.
     #[error(
         "the memory for consumer groups is exhausted; delete unused groups, or raise \
          `group.coordinator.memory.max.bytes` above {max}"
@@ -62,7 +62,7 @@ pub enum GroupError {
         /// `group.coordinator.memory.max.bytes`.
         max: usize,
     },
-    /// INVALID_COMMIT_OFFSET_SIZE (28): the closest error that no client retries at once.
+    /// INVALID_COMMIT_OFFSET_SIZE (28): the closest error that no client retries immediately.
     #[error(
         "the memory for consumer groups is exhausted, so no new offsets are stored; delete unused groups, \
          or raise `group.coordinator.memory.max.bytes` above {max}"
@@ -136,8 +136,8 @@ pub enum GroupError {
         /// The reason.
         reason: &'static str,
     },
-    /// UNSUPPORTED_VERSION (35): a member of a consumer group commits with a version that has no
-    /// member epoch.
+    /// UNSUPPORTED_VERSION (35): a consumer group member committed with a request version that has
+    /// no member epoch.
     #[error("this request version does not support member epochs; use OffsetCommit v9 or later")]
     UnsupportedVersion,
 }

@@ -47,7 +47,7 @@ impl GroupState {
         }
     }
 
-    /// Parses a Kafka name, ignoring case.
+    /// Parses a state name as Kafka spells it, ignoring case.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|state| state.as_str().eq_ignore_ascii_case(name))
     }
@@ -84,7 +84,7 @@ impl GroupType {
         }
     }
 
-    /// Parses a Kafka name, ignoring case.
+    /// Parses a group type as Kafka spells it, ignoring case.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|group_type| group_type.as_str().eq_ignore_ascii_case(name))
     }

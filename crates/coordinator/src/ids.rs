@@ -88,16 +88,16 @@ string_id!(
 );
 
 impl GroupId {
-    /// Checks the id of a group with members. Consumers without a `group.id` use the empty id. They
-    /// can store offsets under it, as in Kafka, but cannot form a group.
+    /// Checks that the id is valid for a group with members. Consumers without a `group.id` use the
+    /// empty id. They can store offsets under it, as in Kafka, but cannot form a group.
     pub(crate) fn check(&self) -> Result<(), GroupError> {
         let is_valid = (1..=GROUP_ID_BYTES_MAX).contains(&self.0.len());
         if is_valid { Ok(()) } else { Err(GroupError::InvalidGroupId) }
     }
 }
 
-/// Identifies a request, so that its reply can be sent. The caller never uses the same token twice
-/// for one coordinator.
+/// Identifies a request, so that its reply can be routed to the requester. The caller never uses
+/// the same token twice for one coordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 

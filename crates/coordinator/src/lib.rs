@@ -1,4 +1,4 @@
-//! The coordinators of consumer groups, of transactions and of jobs.
+//! The group, transaction and job coordinators.
 //!
 //! This crate is pure: it uses no log, network, clock or randomness. A [`Coordinator`] manages the
 //! groups of one partition of `__consumer_offsets`. [`Transactions`](transactions::Transactions)

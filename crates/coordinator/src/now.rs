@@ -3,14 +3,14 @@
 /// The current time, on two clocks.
 ///
 /// Timeouts use the monotonic clock, so that setting the wall clock forward does not end a session.
-/// The caller stops it while the process is paused, because no heartbeats can be received during a
-/// pause. Timestamps that are stored use the wall clock.
+/// The caller stops the monotonic clock while the process is paused, because no heartbeats can be
+/// received during a pause. Timestamps that are stored use the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// The monotonic clock, in ms since any fixed point in time of this process.
+    /// The monotonic clock, in ms since an arbitrary origin that is fixed for this process.
     pub monotonic_ms: i64,
     /// The wall clock, in ms since 1970.
     pub unix_ms: i64,
-    /// Whether the wall clock is known to be correct. Offsets expire only while it is.
+    /// Whether the wall clock is known to be correct. Offsets expire only while this is true.
     pub is_confirmed: bool,
 }

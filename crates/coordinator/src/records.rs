@@ -1,6 +1,6 @@
 //! The records of `__consumer_offsets`.
 //!
-//! They are Kafka's own records, so that tools that read the topic work. Names and fields follow
+//! They use Kafka's format, so that existing tools can read the topic. Names and fields follow
 //! Kafka's schemas (`group-coordinator/src/main/resources/common/message`). The number in each
 //! description is the key version, which identifies the kind of record. A value of `None` is a
 //! tombstone.
@@ -17,7 +17,7 @@ use crate::{
 /// A record with its key and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    /// OffsetCommit (0 and 1): the committed offset of a group in a partition.
+    /// OffsetCommit (0 and 1): the committed offset of a group for a partition.
     OffsetCommit {
         /// The group id.
         group_id: GroupId,
@@ -77,8 +77,7 @@ pub enum Record {
         /// The assignment. `None`: the member has left.
         value: Option<CurrentMemberAssignmentValue>,
     },
-    /// ConsumerGroupRegularExpression (16): the topics that match a regular expression of a
-    /// subscription.
+    /// ConsumerGroupRegularExpression (16): the topics that match a subscribed regular expression.
     ConsumerGroupRegularExpression {
         /// The group id.
         group_id: GroupId,
@@ -108,8 +107,8 @@ impl Record {
     }
 }
 
-/// The value of an OffsetCommit record: version 1 with an expire timestamp, 4 with a topic id, else
-/// 3.
+/// The value of an OffsetCommit record: version 1 if it has an expiry timestamp, 4 if it has a
+/// topic id, and 3 otherwise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommitValue {
     /// The next offset to read.
@@ -134,7 +133,7 @@ pub struct GroupMetadataValue {
     pub protocol_type: String,
     /// The generation number.
     pub generation: i32,
-    /// The protocol of the generation. `None` while the group has no members.
+    /// The protocol selected for the generation. `None` while the group has no members.
     pub protocol: Option<String>,
     /// The member that computes the assignment. `None` while the group has no members.
     pub leader: Option<MemberId>,
@@ -159,7 +158,7 @@ pub struct GroupMetadataMember {
     pub rebalance_timeout_ms: i32,
     /// The session timeout, in ms.
     pub session_timeout_ms: i32,
-    /// The member's metadata for the protocol of the generation.
+    /// The member's metadata for the generation's protocol.
     pub subscription: Bytes,
     /// The member's assignment.
     pub assignment: Bytes,
@@ -179,7 +178,7 @@ pub struct ConsumerGroupMetadataValue {
 pub struct ConsumerGroupMemberMetadataValue {
     /// The instance id, if the member is static.
     pub instance_id: Option<InstanceId>,
-    /// The rack of the client.
+    /// The client's rack.
     pub rack_id: Option<String>,
     /// The client id.
     pub client_id: String,
@@ -193,11 +192,11 @@ pub struct ConsumerGroupMemberMetadataValue {
     pub rebalance_timeout_ms: i32,
     /// The preferred assignor: `uniform` or `range`. `None`: no preference.
     pub server_assignor: Option<String>,
-    /// Data of a member that uses the classic protocol (tag 0).
+    /// Additional metadata if the member uses the classic protocol (tag 0).
     pub classic_member_metadata: Option<ClassicMemberMetadata>,
 }
 
-/// Data of a consumer group member that uses the classic protocol.
+/// Additional metadata for a consumer group member that uses the classic protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicMemberMetadata {
     /// The session timeout, in ms.

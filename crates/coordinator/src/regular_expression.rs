@@ -7,7 +7,7 @@ use thiserror::Error;
 const EXPRESSION_BYTES_MAX: usize = 2_048;
 /// The maximum size of a compiled regular expression, in bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
-/// The maximum nesting of groups in a regular expression.
+/// The maximum nesting depth of a regular expression.
 const NESTING_MAX: u32 = 50;
 
 /// The regular expression is invalid or too large (INVALID_REGULAR_EXPRESSION, 128).

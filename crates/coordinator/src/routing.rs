@@ -1,5 +1,5 @@
-//! The partition of `__consumer_offsets` for a group, or of `__transaction_state` for a
-//! transactional id.
+//! Maps a group to its partition of `__consumer_offsets`, or a transactional id to its partition of
+//! `__transaction_state`.
 
 /// Returns the partition for an id as Kafka does: the hash of the Java string without its sign bit,
 /// modulo the number of partitions. `partitions` below 1 counts as 1.

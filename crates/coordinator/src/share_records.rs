@@ -1,4 +1,4 @@
-//! The records of share groups in `__consumer_offsets`. Their keys have the same numbers as in
+//! The records of share groups in `__consumer_offsets`. Their keys have the same type numbers as in
 //! Kafka.
 
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ pub struct ShareRecord {
     pub change: ShareGroupChange,
 }
 
-/// The kinds of records of a share group.
+/// The kinds of share group records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShareGroupChange {
     /// ShareGroupMemberMetadata (10): the metadata that a member has sent.
@@ -29,7 +29,7 @@ pub enum ShareGroupChange {
     Target(MemberId, Option<Vec<TopicPartitions>>),
     /// ShareGroupCurrentMemberAssignment (14): the current assignment of a member.
     Current(MemberId, Option<ShareCurrentAssignment>),
-    /// ShareGroupStatePartitionMetadata (15): the partitions that can have a state in
+    /// ShareGroupStatePartitionMetadata (15): the partitions that may have state in
     /// `__share_group_state`.
     States(Option<Vec<SharedTopic>>),
 }
@@ -44,7 +44,7 @@ pub struct ShareGroupEpoch {
 /// The metadata of a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareMemberMetadata {
-    /// The rack of the client.
+    /// The client's rack.
     pub rack_id: Option<String>,
     /// The client id.
     pub client_id: String,

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-/// The sum of all [`Share`]s. Clones share it.
+/// The sum of all [`Share`]s. Clones refer to the same total.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SharedTotal(Arc<AtomicUsize>);
 

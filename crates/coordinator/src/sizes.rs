@@ -1,8 +1,7 @@
 //! Estimates of record sizes.
 //!
 //! A request is rejected before it changes anything if its record would be too large for the log. A
-//! decision that cannot be appended would make the coordinator lose all of its uncommitted
-//! decisions.
+//! decision that cannot be appended would make the coordinator lose all its uncommitted decisions.
 //!
 //! The estimates cover only records whose size depends on clients. They are upper bounds, because
 //! this crate does not know how records are encoded.
@@ -16,7 +15,7 @@ use crate::{
     records::GroupMetadataValue,
 };
 
-/// The size of a record and its batch without variable-length fields, in bytes.
+/// The size of a record and its batch excluding variable-length fields, in bytes.
 const RECORD_BYTES: usize = 512 + GROUP_ID_BYTES_MAX;
 
 /// The overhead of a string or list, in bytes.
@@ -33,7 +32,7 @@ impl CoordinatorConfig {
     }
 }
 
-/// The size of the record of a classic group.
+/// The size of a classic group's record.
 pub(crate) fn of_group(value: &GroupMetadataValue) -> usize {
     let members = value.members.iter().map(|member| {
         let instance = member.group_instance_id.as_ref().map_or(0, |id| id.as_str().len());
@@ -43,26 +42,26 @@ pub(crate) fn of_group(value: &GroupMetadataValue) -> usize {
     RECORD_BYTES + value.protocol_type.len() + members.sum::<usize>()
 }
 
-/// The size of the record of a consumer group member that sends this heartbeat.
+/// The record size for the consumer group member that sends this heartbeat.
 pub(crate) fn of_consumer(request: &ConsumerGroupHeartbeat) -> usize {
     let names = request.subscribed_topic_names.iter().flatten().map(|name| name.len() + FIELD_BYTES);
     let expression = request.subscribed_topic_regex.as_ref().map_or(0, String::len);
     of_names([&request.client_id, &request.client_host]) + names.sum::<usize>() + expression
 }
 
-/// The size of the record of a share group member that sends this heartbeat.
+/// The record size for the share group member that sends this heartbeat.
 pub(crate) fn of_share_member(request: &ShareGroupHeartbeat) -> usize {
     let names = request.subscribed_topic_names.iter().flatten().map(|name| name.len() + FIELD_BYTES);
     of_names([&request.client_id, &request.client_host]) + names.sum::<usize>()
 }
 
-/// The size of the record of a consumer group member that joins by the classic protocol. It
+/// The record size for a consumer group member that joins with the classic protocol. The record
 /// contains the subscribed topics twice.
 pub(crate) fn of_classic_consumer(request: &JoinGroup) -> usize {
     of_names([&request.client_id, &request.client_host]) + of_protocols(&request.protocols)
 }
 
-/// The size of the metadata of all protocols, and of the topics that are parsed from the first one.
+/// The size of all protocol metadata, plus the topics that are parsed from the first protocol.
 pub(crate) fn of_protocols(protocols: &[Protocol]) -> usize {
     let each =
         protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len() + 2 * FIELD_BYTES);

@@ -9,7 +9,7 @@ use crate::{GroupId, MemberId};
 pub(crate) enum Timer {
     /// Search for expired offsets.
     Retention,
-    /// Process changes of topics in consumer groups.
+    /// Apply topic changes to consumer groups.
     Topics,
     /// The deadline for the members of a classic group to join.
     Join(GroupId),

@@ -1,4 +1,4 @@
-//! The topics of the cluster, with the properties that groups need.
+//! The cluster's topics, with the properties that groups need.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,7 @@ impl Topics {
         self.by_id.get(&id)
     }
 
-    /// Whether the records of a topic exist: it was not deleted, or it can be restored with its
+    /// Whether a topic's records still exist: it was not deleted, or it can be restored under its
     /// name.
     pub fn has_records(&self, id: TopicId) -> bool {
         self.by_id.contains_key(&id) || self.restorable.values().any(|restorable| *restorable == id)
@@ -72,7 +72,7 @@ impl Topics {
         self.by_name.is_empty() && self.restorable.is_empty()
     }
 
-    /// The topics whose offsets belong to another topic in `later`, or to none.
+    /// The topic names that, in `later`, refer to a different topic or to none.
     pub(crate) fn deleted_in(&self, later: &Self) -> BTreeSet<&TopicName> {
         let names = self.by_name.keys().chain(self.restorable.keys());
         let is_gone =

@@ -21,7 +21,8 @@ pub struct GroupStats {
     pub group_id: GroupId,
     /// The number of members.
     pub members: usize,
-    /// The committed offsets, sorted by topic and partition. `None`: too many in total.
+    /// The committed offsets, sorted by topic and partition. `None`: the total exceeds
+    /// `offsets_max`.
     pub offsets: Option<Vec<PartitionOffset>>,
     /// The partitions that a share group has consumed. Their offsets are in `__share_group_state`.
     pub shared: Vec<SharedTopic>,

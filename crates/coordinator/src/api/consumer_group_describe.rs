@@ -38,7 +38,7 @@ pub struct ConsumerMemberDescription {
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub instance_id: Option<InstanceId>,
-    /// The rack of the client.
+    /// The client's rack.
     pub rack_id: Option<String>,
     /// The group epoch that the member has reached.
     pub member_epoch: i32,

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat (68, KIP-848): a member joins a consumer group, keeps its session,
+//! ConsumerGroupHeartbeat (68, KIP-848): a member joins a consumer group, renews its session,
 //! reports its partitions, or leaves.
 
 use std::{fmt, sync::Arc};
@@ -15,19 +15,19 @@ pub struct ConsumerGroupHeartbeat {
     pub group_id: GroupId,
     /// The member id. The client generates it (v1+) or leaves it empty in its first heartbeat (v0).
     pub member_id: MemberId,
-    /// 0 to join, -1 to leave, -2 for a static member that leaves temporarily, else the epoch of
-    /// the last response.
+    /// 0 to join, -1 to leave, -2 for a static member that leaves temporarily, otherwise the epoch
+    /// from the last response.
     pub member_epoch: i32,
     /// The instance id, if the member is static.
     pub instance_id: Option<InstanceId>,
-    /// The rack of the client.
+    /// The client's rack.
     pub rack_id: Option<String>,
     /// The maximum time that the member needs to revoke partitions, in ms.
     pub rebalance_timeout_ms: Option<i32>,
     /// The topics that the member subscribes to by name.
     pub subscribed_topic_names: Option<Vec<String>>,
-    /// A regular expression for the topics that the member subscribes to, in RE2 syntax (v1+).
-    /// Empty removes it.
+    /// A regular expression for the topics that the member subscribes to, in RE2 syntax (v1+). An
+    /// empty string removes it.
     pub subscribed_topic_regex: Option<String>,
     /// The topics that the client may see. `None`: all.
     pub visible_topics: Option<TopicFilter>,
@@ -37,14 +37,14 @@ pub struct ConsumerGroupHeartbeat {
     pub topic_partitions: Option<Vec<TopicPartitions>>,
     /// The client id in the request header, or empty if there is none.
     pub client_id: String,
-    /// The client's address, as Kafka writes it: `/127.0.0.1`.
+    /// The client's address, in Kafka's format: `/127.0.0.1`.
     pub client_host: String,
     /// A random id, from which the coordinator can create a member id.
     pub fresh_id: Uuid,
 }
 
 /// Decides, by topic name, which topics a regular expression may match. The coordinator keeps the
-/// filter and calls it again later, so that changes of permissions take effect.
+/// filter and calls it again later, so that permission changes take effect.
 #[derive(Clone)]
 pub struct TopicFilter(Arc<dyn Fn(&str) -> bool + Send + Sync>);
 

@@ -1,4 +1,4 @@
-//! DeleteGroups (42): deletes one group without members, with its offsets.
+//! DeleteGroups (42): deletes one empty group, together with its offsets.
 //!
 //! A Kafka request for several groups becomes several requests.
 

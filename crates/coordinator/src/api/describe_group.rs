@@ -26,11 +26,12 @@ pub struct GroupDescription {
     pub group_type: GroupType,
     /// The state of the group.
     pub state: GroupState,
-    /// The time since the group entered this state, in ms.
+    /// The time elapsed since the group entered this state, in ms.
     pub state_age_ms: i64,
     /// `consumer`, `connect`, ..., or empty if the group never had members.
     pub protocol_type: String,
-    /// The protocol of the generation, or the assignor of a consumer group. Empty if there is none.
+    /// The protocol selected for the generation, or the assignor of a consumer group. Empty if
+    /// there is none.
     pub protocol_name: String,
     /// The generation, or the group epoch of a consumer group.
     pub generation_id: i32,

@@ -17,7 +17,7 @@ pub struct JoinGroup {
     pub group_instance_id: Option<InstanceId>,
     /// The client id in the request header, or empty if there is none.
     pub client_id: String,
-    /// The client's address, as Kafka writes it: `/127.0.0.1`.
+    /// The client's address, in Kafka's format: `/127.0.0.1`.
     pub client_host: String,
     /// The session timeout: the member is removed after this time without a request, in ms.
     pub session_timeout_ms: i32,
@@ -54,7 +54,7 @@ pub type JoinGroupReply = Result<JoinedGeneration, JoinRejection>;
 pub struct JoinRejection {
     /// The error.
     pub error: GroupError,
-    /// The member id of the request. With MEMBER_ID_REQUIRED: the id to join again with.
+    /// The member id from the request, or, with MEMBER_ID_REQUIRED, the id to rejoin with.
     pub member_id: MemberId,
 }
 

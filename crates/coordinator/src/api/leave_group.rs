@@ -7,14 +7,14 @@ use crate::{GroupError, GroupId, InstanceId, MemberId};
 pub struct LeaveGroup {
     /// The group id.
     pub group_id: GroupId,
-    /// The members to remove. Versions below 3 name one.
+    /// The members to remove. Versions below 3 name exactly one.
     pub members: Vec<LeavingMember>,
 }
 
 /// A member to remove.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeavingMember {
-    /// The member id. Empty: the member with the instance id.
+    /// The member id. If it is empty, the instance id identifies the member.
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub group_instance_id: Option<InstanceId>,

@@ -17,8 +17,8 @@ pub struct OffsetCommit {
     pub generation_id_or_member_epoch: i32,
     /// Whether the request version supports member epochs (v9+).
     pub supports_member_epochs: bool,
-    /// The minimum time to keep the offsets, in ms (v2 to v4). `None`: the configured retention
-    /// applies.
+    /// How long to keep the offsets, at a minimum, in ms (v2 to v4). `None`: the configured
+    /// retention applies.
     pub retention_time_ms: Option<i64>,
     /// The offsets, by topic.
     pub topics: Vec<OffsetCommitTopic>,

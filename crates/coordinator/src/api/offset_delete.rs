@@ -8,7 +8,7 @@ use crate::{GroupError, GroupId};
 pub struct OffsetDelete {
     /// The group id.
     pub group_id: GroupId,
-    /// The partitions whose offsets to delete.
+    /// The partitions whose offsets are to be deleted.
     pub topics: Vec<OffsetFetchTopic>,
 }
 

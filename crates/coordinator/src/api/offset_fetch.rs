@@ -11,9 +11,9 @@ use crate::{GroupError, GroupId, MemberId, records::OffsetCommitValue};
 pub struct OffsetFetch {
     /// The group id. A group that does not exist has no offsets, which is not an error.
     pub group_id: GroupId,
-    /// The member that sends the request (v9+). `None`: no check.
+    /// The member that sends the request (v9+). `None` skips the membership check.
     pub member_id: Option<MemberId>,
-    /// The member epoch. -1: no check.
+    /// The member epoch. -1 skips the epoch check.
     pub member_epoch: i32,
     /// The partitions. `None`: all partitions that have a committed offset.
     pub topics: Option<Vec<OffsetFetchTopic>>,
@@ -50,6 +50,7 @@ pub struct FetchedPartition {
     /// The committed offset. `None`: there is none, or it has expired. Kafka returns -1 without an
     /// error.
     pub result: Result<Option<OffsetCommitValue>, GroupError>,
-    /// The time since which all commits had this offset, in ms since 1970.
+    /// When this offset was first committed, in ms since 1970. Every commit since then has repeated
+    /// it.
     pub unchanged_since_ms: Option<i64>,
 }

@@ -24,7 +24,7 @@ pub struct ShareGroupDescription {
     pub assignment_epoch: i32,
     /// The members, sorted by member id.
     pub members: Vec<ShareMemberDescription>,
-    /// The partitions that can have a state, sorted by topic id.
+    /// The partitions that may have share state, sorted by topic id.
     pub topics: Vec<SharedTopic>,
 }
 
@@ -33,7 +33,7 @@ pub struct ShareGroupDescription {
 pub struct ShareMemberDescription {
     /// The member id.
     pub member_id: MemberId,
-    /// The rack of the client.
+    /// The client's rack.
     pub rack_id: Option<String>,
     /// The epoch that the member has reached.
     pub member_epoch: i32,

@@ -1,4 +1,4 @@
-//! ShareGroupHeartbeat (76, KIP-932): a member joins a share group, keeps its session, or leaves.
+//! ShareGroupHeartbeat (76, KIP-932): a member joins a share group, renews its session, or leaves.
 
 use super::MemberUpdate;
 use crate::{GroupError, GroupId, MemberId};
@@ -12,13 +12,13 @@ pub struct ShareGroupHeartbeat {
     pub member_id: MemberId,
     /// 0 to join, -1 to leave, otherwise the epoch from the last response.
     pub member_epoch: i32,
-    /// The rack of the client.
+    /// The client's rack.
     pub rack_id: Option<String>,
     /// The topics that the member subscribes to.
     pub subscribed_topic_names: Option<Vec<String>>,
     /// The client id in the request header, or empty if there is none.
     pub client_id: String,
-    /// The client's address, as Kafka writes it: `/127.0.0.1`.
+    /// The client's address, in Kafka's format: `/127.0.0.1`.
     pub client_host: String,
 }
 

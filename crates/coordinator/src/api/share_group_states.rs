@@ -1,7 +1,7 @@
 //! Changes the list of partitions that can have a state in `__share_group_state`.
 //!
-//! Administrators reset or delete the offsets of a share group. Readers of the REST API start a
-//! group without joining it, and an existing group then continues at its committed offsets:
+//! Administrators reset or delete the offsets of a share group. REST API consumers start a group
+//! without joining it. An existing group is then converted, and resumes from its committed offsets:
 //!
 //! 1. [`ConvertToShareGroup`] adds the partitions and returns the committed offsets.
 //! 2. The caller stores the states.
@@ -14,7 +14,7 @@ use common::TopicId;
 use super::{FetchedTopic, OffsetFetchTopic};
 use crate::{GroupError, GroupId, share_records::SharedTopic};
 
-/// Adds partitions to the list of a share group without members, and removes topics from it.
+/// Adds partitions to an empty share group's partition list, and removes topics from that list.
 /// Creates the group if partitions are added.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeShareStates {
@@ -29,8 +29,8 @@ pub struct ChangeShareStates {
 /// The reply to [`ChangeShareStates`].
 pub type ChangeShareStatesReply = Result<(), GroupError>;
 
-/// Adds partitions to the list of a share group, which may have members. Creates the group if it
-/// does not exist, and converts a group of another type if it has no members.
+/// Adds partitions to a share group's partition list. The group may have members. Creates the group
+/// if it does not exist, and converts a group of another type if it has no members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConvertToShareGroup {
     /// The group id.

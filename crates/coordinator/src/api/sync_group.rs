@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::{GroupError, GroupId, InstanceId, MemberId};
 
-/// Fetches the assignment of a member. The leader also sends the assignments of all members.
+/// Fetches a member's assignment. The leader's request also carries the assignments of all members.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SyncGroup {
     /// The group id.
@@ -33,6 +33,6 @@ pub struct SyncedAssignment {
     pub protocol_type: String,
     /// The protocol of the generation.
     pub protocol_name: String,
-    /// The assignment that the leader sent. Empty if it contains none for this member.
+    /// The assignment that the leader sent. Empty if the leader sent none for this member.
     pub assignment: Bytes,
 }

@@ -31,8 +31,8 @@ impl Coordinator {
         reply
     }
 
-    /// Makes sure that a consumer group exists before a consumer joins by heartbeat. Converts a
-    /// classic group if possible.
+    /// Makes sure that a consumer group exists before a consumer joins with ConsumerGroupHeartbeat.
+    /// Converts a classic group if possible.
     fn ensure_consumer_group(
         &mut self,
         decision: &mut Decision,
@@ -56,7 +56,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Converts an empty consumer group to a classic group when a member joins by the classic
+    /// Converts an empty consumer group to a classic group when a member joins with the classic
     /// protocol.
     pub(super) fn downgrade_if_empty(&mut self, decision: &mut Decision, group_id: &GroupId, now: Now) {
         if let Some(Group::Consumer(group)) = self.groups.get(group_id)
@@ -66,8 +66,8 @@ impl Coordinator {
         }
     }
 
-    /// Completes a step of a group. A consumer group changes only through records. Most heartbeats
-    /// write none and skip the checks that go through all members.
+    /// Finishes handling a group's request or timer. A consumer group changes only through records.
+    /// Most heartbeats write none, so they skip the checks that iterate over all members.
     pub(super) fn complete_step(&mut self, decision: &mut Decision, group_id: &GroupId, now: Now) {
         if let Some(Group::Consumer(group)) = self.groups.get_mut(group_id)
             && !decision.records.is_empty()

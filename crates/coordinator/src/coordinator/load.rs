@@ -1,4 +1,4 @@
-//! Loading a coordinator from the records of its partition, and changes of the topics.
+//! Loads a coordinator from its partition's records, and handles topic changes.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use crate::{
 const TOPIC_CHANGES_DELAY_MS: i64 = 1_000;
 
 impl Coordinator {
-    /// Applies a record of the log while loading. Call this for all records outside of
-    /// transactions, in log order. Do not replay the records of this coordinator's own decisions:
-    /// they are already applied.
+    /// Applies a log record while loading. Call this for all records outside of transactions, in
+    /// log order. Do not replay the records of this coordinator's own decisions: they are already
+    /// applied.
     pub fn replay(&mut self, record: Record) {
         match record {
             Record::OffsetCommit { group_id, topic, partition, value } => {
@@ -66,8 +66,8 @@ impl Coordinator {
         }
     }
 
-    /// Applies a record of a transactional batch while loading. Its offset becomes visible when the
-    /// transaction commits.
+    /// Applies a record from a transactional batch while loading. Its offset becomes visible when
+    /// the transaction commits.
     pub fn replay_transactional(&mut self, producer_id: ProducerId, record: Record) {
         match record {
             Record::OffsetCommit { group_id, topic, partition, value } => {
@@ -75,12 +75,12 @@ impl Coordinator {
                 self.offsets.apply_transactional(producer_id, group_id.clone(), topic, partition, value);
                 self.remove_if_unused(&group_id);
             }
-            // Only offsets are written within transactions. Apply any other record as it is.
+            // Only offsets are written within transactions. Apply any other record immediately.
             other => self.replay(other),
         }
     }
 
-    /// Ends a transaction. Call this when its marker is read while loading, and when it is written
+    /// Ends a transaction. Call this for each marker, whether it is read during loading or written
     /// later.
     pub fn end_transaction(&mut self, producer_id: ProducerId, committed: bool) {
         for group_id in self.offsets.end_transaction(producer_id, committed) {
@@ -97,7 +97,7 @@ impl Coordinator {
     /// Starts the coordinator after loading. Members get a full session timeout, and offsets of
     /// deleted topics are deleted.
     ///
-    /// `topics` must be at least as new as the metadata that made this broker the coordinator.
+    /// `topics` must be at least as recent as the metadata that made this broker the coordinator.
     pub fn activate(&mut self, topics: Arc<Topics>, now: Now) -> Decision {
         let group_ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         let mut decision = self.set_topics(topics, now);

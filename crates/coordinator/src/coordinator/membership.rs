@@ -1,4 +1,4 @@
-//! Requests of members: join, sync, heartbeat and leave.
+//! Requests from members: join, sync, heartbeat and leave.
 
 use super::Coordinator;
 use crate::{
@@ -96,7 +96,7 @@ impl Coordinator {
     }
 }
 
-/// The error for a request of a member whose group does not exist.
+/// The error returned to a member whose group does not exist.
 fn no_such_group(group_id: &crate::GroupId) -> GroupError {
     if group_id.is_empty() { GroupError::InvalidGroupId } else { GroupError::UnknownMemberId }
 }

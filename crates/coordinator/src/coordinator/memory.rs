@@ -32,9 +32,9 @@ impl Coordinator {
         if has_memory { Ok(()) } else { Err(GroupError::GroupMemoryExhausted { max }) }
     }
 
-    /// Checks that there is enough memory for a consumer that joins by heartbeat. An existing
-    /// consumer group performs this check itself. A rejected heartbeat does not convert a classic
-    /// group.
+    /// Checks that there is enough memory for a consumer that joins with ConsumerGroupHeartbeat. An
+    /// existing consumer group performs this check itself. A rejected heartbeat does not convert a
+    /// classic group.
     pub(super) fn check_memory_for_consumer(
         &self,
         request: &ConsumerGroupHeartbeat,

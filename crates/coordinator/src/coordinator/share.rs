@@ -1,4 +1,4 @@
-//! Requests of share groups.
+//! Share group requests.
 
 use super::Coordinator;
 use crate::{
@@ -34,7 +34,8 @@ impl Coordinator {
         let reply = match self.group(decision, group_id, now) {
             Some((Group::Share(group), mut ctx)) => group.heartbeat(&mut ctx, request),
             Some((Group::Classic(_) | Group::Consumer(_), _)) => Err(GroupError::GroupIdNotFound),
-            // The member joins again. Java consumers fail after GROUP_ID_NOT_FOUND.
+            // This error makes the member rejoin. GROUP_ID_NOT_FOUND would be fatal to Java
+            // consumers.
             None => Err(GroupError::UnknownMemberId),
         };
         self.remove_if_unused(group_id);
@@ -74,7 +75,8 @@ impl Coordinator {
                 return Err(GroupError::NonEmptyGroup);
             }
             self.check_memory_for_group(&group_id)?;
-            // The offsets remain until the group has started.
+            // The committed offsets are kept until the share group's start offsets have been
+            // stored.
             self.remove_group(decision, &group_id, now);
             let group = ShareGroup::new(group_id.clone(), now.unix_ms, &self.memory);
             self.groups.insert(group_id.clone(), Group::Share(group));

@@ -41,7 +41,7 @@ impl Coordinator {
     }
 
     /// Changes the configuration. It applies to later requests. The next [`tick`](Self::tick)
-    /// removes offsets that have expired under it.
+    /// removes offsets that have expired under the new settings.
     pub fn set_config(&mut self, config: CoordinatorConfig) {
         let retention = |config: &CoordinatorConfig| {
             (config.offsets_retention_ms, config.offsets_retention_check_interval_ms)
@@ -112,7 +112,7 @@ impl Coordinator {
         decision
     }
 
-    /// Returns a group with the context for one step.
+    /// Returns a group together with the context for one step.
     pub(super) fn group<'a>(
         &'a mut self,
         decision: &'a mut Decision,

@@ -5,8 +5,8 @@ use std::ops::Bound;
 use super::Coordinator;
 use crate::{Decision, GroupId, Now, group::Group, timers::Timer};
 
-/// Limits for one tick: the search for expired offsets continues in the next tick after this many
-/// records or offsets.
+/// Limits for one tick: the search for expired offsets continues in the next tick once it has
+/// written this many records or examined this many offsets.
 const RECORDS_PER_TICK: usize = 1_000;
 const OFFSETS_PER_TICK: usize = 20_000;
 

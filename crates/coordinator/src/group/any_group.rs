@@ -25,7 +25,7 @@ pub(crate) struct Committer<'a> {
     pub(crate) member_id: &'a MemberId,
     pub(crate) instance_id: Option<&'a InstanceId>,
     pub(crate) generation_id_or_member_epoch: i32,
-    /// Whether the request version has member epochs. Members of consumer groups need them.
+    /// Whether the request version carries a member epoch, which consumer group members must send.
     pub(crate) supports_member_epochs: bool,
     pub(crate) is_transactional: bool,
 }
@@ -50,7 +50,7 @@ impl Group {
         delegate!(self, group => group.members.len())
     }
 
-    /// Computes the memory of the group from its current state, without its offsets.
+    /// Computes the group's memory usage from its current state, excluding its offsets.
     pub(crate) fn measure_memory(&self) -> usize {
         delegate!(self, group => group.measure_memory())
     }
@@ -66,8 +66,8 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_abandoned(),
             Self::Consumer(group) => group.is_empty(),
-            // Only the group records which share partitions have state. The state for deleted
-            // topics is deleted with them.
+            // The group is the only record of which share partitions have state. The state of a
+            // deleted topic is deleted with the topic.
             Self::Share(group) => {
                 let has_states = |topic: &SharedTopic| topics.has_records(topic.topic_id);
                 group.is_empty() && !group.shared_topics().iter().any(has_states)
@@ -83,7 +83,7 @@ impl Group {
         }
     }
 
-    /// Checks a fetch of offsets. Classic groups accept any generation, as in Kafka, because not
+    /// Validates an offset fetch. Classic groups accept any generation, as in Kafka, because not
     /// all clients handle an error.
     pub(crate) fn check_fetch(
         &self,

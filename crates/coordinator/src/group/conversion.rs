@@ -1,10 +1,10 @@
 //! Conversion of groups with members between the two protocols (KIP-848,
 //! `group.consumer.migration.policy`).
 //!
-//! A classic group becomes a consumer group when the first consumer joins by heartbeat. The other
-//! members keep their assignments and continue with the classic protocol. When the last member that
-//! sends heartbeats leaves, the group becomes a classic group again. Epochs and generations
-//! continue the same sequence, so the numbers only increase.
+//! A classic group becomes a consumer group when the first consumer joins with
+//! ConsumerGroupHeartbeat. The other members keep their assignments and continue with the classic
+//! protocol. When the last consumer-protocol member leaves, the group becomes a classic group
+//! again. Epochs and generations continue the same sequence, so the numbers only increase.
 
 use std::{collections::BTreeSet, mem};
 
@@ -26,9 +26,9 @@ use crate::{
     timers::Timer,
 };
 
-/// Whether a consumer can join a classic group by heartbeat. It cannot if the members' assignor
-/// stores user data in the assignments, as Kafka Streams does: the broker's assignors would lose
-/// it.
+/// Whether a consumer can join a classic group with ConsumerGroupHeartbeat. It cannot if the
+/// members' assignor stores user data in the assignments, as Kafka Streams does: the broker's
+/// assignors would lose it.
 pub(crate) fn can_upgrade(group: &ClassicGroup, config: &CoordinatorConfig) -> bool {
     use MigrationPolicy::{Bidirectional, Upgrade};
     let policy = config.group_consumer_migration_policy;
@@ -95,7 +95,8 @@ fn consumer_metadata(member: Member) -> ConsumerGroupMemberMetadataValue {
     }
 }
 
-/// Whether to convert a consumer group to a classic group, because no member sends heartbeats.
+/// Whether to convert a consumer group to a classic group, because all members use the classic
+/// protocol.
 pub(crate) fn can_downgrade(group: &ConsumerGroup, config: &CoordinatorConfig) -> bool {
     use MigrationPolicy::{Bidirectional, Downgrade};
     matches!(config.group_consumer_migration_policy, Bidirectional | Downgrade)
@@ -104,7 +105,7 @@ pub(crate) fn can_downgrade(group: &ConsumerGroup, config: &CoordinatorConfig) -
         && config.check_record(classic_record_size(group)).is_ok()
 }
 
-/// An upper bound for the size of the classic group's record.
+/// An upper bound on the size of the classic group's record.
 fn classic_record_size(group: &ConsumerGroup) -> usize {
     let members = group.members.values().map(|member| {
         let classic = member.metadata.classic_member_metadata.as_ref();
@@ -118,8 +119,8 @@ fn classic_record_size(group: &ConsumerGroup) -> usize {
 /// Converts a consumer group to a classic group.
 ///
 /// The members continue without a rebalance if all have their target assignment. This happens when
-/// the last member that sent heartbeats is static and returns with the classic protocol. Otherwise
-/// all members have to join again.
+/// the last consumer-protocol member is static and returns with the classic protocol. Otherwise all
+/// members have to join again.
 pub(crate) fn downgrade(ctx: &mut Context<'_>, mut group: ConsumerGroup) -> ClassicGroup {
     let is_reconciled = group.is_reconciled();
     let mut classic = ClassicGroup::new(group.id(), ctx.now.unix_ms, ctx.memory);

@@ -1,4 +1,4 @@
-//! The parts of the state that all queues of a partition share, and the decision in progress.
+//! The state shared by all queues in a partition, and the decision in progress.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub(super) struct QueueContext {
     /// The portion of the budget that this partition's jobs use.
     pub(super) memory: MemoryShare,
     pub(super) timers: JobTimers,
-    /// The number of the next job, queue or schedule.
+    /// The sequence number for the next job, queue or schedule.
     pub(super) next_number: u64,
     pub(super) decision: JobsDecision,
 }
@@ -42,7 +42,7 @@ impl QueueContext {
         std::mem::take(&mut self.decision)
     }
 
-    /// Returns a number that no other job of the partition has.
+    /// Returns a number that no other job in the partition has.
     pub(super) fn take_number(&mut self) -> u64 {
         let number = self.next_number;
         self.next_number = number.saturating_add(1);
@@ -50,8 +50,8 @@ impl QueueContext {
     }
 }
 
-/// The jobs and schedules that are due at a certain time. Each has at most one entry. The keys are
-/// the time in ms and the number of the job.
+/// The timers of jobs and schedules. Each has at most one entry. The keys are the due time in ms
+/// and the job number.
 #[derive(Debug, Default)]
 pub(super) struct JobTimers {
     /// Jobs that become ready or expire, by wall time.

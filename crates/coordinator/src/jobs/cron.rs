@@ -11,7 +11,7 @@ use thiserror::Error;
 const MS_PER_MINUTE: i64 = 60_000;
 const MINUTES_PER_DAY: i64 = 24 * 60;
 
-/// The number of days to search. February 29 on a certain weekday can be 40 years away.
+/// The number of days to search. The next February 29 on a given weekday can be 40 years away.
 const DAYS_MAX: i64 = 41 * 366;
 
 /// A cron expression.
@@ -34,7 +34,7 @@ struct Numbers {
     is_any: bool,
 }
 
-/// The reason why a string is not a cron expression.
+/// The reason why a string is not a valid cron expression.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidCron {
     /// The number of fields is wrong.
@@ -66,7 +66,7 @@ impl FromStr for CronExpression {
             return Err(InvalidCron::Fields(fields.len()));
         };
         let mut weekdays = Numbers::parse("weekday", weekdays, 0, 7)?;
-        // Sunday is 0 and 7.
+        // Both 0 and 7 mean Sunday.
         weekdays.bits |= u64::from(weekdays.allows(7));
         let expression = Self {
             text: fields.join(" "),
@@ -109,7 +109,7 @@ impl CronExpression {
         self.hours.allows(minute_of_day / 60) && self.minutes.allows(minute_of_day % 60)
     }
 
-    /// Whether the expression allows a day, as the number of days since 1970.
+    /// Whether the expression allows a day, given as the number of days since 1970.
     fn allows_day(&self, day: i64) -> bool {
         let (month, day_of_month) = month_and_day(day);
         // January 1, 1970 was a Thursday.
@@ -140,7 +140,7 @@ impl Numbers {
 
 /// Parses `*`, `3`, `3-5`, `*/2` or `3-9/2`. Returns the numbers as bits.
 fn parse_part(part: &str, min: u32, max: u32) -> Option<u64> {
-    // `u32::from_str` accepts a sign.
+    // `u32::from_str` would accept a leading plus sign.
     let number = |text: &str| text.parse::<u32>().ok().filter(|_| !text.starts_with('+'));
     let (range, step) = match part.split_once('/') {
         Some((range, step)) => (range, Some(number(step).filter(|step| *step > 0)?)),
@@ -161,8 +161,8 @@ fn parse_part(part: &str, min: u32, max: u32) -> Option<u64> {
     Some((first..=last).step_by(step).fold(0, |bits, number| bits | (1 << number)))
 }
 
-/// Returns the month and the day of the month in the Gregorian calendar, both from 1. `day` is the
-/// number of days since 1970.
+/// Returns the month and the day of the month in the Gregorian calendar, both starting at 1. `day`
+/// is the number of days since 1970.
 fn month_and_day(day: i64) -> (i64, i64) {
     const DAYS_PER_ERA: i64 = 146_097;
     // Eras have 400 years and start on March 1, so that the leap day is the last day of a year.

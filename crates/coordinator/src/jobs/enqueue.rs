@@ -14,7 +14,7 @@ use crate::JobId;
 /// A new job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NewJob {
-    /// The id. A job with the same id is not enqueued again.
+    /// The job id. If a job with this id already exists, it is not enqueued again.
     pub id: JobId,
     /// The body.
     pub body: JobBody,
@@ -38,7 +38,7 @@ pub enum JobStart {
 }
 
 impl JobStart {
-    /// Returns the time in ms since 1970, which is not in the past.
+    /// Returns the start time in ms since 1970. A time in the past is replaced with `now_ms`.
     pub(super) fn time_ms(self, now_ms: i64) -> i64 {
         match self {
             Self::After(ms) => now_ms.saturating_add(ms),
@@ -67,7 +67,7 @@ pub struct SourceRange {
     pub partition: SourcePartition,
     /// The offset from which the records were read. `None` if the queue had no position.
     pub from: Option<Offset>,
-    /// The next offset.
+    /// The offset at which the next read starts.
     pub to: Offset,
 }
 
@@ -99,8 +99,9 @@ impl Jobs {
             if source.is_none() {
                 return found.enqueue(&mut self.context, job, memory_bytes_max);
             }
-            // The position proves that the record is new, so its job needs an id of its own. A
-            // topic that was created again has the same offsets. Producers can choose any id.
+            // The read position proves that the record is new, so its job needs a unique id. Ids
+            // can collide because a recreated topic reuses offsets, and because producers can
+            // choose any id.
             let (chosen, mut number) = (job.id.clone(), self.context.next_number);
             while found.status(&job.id).is_some() {
                 job.id = JobId::from(format!("{chosen}~{number}"));
@@ -113,7 +114,7 @@ impl Jobs {
         Ok(results)
     }
 
-    /// Creates a queue that does not exist.
+    /// Creates a queue, which must not exist yet.
     pub(super) fn create_queue(
         &mut self,
         name: &TopicName,
@@ -142,7 +143,7 @@ impl Queue {
         if let Some(known) = self.status(&new.id) {
             let current = self.jobs.get(&new.id).map(|found| &found.job.content.body);
             if current != Some(&new.body) {
-                // The queue has its own copy of the body, or does not need it any more.
+                // The queue already has a copy of the body, or no longer needs it.
                 remove_chunks(context, &new.body);
             }
             let is_same = current.is_none_or(|current| current.has_content_of(&new.body));
@@ -182,8 +183,8 @@ impl Queue {
         Some(JobStatus { id: id.clone(), state, run_at_ms, is_new: false })
     }
 
-    /// Checks whether the queue accepts the jobs. If they come from a delay topic, also stores the
-    /// next offset, because then all of them are accepted.
+    /// Checks whether the queue accepts the jobs. If they come from a delay topic, they are all
+    /// accepted, so this also stores the next offset.
     fn accept(
         &mut self,
         context: &mut QueueContext,

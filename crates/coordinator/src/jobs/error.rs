@@ -1,4 +1,4 @@
-//! The errors of requests to queues.
+//! Errors returned by queue requests.
 
 use thiserror::Error;
 
@@ -38,7 +38,7 @@ pub enum JobsError {
         /// The maximum.
         max: usize,
     },
-    /// The queue belongs to a delay topic, or does not.
+    /// The request does not match the kind of queue: a worker queue or a delay topic's queue.
     #[error("the queue belongs to a delay topic; write to the topic, and read from its target")]
     Delivers,
     /// A worker queue cannot be converted to a delay topic's queue.

@@ -73,7 +73,7 @@ pub struct JobDetails {
 pub struct JobPage {
     /// The jobs.
     pub jobs: Vec<JobDescription>,
-    /// The place after which the next page starts. `None` on the last page.
+    /// The sort key after which the next page starts. `None` on the last page.
     pub next: Option<JobPlace>,
 }
 

@@ -3,7 +3,8 @@
 use super::{JobBody, JobContent, JobPhase, JobProgress, JobResult, QueueSettings};
 use crate::{JobId, Now};
 
-/// How long to wait before checking again a job that has expired according to an unconfirmed clock.
+/// How long to wait before rechecking a job that has expired according to an unconfirmed clock, in
+/// ms.
 const EXPIRY_CHECK_MS: i64 = 10_000;
 
 /// The memory overhead of a job, excluding its id, body and error, in bytes.
@@ -13,7 +14,7 @@ const JOB_BYTES: usize = 768;
 /// six times as large.
 pub(super) const PAGE_BYTES: usize = 8 << 20;
 
-/// The state of a job. Lists use this order.
+/// The state of a job. Listings are sorted in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JobState {
     /// The job is waiting for a worker.
@@ -22,7 +23,7 @@ pub enum JobState {
     Scheduled,
     /// The job is leased to a worker.
     Taken,
-    /// The last attempt has failed.
+    /// The final attempt has failed.
     Dead,
     /// A worker has finished the job.
     Done,
@@ -58,14 +59,14 @@ pub struct JobPlace {
     pub state: JobState,
     /// The rank. Lower ranks come first.
     pub rank: i64,
-    /// The order within a rank.
+    /// The tiebreaker within a rank.
     pub minor: i64,
-    /// The number of the job.
+    /// The job's sequence number.
     pub number: u64,
 }
 
 impl JobPlace {
-    /// Returns the place before all jobs in a state.
+    /// Returns a sort key that precedes all jobs in the given state.
     pub(super) fn first(state: JobState) -> Self {
         Self { state, rank: i64::MIN, minor: i64::MIN, number: 0 }
     }
@@ -89,8 +90,8 @@ impl Job {
         Self { content, progress, has_progress_record: false }
     }
 
-    /// Returns the place in the queue. It stays the same until the job changes or becomes ready:
-    /// aging needs no updates, because all ready jobs age at the same speed.
+    /// Returns the job's sort key. It stays the same until the job changes or becomes ready: aging
+    /// needs no updates, because all ready jobs age at the same rate.
     pub(super) fn place(&self, settings: &QueueSettings, now: Now) -> JobPlace {
         let run_at_ms = self.progress.run_at_ms;
         let priority = i64::from(self.content.priority);
@@ -128,7 +129,7 @@ impl Job {
         }
     }
 
-    /// Whether the job was not taken in time.
+    /// Whether the job expired before any worker took it.
     pub(super) fn has_expired(&self, now: Now) -> bool {
         now.is_confirmed && self.expiry_ms().is_some_and(|expires_ms| expires_ms <= now.unix_ms)
     }
@@ -141,7 +142,7 @@ impl Job {
         self.content.expires_ms.filter(|_| is_untouched)
     }
 
-    /// Whether the job is dead if its current attempt fails. Deliveries from delay topics are
+    /// Whether the job becomes dead if its current attempt fails. Deliveries from delay topics are
     /// always retried, even after a long outage.
     pub(super) fn is_last_attempt(&self, settings: &QueueSettings) -> bool {
         settings.deliver_to.is_none() && self.progress.attempt >= self.max_attempts(settings)

@@ -17,10 +17,10 @@ use crate::{MemoryBudget, Now, Token, memory::MemoryShare};
 pub struct Jobs {
     pub(super) queues: BTreeMap<TopicName, Queue>,
     pub(super) context: QueueContext,
-    /// The maximum memory for all jobs of the broker, in bytes.
+    /// The memory limit for all jobs on the broker, in bytes.
     pub(super) memory_bytes_max: usize,
     pub(super) loading: Loading,
-    /// Deleted queues with the jobs that remain to be removed.
+    /// Deleted queues whose jobs have yet to be removed.
     pub(super) deleted: VecDeque<Queue>,
     /// Records of deleted queues that remain to be removed.
     pub(super) garbage: VecDeque<JobRecord>,
@@ -47,7 +47,7 @@ impl Jobs {
         }
     }
 
-    /// Sets the maximum memory for all jobs of the broker, in bytes.
+    /// Sets the memory limit for all jobs on the broker, in bytes.
     pub fn set_memory_bytes_max(&mut self, memory_bytes_max: usize) {
         self.memory_bytes_max = memory_bytes_max;
     }

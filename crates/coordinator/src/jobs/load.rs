@@ -17,32 +17,33 @@ use crate::{JobId, Now};
 /// The minimum remaining lease time after a failover, in ms.
 const LEASE_AFTER_FAILOVER_MS: i64 = 5_000;
 
-/// How long the parts of a body are kept if no job refers to it, in ms. No upload takes longer.
+/// How long the chunks of a body are kept if no job refers to the body, in ms. No upload takes
+/// longer.
 const UPLOAD_MS_MAX: i64 = 600_000;
 
 /// The replayed state that does not belong to a queue yet. In the log, a queue's record can follow
 /// the records of its jobs.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
-    /// The jobs are boxed, because an insertion moves the other values of its node.
+    /// The jobs are boxed because inserting into a B-tree node moves the node's other values.
     jobs: BTreeMap<TopicName, BTreeMap<PrefixedId, Box<ReplayedJob>>>,
     schedules: BTreeMap<JobKey, Schedule>,
     positions: BTreeMap<(TopicName, SourcePartition), Offset>,
-    /// Large bodies without a job. Their uploads can still be in progress.
+    /// Large bodies that no job refers to yet. Their uploads may still be in progress.
     uploads: BTreeMap<Uuid, Upload>,
 }
 
-/// The last records of a job.
+/// The most recent records for a job.
 #[derive(Debug)]
 struct ReplayedJob {
     stored: StoredJob,
     progress: Option<JobProgress>,
 }
 
-/// The id of a job, with a copy of its first bytes. It has the same order as the id.
+/// The id of a job, with a copy of its first bytes. It sorts like the id.
 ///
-/// Each record needs a search among up to a million random ids. With the copy, few comparisons have
-/// to read the text, which is rarely in the CPU cache.
+/// Replaying a record requires a lookup among up to a million random ids. With the copy, few
+/// comparisons have to read the text, which is rarely in the CPU cache.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct PrefixedId {
     prefix: u128,
@@ -59,7 +60,7 @@ impl PrefixedId {
     }
 }
 
-/// The records of a large body without a job.
+/// The records of a large body that no job refers to yet.
 #[derive(Debug, Default)]
 struct Upload {
     chunks: BTreeSet<u32>,
@@ -73,7 +74,7 @@ impl Loading {
         self.uploads.values().map(|upload| upload.ends_ms).min()
     }
 
-    /// Adds a body whose records will follow.
+    /// Registers a body whose records will follow.
     pub(super) fn begin_upload(&mut self, upload: Uuid, chunks: u32, now: Now) {
         let ends_ms = now.monotonic_ms.saturating_add(UPLOAD_MS_MAX);
         self.uploads.insert(upload, Upload { chunks: (0..chunks).collect(), ends_ms });
@@ -86,7 +87,7 @@ impl Loading {
         }
     }
 
-    /// Returns records that remove bodies that will never have a job.
+    /// Returns tombstones for the bodies that no job will ever refer to.
     pub(super) fn take_abandoned(&mut self, now: Now) -> Vec<JobRecord> {
         let ended = self.uploads.iter().filter(|(_, upload)| upload.ends_ms <= now.monotonic_ms);
         let ended: Vec<Uuid> = ended.map(|(id, _)| *id).collect();
@@ -127,7 +128,7 @@ impl Loading {
 }
 
 impl Jobs {
-    /// Applies a record of the partition. Call this for all records in order, then
+    /// Applies a record from the partition. Call this for all records in order, then
     /// [`activate`](Self::activate).
     pub fn replay(&mut self, record: JobRecord) {
         let number = match &record {

@@ -63,7 +63,7 @@ impl Jobs {
             self.context.memory.replace(schedule_memory_bytes(&id, &schedule.body), 0);
             self.garbage.push_back(JobRecord::Schedule(queue.key(&id), None));
         }
-        // A new queue with this name must not continue at these offsets, even after a failover.
+        // A new queue with this name must not resume from these offsets, even after a failover.
         for partition in queue.positions.keys() {
             self.context.record(JobRecord::Position(name.clone(), *partition, None));
         }
@@ -90,7 +90,8 @@ impl Jobs {
         if !matches!(status.state, JobState::Ready | JobState::Scheduled) {
             return Err(JobsError::NotWaiting);
         }
-        // The target may already contain the record, and retains its idempotency key only briefly.
+        // The target topic may already contain the record, and retains its idempotency key only
+        // briefly.
         let has_attempts = queue.jobs.get(&request.id).is_some_and(|found| found.job.progress.attempt > 0);
         if queue.settings.deliver_to.is_some() && has_attempts {
             return Err(JobsError::NotWaiting);
@@ -144,7 +145,7 @@ impl Queue {
     }
 
     /// Changes a job, and records both its content and its progress. The content comes first,
-    /// because it replaces both.
+    /// because a content record supersedes both earlier records.
     fn change(&mut self, context: &mut QueueContext, request: &ChangeJob) {
         let ChangeJob { id, priority, start, expires_ms, .. } = request;
         let Some(mut job) = self.remove(context, id) else { return };
@@ -159,7 +160,7 @@ impl Queue {
         self.insert(context, id, job);
     }
 
-    /// Ends the requests of all waiting workers.
+    /// Fails the requests of all waiting workers.
     fn refuse_workers(&mut self, context: &mut QueueContext, error: &JobsError) {
         while let Some((token, _)) = self.waiting.remove_first() {
             context.reply(token, Reply::TakeJobs(Err(error.clone())));

@@ -1,10 +1,10 @@
 //! Job queues: the state machine for one partition of `__jobs`.
 //!
 //! [`Jobs`] follows the conventions of the other coordinators: it takes a [`Request`] and the
-//! current time, changes its state at once, and returns a [`JobsDecision`]. Replies wait until the
-//! records are committed, so a client never learns of a change that can still be lost.
+//! current time, changes its state immediately, and returns a [`JobsDecision`]. Replies wait until
+//! the records are committed, so a client never learns of a change that can still be lost.
 //!
-//! - `queue.rs` has the jobs of a queue and their indexes, `job.rs` the order of the jobs.
+//! - `queue.rs` holds a queue's jobs and their indexes, and `job.rs` defines the job order.
 //! - `enqueue.rs`, `take.rs` and `settle.rs` follow a job from its producer to its end.
 //! - `tick.rs` handles timers, and `load.rs` rebuilds the state after a failover.
 //! - `tests.rs` checks random histories, including failovers, against a simple model.

@@ -1,7 +1,7 @@
 //! A queue with its jobs and their indexes.
 //!
-//! [`Queue::insert`] and [`Queue::remove`] are the only functions that change the indexes. Each
-//! change of a job removes it and inserts it again. A job therefore always has exactly one state.
+//! [`Queue::insert`] and [`Queue::remove`] are the only functions that change the indexes. Every
+//! change to a job removes and reinserts it. A job therefore always has exactly one state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,7 +35,7 @@ pub struct JobCounts {
     pub scheduled: usize,
     /// Jobs that are leased to a worker.
     pub taken: usize,
-    /// Jobs whose last attempt has failed.
+    /// Jobs whose final attempt has failed.
     pub dead: usize,
 }
 
@@ -75,7 +75,7 @@ pub(super) struct Queue {
     /// The jobs of each lease, including finished jobs and those whose lease has expired.
     pub(super) leases: BTreeMap<JobLease, BTreeSet<JobId>>,
     pub(super) counts: JobCounts,
-    /// Workers that wait for jobs, in order.
+    /// Workers waiting for jobs, in order of arrival.
     pub(super) waiting: WaitingWorkers,
     pub(super) schedules: BTreeMap<JobId, Schedule>,
     /// The next offsets to read from a delay topic.
@@ -106,7 +106,7 @@ impl Queue {
         JobKey { queue: self.name.clone(), id: id.clone() }
     }
 
-    /// Returns the record of the queue.
+    /// Returns the log record that describes the queue.
     pub(super) fn record(&self) -> JobRecord {
         let stored = StoredQueue { number: self.number, settings: self.settings.clone() };
         JobRecord::Queue(self.name.clone(), Some(stored))
@@ -229,7 +229,7 @@ impl Queue {
         true
     }
 
-    /// Applies changed settings to the order of the ready jobs.
+    /// Reorders the ready jobs after the settings have changed.
     pub(super) fn reorder(&mut self, context: &mut QueueContext) {
         let ready = JobPlace::first(JobState::Ready)..JobPlace::first(JobState::Scheduled);
         let ids: Vec<JobId> = self.order.range(ready).map(|(_, id)| id.clone()).collect();
@@ -241,7 +241,7 @@ impl Queue {
     }
 }
 
-/// Returns the memory of a queue without its jobs, in bytes.
+/// Returns the memory used by a queue, excluding its jobs, in bytes.
 pub(super) fn queue_memory_bytes(name: &TopicName) -> usize {
     QUEUE_BYTES.saturating_add(name.as_str().len())
 }

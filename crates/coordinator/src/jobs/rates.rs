@@ -46,7 +46,7 @@ impl RateCounter {
         self.counts.iter().map(|count| u64::from(*count)).sum()
     }
 
-    /// Clears the seconds without an event.
+    /// Resets the counts of the seconds that have passed since the last event.
     fn advance(&mut self, now: Now) {
         let second = now.monotonic_ms.div_euclid(1_000);
         let passed = second.saturating_sub(self.last_second).clamp(0, 60);

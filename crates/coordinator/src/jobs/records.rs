@@ -13,12 +13,12 @@ use uuid::Uuid;
 use super::{QueueSettings, Schedule};
 use crate::JobId;
 
-/// The name of a job or of a schedule.
+/// The key that identifies a job or a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JobKey {
     /// The queue.
     pub queue: TopicName,
-    /// The id in the queue.
+    /// The id within the queue.
     pub id: JobId,
 }
 
@@ -59,7 +59,7 @@ pub enum StoredJob {
 }
 
 impl StoredJob {
-    /// Returns the number of the job.
+    /// Returns the job's sequence number.
     pub(super) fn number(&self) -> u64 {
         match self {
             Self::Active(content) => content.number,
@@ -71,7 +71,7 @@ impl StoredJob {
 /// The content of a job. Only producers change it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobContent {
-    /// The position in the order in which jobs were enqueued. It is unique in the partition.
+    /// The sequence number, which reflects enqueue order. It is unique within the partition.
     pub number: u64,
     /// The body.
     pub body: JobBody,
@@ -90,7 +90,7 @@ pub struct JobContent {
 /// The body of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobBody {
-    /// A small body, which is in memory.
+    /// A small body, which is kept in memory.
     Inline(Bytes),
     /// A large body, which is stored as separate records.
     Stored(StoredBody),
@@ -128,7 +128,7 @@ impl JobBody {
 /// A large body. Its parts are records in the same partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredBody {
-    /// The id in the keys of the records.
+    /// The upload id, which is part of each record's key.
     pub upload: Uuid,
     /// The size of the body, in bytes.
     pub size_bytes: u64,
@@ -149,18 +149,18 @@ impl StoredBody {
 /// A part of a large body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BodyChunk {
-    /// The body.
+    /// The upload id of the body.
     pub upload: Uuid,
-    /// The position in the body.
+    /// The index of this part within the body.
     pub index: u32,
 }
 
 /// Whether the record of a [`BodyChunk`] has data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChunkState {
-    /// It has data.
+    /// The record contains data.
     Present,
-    /// It removes the data.
+    /// The record is a tombstone.
     Removed,
 }
 
@@ -191,17 +191,17 @@ pub enum JobPhase {
     Waiting,
     /// The job is leased to a worker.
     Taken {
-        /// The end of the lease, in ms since 1970.
+        /// When the lease expires, in ms since 1970.
         ends_ms: i64,
     },
-    /// The last attempt has failed. The job is kept until it is redriven or deleted.
+    /// The final attempt has failed. The job is kept until it is redriven or deleted.
     Dead,
 }
 
 /// A failed attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobFailure {
-    /// The time, in ms since 1970.
+    /// When the attempt failed, in ms since 1970.
     pub at_ms: i64,
     /// The error that the worker reported.
     pub error: Arc<str>,
@@ -210,11 +210,11 @@ pub struct JobFailure {
 /// A job that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinishedJob {
-    /// The number of the job.
+    /// The job's sequence number.
     pub number: u64,
     /// The result.
     pub result: JobResult,
-    /// The time, in ms since 1970.
+    /// When the job ended, in ms since 1970.
     pub finished_ms: i64,
     /// The last lease. Its worker can repeat the acknowledgement.
     pub lease: Option<JobLease>,
@@ -234,7 +234,7 @@ pub enum JobResult {
 /// A partition of a delay topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SourcePartition {
-    /// The topic. A topic that was created again has a different id.
+    /// The topic id. A recreated topic has a different id.
     pub topic_id: TopicId,
     /// The partition.
     pub partition: i32,

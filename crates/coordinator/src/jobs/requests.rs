@@ -1,4 +1,4 @@
-//! The requests to queues, and their replies.
+//! Queue requests and their replies.
 
 use bytes::Bytes;
 use common::{Offset, TopicId, TopicName};
@@ -21,7 +21,7 @@ pub struct PutQueue {
     pub deliver_to: Option<TopicName>,
 }
 
-/// Deletes a queue with its jobs.
+/// Deletes a queue and all its jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DeleteQueue {
     /// The queue.
@@ -70,7 +70,8 @@ pub struct TakeJobs {
     pub is_delivery: bool,
 }
 
-/// Ends a waiting [`TakeJobs`] request. Its reply is empty, unless it has already been given jobs.
+/// Ends a waiting [`TakeJobs`] request. Its reply is empty, unless jobs have already been leased to
+/// it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StopWaiting {
     /// The queue.
@@ -88,7 +89,7 @@ pub struct ReturnJobs {
     pub lease: JobLease,
 }
 
-/// Finishes jobs.
+/// Acknowledges jobs as done.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AckJobs {
     /// The queue.
@@ -97,7 +98,7 @@ pub struct AckJobs {
     pub lease: JobLease,
     /// The finished jobs. `None`: all jobs of the lease.
     pub jobs: Option<Vec<JobId>>,
-    /// The effect on the other jobs of the lease.
+    /// How to treat the other jobs in the lease.
     pub others: OtherJobs,
 }
 
@@ -160,7 +161,7 @@ pub struct ListJobs {
     pub state: Option<JobState>,
     /// The maximum number of jobs.
     pub limit: usize,
-    /// List only jobs after this place.
+    /// List only jobs after this sort key.
     pub after: Option<JobPlace>,
 }
 
@@ -186,7 +187,7 @@ pub struct RedriveJobs {
 /// Announces the records of a large body. If no job refers to the body in time, they are removed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BeginUpload {
-    /// The id in the keys of the records.
+    /// The upload id, which is part of each record's key.
     pub upload: Uuid,
     /// The number of records.
     pub chunks: u32,

@@ -15,7 +15,7 @@ use crate::JobId;
 /// The memory overhead of a schedule, excluding its name and body, in bytes.
 const SCHEDULE_BYTES: usize = 1_024;
 
-/// Returns the memory of a schedule, in bytes.
+/// Returns the memory used by a schedule, in bytes.
 pub(super) fn schedule_memory_bytes(name: &JobId, body: &Bytes) -> usize {
     SCHEDULE_BYTES.saturating_add(name.as_str().len()).saturating_add(body.len())
 }
@@ -23,7 +23,7 @@ pub(super) fn schedule_memory_bytes(name: &JobId, body: &Bytes) -> usize {
 /// A schedule.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schedule {
-    /// The number, which is unique in the partition.
+    /// The sequence number, which is unique within the partition.
     pub number: u64,
     /// The interval or cron expression.
     pub recurrence: Recurrence,
@@ -33,7 +33,7 @@ pub struct Schedule {
     pub priority: u8,
     /// Overrides the queue's setting.
     pub max_attempts: Option<u32>,
-    /// The time of the next job, in ms since 1970.
+    /// When the next job is due, in ms since 1970.
     pub next_ms: i64,
 }
 
@@ -47,8 +47,8 @@ pub enum Recurrence {
 }
 
 impl Recurrence {
-    /// Returns the first time after `now_ms`. Intervals are counted from `last_ms`. Times that have
-    /// passed in between are skipped.
+    /// Returns the first due time after `now_ms`. Intervals are counted from `last_ms`. Missed
+    /// occurrences are skipped.
     fn next_ms(&self, last_ms: i64, now_ms: i64) -> i64 {
         match self {
             Self::Every(ms) => {

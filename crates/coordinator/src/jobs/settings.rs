@@ -5,7 +5,7 @@ use common::TopicName;
 /// The settings of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueSettings {
-    /// A job is dead after this many attempts.
+    /// A job becomes dead after this many attempts.
     pub max_attempts: u32,
     /// The delay after the first failed attempt, in ms. It doubles with each further attempt.
     pub first_retry_ms: i64,
@@ -14,7 +14,7 @@ pub struct QueueSettings {
     /// Head start in ms for each priority level: a job overtakes jobs of the next lower priority
     /// that are at most this much older.
     pub aging_ms: i64,
-    /// Whether jobs with a higher priority always come first. Those with a low priority can starve.
+    /// Whether jobs with a higher priority always come first. If so, low-priority jobs can starve.
     pub is_strict: bool,
     /// Whether the queue is paused, so that workers get no jobs.
     pub is_paused: bool,
@@ -60,7 +60,7 @@ fn mix(seed: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// Changes of [`QueueSettings`]. `None` keeps the current value.
+/// Changes to [`QueueSettings`]. `None` keeps the current value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QueueChanges {
     /// See [`QueueSettings::max_attempts`].

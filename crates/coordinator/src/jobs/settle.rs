@@ -8,17 +8,17 @@ use super::{
 };
 use crate::{JobId, Now};
 
-/// The error of an attempt whose lease has expired.
+/// The error recorded for an attempt whose lease has expired.
 const LEASE_EXPIRED: &str = "the lease expired before the worker acknowledged the job";
 
-/// The error of a job that was released after its last attempt.
+/// The error recorded for a job that was released after its last attempt.
 const RELEASED: &str = "the worker released the job without an error";
 
 /// The error that is stored for a failed attempt if there is not enough memory for the worker's
 /// message.
 const OMITTED: &str = "the error message was dropped because the memory limit for jobs was reached";
 
-/// The effect of an acknowledgement on the other jobs of the lease.
+/// How an acknowledgement affects the other jobs in the lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OtherJobs {
     /// The worker keeps them.
@@ -36,7 +36,7 @@ pub struct AckedJobs {
     pub acknowledged: usize,
     /// The number of jobs that the worker still holds.
     pub left: usize,
-    /// The end of the lease, in ms since 1970. `None` if the worker has no jobs.
+    /// When the lease expires, in ms since 1970. `None` if the worker has no jobs.
     pub lease_ends_ms: Option<i64>,
     /// Jobs that were deleted while the worker held them.
     pub cancelled: Vec<JobId>,
@@ -54,7 +54,7 @@ impl Jobs {
 
     pub(super) fn fail(&mut self, request: &FailJobs) -> Result<Vec<JobStatus>, JobsError> {
         let queue = self.queues.get_mut(&request.queue).ok_or(JobsError::UnknownQueue)?;
-        // Failing a job must succeed even without memory for the message.
+        // Reporting a failure must succeed even if the error message does not fit in memory.
         let bytes = request.error.len().saturating_mul(queue.taken_by(request.lease).len());
         let has_room = self.context.budget.has_room(bytes, self.memory_bytes_max);
         let error = if has_room { request.error.as_str() } else { OMITTED };
@@ -72,7 +72,7 @@ impl Queue {
         for id in ids {
             let finished = self.finished.get(&id).filter(|it| it.lease == Some(lease)).map(|it| it.result);
             match finished {
-                // The acknowledgement is repeated.
+                // This is a retried acknowledgement.
                 Some(JobResult::Done) => result.acknowledged += 1,
                 Some(JobResult::Cancelled | JobResult::Expired) => result.cancelled.push(id),
                 None if self.holds(lease, &id) => {
@@ -100,7 +100,7 @@ impl Queue {
         if let OtherJobs::Extend(_) = request.others {
             let over = self.over(lease);
             has_lost_jobs |= over.is_empty();
-            // The worker can then stop working on them.
+            // Report deleted jobs, so that the worker can stop working on them.
             let deleted = over.into_iter().filter(|(_, it)| *it != JobResult::Done);
             let cancelled: BTreeSet<JobId> =
                 result.cancelled.into_iter().chain(deleted.map(|(id, _)| id)).collect();
@@ -176,8 +176,8 @@ impl Queue {
         failed
     }
 
-    /// Ends the lease of a job. Its worker may have crashed. The lease id stays, because the worker
-    /// can still acknowledge the job.
+    /// Ends the lease of a job. Its worker may have crashed. The lease id is kept, because the
+    /// worker can still acknowledge the job.
     pub(super) fn expire_lease(&mut self, context: &mut QueueContext, id: &JobId) {
         self.rates.failed.count(context.now);
         self.update(context, id, |job, settings, now| {

@@ -1,4 +1,4 @@
-//! Gives jobs to workers. A worker holds its jobs until its lease ends. Leases are in the log, so
+//! Leases jobs to workers. A worker holds its jobs until its lease ends. Leases are in the log, so
 //! they survive a failover.
 
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub struct TakenJob {
     pub enqueued_ms: i64,
     /// The error of the last failed attempt.
     pub error: Option<Arc<str>>,
-    /// The end of the lease, in ms since 1970.
+    /// When the lease expires, in ms since 1970.
     pub lease_ends_ms: i64,
 }
 
@@ -78,7 +78,7 @@ impl Queue {
             return context.reply(token, Reply::TakeJobs(Ok(jobs)));
         }
         self.end_wait(context, request.lease);
-        // A worker that uses a lease again has received the response to its acknowledgement.
+        // A worker that reuses a lease id has received the response to its acknowledgement.
         if let Some(ids) = self.leases.get_mut(&request.lease) {
             ids.retain(|id| self.jobs.contains_key(id));
         }
@@ -93,8 +93,8 @@ impl Queue {
         self.waiting.insert(token, request);
     }
 
-    /// Removes the jobs whose time has run out from a lease that is used again. The worker may
-    /// never have received them, and an acknowledgement without ids would finish them.
+    /// When a lease id is reused, detaches the jobs whose lease has expired. The worker may never
+    /// have received them, and an acknowledgement without ids would finish them.
     fn detach_expired(&mut self, context: &mut QueueContext, lease: JobLease) {
         let has_expired =
             |id: &&JobId| self.jobs.get(*id).is_some_and(|found| found.place.state != JobState::Taken);
@@ -180,7 +180,7 @@ impl Queue {
         })
     }
 
-    /// Sends an empty reply to the worker with this lease, if it waits.
+    /// Sends an empty reply to the worker with this lease, if it is waiting.
     fn end_wait(&mut self, context: &mut QueueContext, lease: JobLease) {
         if let Some(token) = self.waiting.remove(lease) {
             context.reply(token, Reply::TakeJobs(Ok(Vec::new())));

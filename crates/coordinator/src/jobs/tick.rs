@@ -15,7 +15,7 @@ const JOBS_PER_TICK: usize = 1_000;
 /// the period during which brokers retry requests.
 const FINISHED_MAX: usize = 100_000;
 
-/// The maximum interval between reads of the wall clock, in ms. The clock can jump forward.
+/// The maximum interval between reads of the wall clock, in ms. The wall clock can jump forward.
 const CLOCK_CHECK_MS: i64 = 10_000;
 
 impl Jobs {
@@ -96,7 +96,7 @@ impl Jobs {
         }
     }
 
-    /// Whether a new queue with the same name has an entry with the key of this record.
+    /// Whether a new queue with the same name is using this record's key.
     fn is_in_use(&self, record: &JobRecord) -> bool {
         let (JobRecord::Job(key, _) | JobRecord::Progress(key, _) | JobRecord::Schedule(key, _)) = record
         else {
@@ -112,7 +112,7 @@ impl Jobs {
         }
     }
 
-    /// Ends expired leases, and returns the queues.
+    /// Ends expired leases, and returns the affected queues.
     fn end_leases(&mut self) -> BTreeSet<TopicName> {
         let mut changed = BTreeSet::new();
         for _ in 0..JOBS_PER_TICK {
@@ -126,7 +126,8 @@ impl Jobs {
         changed
     }
 
-    /// Updates the jobs that are due, and returns the affected queues. No record is required.
+    /// Updates the jobs that are due, and returns the affected queues. This does not require
+    /// writing a record.
     fn check_due_jobs(&mut self) -> BTreeSet<TopicName> {
         let mut changed = BTreeSet::new();
         for _ in 0..JOBS_PER_TICK {

@@ -1,4 +1,4 @@
-//! Workers that wait for jobs of a queue.
+//! Workers that are waiting for jobs from a queue.
 
 use std::collections::BTreeMap;
 

@@ -8,8 +8,8 @@ use std::sync::{
 use super::GROUP_BYTES;
 use crate::shared_total::{Share, SharedTotal};
 
-/// New groups and transactional ids cannot use this fraction of the memory. It is reserved for
-/// existing ones, so that they continue to work if a client creates new ones without limit.
+/// The fraction of memory (1/n) that is reserved for existing groups and transactional ids. The
+/// reserve keeps them working even if a client creates an unbounded number of new ones.
 const RESERVED_FRACTION: usize = 10;
 
 /// Tracks the memory used by the groups, offsets and transactional ids of all coordinators that
@@ -32,7 +32,7 @@ impl MemoryBudget {
         self.refusals.load(Ordering::Relaxed)
     }
 
-    /// Whether new groups are refused if the maximum is `max`.
+    /// Whether new groups are refused under the limit `max`.
     pub fn refuses_groups(&self, max: usize) -> bool {
         self.used().saturating_add(GROUP_BYTES) > max_for_groups(max)
     }
@@ -65,7 +65,7 @@ fn max_for_groups(max: usize) -> usize {
     max - max / RESERVED_FRACTION
 }
 
-/// The memory of one part of the state. It is released on drop.
+/// The memory charged to one part of the state. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct MemoryShare(Share);
 
@@ -85,7 +85,7 @@ impl MemoryShare {
         self.0.resize(bytes);
     }
 
-    /// Changes the size after a part of `before` bytes was replaced by one of `after` bytes.
+    /// Changes the size after a part of `before` bytes has been replaced by one of `after` bytes.
     pub(crate) fn replace(&mut self, before: usize, after: usize) {
         self.resize(self.bytes().saturating_add(after).saturating_sub(before));
     }

@@ -24,10 +24,10 @@ const MEMBER_BYTES: usize = 1_024;
 /// assignment even while the budget is exhausted.
 const MEMBER_DATA_BYTES_MIN: usize = 1_024;
 
-/// A member that has received an id and has not joined with it.
+/// A member that has received an id but has not yet joined with it.
 const PENDING_MEMBER_BYTES: usize = 256;
 
-/// The topic of a group with committed offsets, without the offsets.
+/// A topic entry in a group's committed offsets, excluding the offsets themselves.
 pub(crate) const OFFSET_TOPIC_BYTES: usize = 1_536;
 
 /// A committed offset without its metadata.
@@ -62,7 +62,7 @@ pub(crate) fn of_classic_member(ids: [&str; 3], protocols: &[Protocol], assignme
     of_member(of_ids(ids) + of_protocols(protocols) + assignment_bytes)
 }
 
-/// The metadata of a member of a consumer group.
+/// A consumer group member's metadata.
 pub(crate) fn of_consumer_metadata(metadata: &ConsumerGroupMemberMetadataValue) -> usize {
     let ConsumerGroupMemberMetadataValue { client_id, client_host, instance_id, .. } = metadata;
     let instance_id = instance_id.as_ref().map_or("", InstanceId::as_str);
@@ -70,19 +70,20 @@ pub(crate) fn of_consumer_metadata(metadata: &ConsumerGroupMemberMetadataValue) 
     let optional: usize = optional.into_iter().flatten().map(String::len).sum();
     let classic = metadata.classic_member_metadata.as_ref();
     let protocols = classic.map_or(0, |classic| of_protocols(&classic.supported_protocols));
-    // The group also counts the members for each topic name and regular expression.
+    // Counted twice, because the group also keeps a subscriber count per topic name and regular
+    // expression.
     let subscriptions = 2 * (of_names(&metadata.subscribed_topic_names) + optional);
     of_member(of_ids([client_id, client_host, instance_id]) + subscriptions + protocols)
 }
 
-/// The metadata of a member of a share group.
+/// A share group member's metadata.
 pub(crate) fn of_share_member(metadata: &ShareMemberMetadata) -> usize {
     let ShareMemberMetadata { rack_id, client_id, client_host, subscribed_topic_names } = metadata;
     let rack = rack_id.as_ref().map_or(0, String::len);
     of_member(of_ids([client_id, client_host, ""]) + rack + of_names(subscribed_topic_names))
 }
 
-/// The partitions of a topic that can have a state.
+/// A topic's list of partitions that may have share state.
 pub(crate) fn of_shared_topic(topic: &SharedTopic) -> usize {
     ENTRY_BYTES + topic.name.as_str().len() + size_of::<i32>() * (topic.partitions.len() + topic.added.len())
 }
@@ -92,7 +93,7 @@ pub(crate) fn of_assignment(assignment: &Assignment) -> usize {
     assignment.topics().map(|(_, partitions)| ENTRY_BYTES + PARTITION_BYTES * partitions.len()).sum()
 }
 
-/// A member that has received this id and has not joined with it.
+/// A member that has received this id but has not yet joined with it.
 pub(crate) fn of_pending_member(member_id: &str) -> usize {
     PENDING_MEMBER_BYTES + member_id.len()
 }
@@ -112,12 +113,12 @@ fn of_member(data_bytes: usize) -> usize {
     MEMBER_BYTES + data_bytes.max(MEMBER_DATA_BYTES_MIN)
 }
 
-/// The member id contains the client id or the instance id.
+/// Counted twice, because the member id contains the client id or the instance id.
 fn of_ids(ids: [&str; 3]) -> usize {
     2 * ids.into_iter().map(str::len).sum::<usize>()
 }
 
-/// The group also counts the members for each protocol name.
+/// Names are counted twice, because the group also keeps a member count per protocol name.
 fn of_protocols(protocols: &[Protocol]) -> usize {
     let each = protocols.iter();
     each.map(|protocol| 2 * (protocol.name.len() + ENTRY_BYTES) + protocol.metadata.len()).sum()

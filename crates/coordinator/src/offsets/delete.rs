@@ -40,7 +40,7 @@ impl Offsets {
         self.delete_where(decision, group_id, |_| true, |_, _| true);
     }
 
-    /// Deletes the offsets of topics that were deleted since `before`, or since the offset was
+    /// Deletes the offsets of topics that were deleted since `before` or since the offset was
     /// committed. Offsets of topics that can be restored are kept.
     pub(crate) fn delete_topics(
         &mut self,
@@ -48,8 +48,8 @@ impl Offsets {
         before: &Topics,
         now: &Topics,
     ) -> Vec<GroupId> {
-        // Topics are created often, and there may be many offsets. They are searched only if a
-        // topic was deleted, or if the previous topics are unknown.
+        // Topics are created often, and there may be many offsets. The offsets are therefore
+        // scanned only if a topic was deleted, or if the previous topics are unknown.
         let is_first_check = before.is_empty();
         let gone = before.deleted_in(now);
         if gone.is_empty() && !is_first_check {

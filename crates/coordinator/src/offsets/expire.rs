@@ -5,15 +5,15 @@ use common::TopicName;
 use super::store::Offsets;
 use crate::{Decision, GroupId, records::OffsetCommitValue};
 
-/// The start of an offset's retention time.
+/// When an offset's retention period starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RetentionStart {
     /// The offset does not expire, because the group is subscribed to the topic.
     Never,
-    /// The time of the commit: no member is subscribed to the topic.
+    /// At the time of the commit, because no member is subscribed to the topic.
     Commit,
-    /// The later of the time of the commit and this time, in ms since 1970. The group has had
-    /// no members since then.
+    /// At the later of two times: the commit, and when the group became empty (given in ms since
+    /// 1970).
     EmptySince(i64),
 }
 

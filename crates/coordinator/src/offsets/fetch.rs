@@ -9,7 +9,7 @@ use crate::{
 };
 
 impl Offsets {
-    /// Returns the requested offsets, or all.
+    /// Returns the requested offsets, or all offsets if the request names none.
     pub(crate) fn fetch(
         &self,
         topics: &Topics,

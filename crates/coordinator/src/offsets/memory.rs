@@ -1,4 +1,5 @@
-//! The memory of offsets. All committed offsets are stored and removed here.
+//! Memory accounting for offsets. All insertions and removals of committed offsets go through this
+//! module.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ impl Offsets {
         }
     }
 
-    /// The additional memory for an offset that replaces the committed one.
+    /// The additional memory needed for an offset that replaces the committed one.
     pub(crate) fn growth(
         &self,
         group_id: &GroupId,
@@ -43,8 +44,8 @@ impl Offsets {
         of_offset(metadata_bytes).saturating_sub(known)
     }
 
-    /// The additional memory for an offset in a transaction. The committed one stays until the
-    /// transaction ends.
+    /// The additional memory needed for an offset in a transaction. The committed one stays until
+    /// the transaction ends.
     pub(super) fn pending_growth(
         &self,
         transaction: Transaction,
@@ -57,26 +58,27 @@ impl Offsets {
         bytes.saturating_sub(known.map_or(0, of_pending))
     }
 
-    /// Computes the memory from the current offsets.
+    /// Computes the memory usage from the current offsets.
     pub(crate) fn measure_memory(&self) -> usize {
         let pending: usize = self.transactions.all().map(of_pending).sum();
         self.groups.values().map(measure).sum::<usize>() + pending
     }
 }
 
-/// The memory of an offset in an open transaction. Each partition has a map of producers, so it
-/// counts like a topic. The offset therefore needs no more memory when the transaction commits.
+/// The memory of an offset in an open transaction. Each partition has a map of producers, so it is
+/// charged as much as a topic. The offset therefore needs no more memory when the transaction
+/// commits.
 pub(super) fn of_pending(entry: &Entry) -> usize {
     OFFSET_TOPIC_BYTES + entry.bytes()
 }
 
-/// The memory of the offsets of a group.
+/// The memory used by a group's offsets.
 fn measure(offsets: &GroupOffsets) -> usize {
     let topics = offsets.values();
     topics.map(|partitions| OFFSET_TOPIC_BYTES + partitions.values().map(Entry::bytes).sum::<usize>()).sum()
 }
 
-/// Stores an offset and updates the memory.
+/// Stores an offset and updates the memory usage.
 pub(super) fn insert(
     offsets: &mut GroupOffsets,
     topic: TopicName,
@@ -95,7 +97,7 @@ pub(super) fn insert(
     share.replace(replaced.as_ref().map_or(0, Entry::bytes), added);
 }
 
-/// Removes an offset and updates the memory.
+/// Removes an offset and updates the memory usage.
 pub(super) fn remove(offsets: &mut GroupOffsets, topic: &TopicName, partition: i32, share: &mut MemoryShare) {
     let Some(partitions) = offsets.get_mut(topic) else { return };
     let Some(removed) = partitions.remove(&partition) else { return };

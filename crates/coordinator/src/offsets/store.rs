@@ -16,7 +16,7 @@ pub(crate) struct Offsets {
     pub(super) transactions: Transactions,
     /// The sequence number of the last record. It shows which of two commits is later in the log.
     pub(super) next_sequence: u64,
-    /// The memory of `groups` and `transactions`.
+    /// The memory used by `groups` and `transactions`.
     pub(super) memory: MemoryShare,
 }
 
@@ -28,8 +28,8 @@ pub(crate) struct Entry {
     pub(crate) value: OffsetCommitValue,
     /// The position in the log, relative to other offsets.
     pub(crate) sequence: u64,
-    /// The time of the first of the consecutive commits of this offset, in ms since 1970. It is not
-    /// stored, so it is later after a replay of a compacted log.
+    /// When this offset was first committed in the current run of identical commits, in ms
+    /// since 1970. This is not stored, so replaying a compacted log can yield a later time.
     pub(crate) unchanged_since_ms: i64,
 }
 

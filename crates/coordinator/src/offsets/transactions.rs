@@ -37,7 +37,7 @@ impl Transactions {
         self.pending.get(group_id)
     }
 
-    /// The offset of a partition in the open transaction of a producer.
+    /// A partition's offset in a producer's open transaction.
     pub(super) fn get(
         &self,
         producer_id: ProducerId,
@@ -146,7 +146,7 @@ impl Offsets {
     }
 
     /// Applies a transaction marker. If the transaction committed, its offsets become visible,
-    /// except where a later commit outside of it exists. Returns the affected groups.
+    /// unless a later non-transactional commit has superseded them. Returns the affected groups.
     pub(crate) fn end_transaction(&mut self, producer_id: ProducerId, committed: bool) -> BTreeSet<GroupId> {
         let ended = self.transactions.end(producer_id);
         self.memory.replace(ended.iter().map(|(_, entry)| of_pending(entry)).sum(), 0);

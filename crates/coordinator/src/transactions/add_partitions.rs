@@ -13,8 +13,8 @@ use super::{
 };
 use crate::{Now, TransactionalId, memory::of_transactional_id};
 
-/// The size of a record and its batch without topics, in bytes. A record with a decision has a few
-/// more fields than that of an open transaction.
+/// The size of a record and its batch excluding topics, in bytes. A record that contains a commit
+/// or abort decision has a few more fields than the record of an open transaction.
 const RECORD_BYTES: usize = 512;
 
 /// The overhead of a topic in a record, in bytes.
@@ -37,7 +37,7 @@ pub struct TransactionPartition {
 ///
 /// AddPartitionsToTxn below v4 comes from clients. From v4, it comes from the leader of a
 /// partition, and each transaction in it becomes one request. AddOffsetsToTxn adds the partition of
-/// `__consumer_offsets` that stores the group.
+/// `__consumer_offsets` that stores the group's offsets.
 ///
 /// The caller has checked that the partitions exist. If one of them does not, it sends no request
 /// and returns OPERATION_NOT_ATTEMPTED for the others.
@@ -132,7 +132,7 @@ impl Transactions {
     }
 }
 
-/// An upper bound for the size of partitions in a record, in bytes.
+/// An upper bound on the space that the partitions take in a record, in bytes.
 fn bytes_of(partitions: &Partitions) -> usize {
     let topics: BTreeSet<&TopicName> = partitions.iter().map(|partition| &partition.topic).collect();
     let names: usize = topics.into_iter().map(|topic| topic.as_str().len() + TOPIC_BYTES).sum();

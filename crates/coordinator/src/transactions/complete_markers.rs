@@ -12,9 +12,9 @@ use crate::{Now, TransactionalId};
 pub struct Marker {
     /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The identity in the marker.
+    /// The producer identity that the marker carries.
     pub producer: ProducerIdentity,
-    /// The decision.
+    /// Whether to commit or abort.
     pub verdict: Verdict,
     /// The partition.
     pub partition: TransactionPartition,
@@ -25,8 +25,8 @@ pub struct Marker {
     /// transaction only. A partition then rejects the marker if a transaction with this epoch is
     /// open. With 0, the marker has the epoch of the client.
     pub transaction_version: i16,
-    /// The time of the decision, in ms since 1970. Different for each decision of a transactional
-    /// id.
+    /// The time of the decision, in ms since 1970. It is different for each decision of a
+    /// transactional id.
     pub decided_timestamp_ms: i64,
 }
 
@@ -39,7 +39,7 @@ pub struct CompleteMarkers {
 
 impl Transactions {
     /// Completes each transaction whose last marker is written, and handles the requests that
-    /// waited for it. Their records follow in the same batch.
+    /// waited for it. Their records are appended in the same batch.
     pub(super) fn complete_markers(
         &mut self,
         decision: &mut TransactionDecision,

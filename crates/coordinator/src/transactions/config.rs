@@ -1,7 +1,7 @@
-//! The configuration of transactions, with the names and defaults of Kafka.
+//! The transaction configuration, with Kafka's setting names and defaults.
 
-/// The highest epoch that a producer gets. The epoch above it is reserved for the markers of its
-/// transaction.
+/// The highest epoch that a producer gets. The epoch above it is reserved for the markers that end
+/// the producer's transaction.
 const PRODUCER_EPOCH_MAX: i16 = i16::MAX - 1;
 
 /// The configuration of transactions.
@@ -9,11 +9,11 @@ const PRODUCER_EPOCH_MAX: i16 = i16::MAX - 1;
 pub struct TransactionConfig {
     /// `transaction.max.timeout.ms`: the maximum timeout that a producer can request.
     pub transaction_max_timeout_ms: i32,
-    /// `transactional.id.expiration.ms`: the time after which an unused id expires.
+    /// `transactional.id.expiration.ms`: how long an id can be unused before it expires.
     pub transactional_id_expiration_ms: i64,
     /// `max.message.bytes` of `__transaction_state`: the maximum size of a record.
     pub record_bytes_max: usize,
-    /// `group.coordinator.memory.max.bytes`: the maximum memory of all coordinators that share a
+    /// `group.coordinator.memory.max.bytes`: the memory limit across all coordinators that share a
     /// [`MemoryBudget`](crate::MemoryBudget).
     pub memory_bytes_max: usize,
     /// The highest epoch of a producer id. When it is reached, the next transaction gets a new

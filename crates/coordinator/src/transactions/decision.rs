@@ -15,7 +15,7 @@ pub struct TransactionDecision {
     pub actions: Vec<Action>,
 }
 
-/// Work for other tasks of the broker. They report its result with a request.
+/// Work for other broker tasks, which report the result in a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Write a marker to the log of a partition. Report it with

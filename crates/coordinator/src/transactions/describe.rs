@@ -18,12 +18,12 @@ pub type DescribeTransactionReply = Result<TransactionDescription, TransactionEr
 pub struct TransactionDescription {
     /// The state.
     pub status: TransactionStatus,
-    /// The identity of the producer, or that of the markers while they are being written.
+    /// The producer's identity, or the markers' identity while they are being written.
     pub producer: ProducerIdentity,
     /// The transaction timeout, in ms.
     pub timeout_ms: i32,
-    /// The start of the last transaction, in ms since 1970. `None` (-1 in the response) in state
-    /// `Empty`.
+    /// The start time of the last transaction, in ms since 1970. `None` (-1 in the response) in
+    /// state `Empty`.
     pub start_timestamp_ms: Option<i64>,
     /// The partitions of the transaction, or those that still need a marker.
     pub topics: Vec<TransactionTopic>,

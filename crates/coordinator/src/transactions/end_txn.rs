@@ -13,7 +13,7 @@ pub struct EndTxn {
     pub transactional_id: TransactionalId,
     /// The identity of the producer.
     pub producer: ProducerIdentity,
-    /// The decision of the client.
+    /// Whether the client commits or aborts.
     pub verdict: Verdict,
     /// Whether the client gets a new identity for its next transaction (v5+, KIP-890). A client can
     /// end a transaction with a lower protocol version than it used to begin it.
@@ -25,7 +25,7 @@ pub type EndTxnReply = Result<ProducerIdentity, TransactionError>;
 
 /// The effect of a valid request.
 enum Step {
-    /// The transaction ends, or only the epoch is raised.
+    /// The transaction ends, or only the epoch is bumped.
     End,
     /// The client is retrying a request that has already taken effect.
     Repeat,
@@ -52,7 +52,8 @@ impl Transactions {
     /// markers and the next transaction have a higher epoch than this transaction.
     ///
     /// # Errors
-    /// Returns [`TransactionError::ConcurrentTransactions`] without a spare producer id.
+    /// Returns [`TransactionError::ConcurrentTransactions`] if a new producer id is needed and no
+    /// spare one is available.
     pub(super) fn end_transaction(
         &mut self,
         decision: &mut TransactionDecision,

@@ -1,11 +1,11 @@
-//! The errors of requests for transactions.
+//! Errors returned by transaction requests.
 
 use thiserror::Error;
 
 use super::transactional::TRANSACTIONAL_ID_BYTES_MAX;
 use crate::InvalidRegularExpression;
 
-/// An error of a request for a transaction. Each variant names its Kafka error code.
+/// An error returned by a transaction request. Each variant names its Kafka error code.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum TransactionError {
     /// INVALID_REQUEST (42).

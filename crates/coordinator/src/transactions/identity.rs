@@ -18,7 +18,7 @@ impl ProducerIdentity {
     /// Converts the fields of a request or record, in which -1 means "no identity".
     ///
     /// # Errors
-    /// Returns [`TransactionError::InvalidRequest`] if only one of them is given.
+    /// Returns [`TransactionError::InvalidRequest`] if only one of the two fields is set.
     pub fn parse(producer_id: i64, producer_epoch: i16) -> Result<Option<Self>, TransactionError> {
         match (producer_id, producer_epoch) {
             (-1, -1) => Ok(None),

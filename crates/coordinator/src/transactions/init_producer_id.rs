@@ -14,7 +14,7 @@ pub struct InitProducerId {
     pub transactional_id: TransactionalId,
     /// The timeout for the transactions of the producer, in ms.
     pub transaction_timeout_ms: i32,
-    /// The identity that the producer has (v3+, KIP-360). `None`: the process has just started.
+    /// The producer's current identity (v3+, KIP-360). `None`: the process has just started.
     /// [`ProducerIdentity::parse`] checks the fields of the request.
     pub producer: Option<ProducerIdentity>,
     /// A producer id that was never used.

@@ -9,8 +9,8 @@ use super::{
 use crate::Now;
 
 impl Transactions {
-    /// Applies a record of the log while loading. Call this for all records in log order. Do not
-    /// replay the records of this coordinator's own decisions: they are already applied.
+    /// Applies a log record while loading. Call this for all records in log order. Do not replay
+    /// the records of this coordinator's own decisions: they are already applied.
     pub fn replay(&mut self, record: TransactionRecord) {
         let TransactionRecord { transactional_id, value } = record;
         let Some(value) = value else {
@@ -22,7 +22,7 @@ impl Transactions {
         self.ids.insert(transactional_id, entry);
     }
 
-    /// Starts to serve requests as the leader in `coordinator_epoch`, after all records were
+    /// Starts serving requests as the leader in `coordinator_epoch`, after all records have been
     /// replayed. The markers of all transactions that are ending are written again.
     pub fn activate(&mut self, coordinator_epoch: LeaderEpoch, now: Now) -> TransactionDecision {
         self.coordinator_epoch = coordinator_epoch;

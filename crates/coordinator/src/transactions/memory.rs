@@ -1,4 +1,4 @@
-//! The memory of transactional ids, and its limit.
+//! Memory accounting and the memory limit for transactional ids.
 
 use super::{
     TransactionError, Transactions,
@@ -7,16 +7,16 @@ use super::{
 use crate::{MemoryBudget, TransactionalId, memory::of_transactional_id};
 
 impl Transactions {
-    /// Limits the memory of its transactional ids. All coordinators with clones of the same budget
-    /// share it. Call this before the first record is replayed.
+    /// Limits the memory used by the coordinator's transactional ids. All coordinators with clones
+    /// of the same budget share it. Call this before the first record is replayed.
     #[must_use]
     pub fn with_memory_budget(mut self, budget: MemoryBudget) -> Self {
         self.memory = budget;
         self
     }
 
-    /// Computes the memory of all transactional ids from their current state. Slow: tests compare
-    /// it with the budget.
+    /// Computes the memory usage of all transactional ids from their current state. Slow: tests
+    /// compare it with the budget.
     pub fn measure_memory(&self) -> usize {
         self.ids.iter().map(|(id, entry)| entry.measure_memory(id)).sum()
     }

@@ -1,12 +1,11 @@
-//! The coordinator of transactions for one partition of `__transaction_state`.
+//! The transaction coordinator for one partition of `__transaction_state`.
 //!
 //! [`Transactions`] follows the conventions of the group coordinator: it takes a [`Request`] and
-//! the current time, changes its state at once, and returns a [`TransactionDecision`]. The replies
-//! and [actions](Action) of a decision wait until its records are committed. This ensures the most
-//! important rule of transactions: clients and partitions never receive a decision that can still
-//! be lost.
+//! the current time, changes its state immediately, and returns a [`TransactionDecision`]. The
+//! replies and [actions](Action) of a decision wait until its records are committed. This upholds
+//! the key invariant: clients and partitions never receive a decision that can still be lost.
 //!
-//! Two generations of the protocol use the same state. Clients of KIP-98 keep their epoch from one
+//! Two generations of the protocol use the same state. KIP-98 clients keep their epoch from one
 //! transaction to the next. With KIP-890, each transaction has its own epoch.
 //!
 //! - `transactional.rs` holds the state of one transactional id, and `transactions.rs` the state of

@@ -1,8 +1,8 @@
 //! A model of producers, partitions and two alternating coordinators, with random faults.
 //!
 //! Messages are lost, repeated and reordered, appends fail, time jumps, processes take over the ids
-//! of others, and a producer id has four epochs. The oracle is the list of transactions with the
-//! verdict that their producer received. It checks that
+//! of others, and a producer id has only four epochs. The oracle is the list of transactions with
+//! the verdict that their producer received. It checks that
 //!
 //! - either all records of a transaction are readable or none, and this matches the response to its
 //!   producer;
@@ -11,13 +11,13 @@
 //! - a producer is only fenced by another producer or a timeout;
 //! - when the faults end, no transaction stays open, and each id can commit again.
 //!
-//! Producers of KIP-98 keep their epoch, so they rely on ordered connections. The model therefore
-//! drops their old requests when they continue.
+//! KIP-98 producers keep their epoch, so they rely on ordered connections. The model therefore
+//! drops their old requests when they move on.
 //!
-//! Each [`Mutant`] is an error that the checks must find. A history without random steps shows the
-//! effect of the error, and passes without it.
+//! Each [`Mutant`] is an injected bug that the checks must detect. For each one, a deterministic
+//! history fails with the bug and passes without it.
 //!
-//! The long form is `PROPTEST_CASES=20000 cargo test -p coordinator --release --lib model`.
+//! For a longer run, use `PROPTEST_CASES=20000 cargo test -p coordinator --release --lib model`.
 
 mod partition;
 mod process;
@@ -37,7 +37,7 @@ const IDS: usize = 3;
 /// The number of partitions.
 const PARTITIONS: usize = 3;
 
-/// An error that the model has to find.
+/// An injected bug that the model has to detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mutant {
     /// Markers are written before the decision is committed.
@@ -63,11 +63,11 @@ enum Step {
     Deliver(usize),
     Repeat(usize),
     Lose(usize),
-    /// The first decisions that are not committed yet are committed.
+    /// The oldest uncommitted decisions are committed.
     Commit(usize),
     /// Markers without a response are sent again.
     ResendMarkers,
-    /// The other coordinator takes over, with the committed decisions and a few more.
+    /// The other coordinator takes over, with the committed decisions and a few uncommitted ones.
     FailOver(usize),
     /// An append fails, and the coordinator loads its state again.
     Reload,
@@ -114,7 +114,7 @@ proptest! {
     }
 }
 
-/// Checks that the model finds an error in a history, which is correct without it.
+/// Checks that a history fails with the injected bug and passes without it.
 fn find(mutant: Mutant, history: fn(&mut World)) {
     let run = |mutant| {
         let mut world = World::new(mutant);
@@ -131,7 +131,7 @@ const ID_OF_V2: usize = 0;
 /// The id whose first process does not support KIP-890.
 const ID_OF_V1: usize = 1;
 
-/// Executes steps of the current process of an id, and waits for the response to each.
+/// Executes steps in an id's current process, and waits for the response to each.
 fn act_all(world: &mut World, id: usize, choices: &[Choice]) {
     for choice in choices {
         world.act(id, 0, *choice);
@@ -155,7 +155,8 @@ fn verifications_before_the_commit_are_found() {
     find(Mutant::EarlyVerification, |world| {
         act_all(world, ID_OF_V2, &[Choice::Produce(0)]);
         world.act(ID_OF_V2, 0, Choice::Produce(0));
-        // The batch, the request to the coordinator, and its response if it comes too early.
+        // Deliver the batch, the request to the coordinator, and the response if it is sent too
+        // early.
         for _ in 0..3 {
             world.deliver_if(|_| true);
         }

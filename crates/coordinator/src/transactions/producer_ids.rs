@@ -14,7 +14,7 @@ pub struct AddProducerIds {
 }
 
 impl Transactions {
-    /// Stores a spare id for later use, unless there are enough.
+    /// Stores a spare id for later use, unless there are already enough.
     pub(super) fn add_spare_id(&mut self, id: ProducerId) {
         if self.spare_ids.len() < SPARE_IDS_MAX {
             self.spare_ids.push_back(id);
@@ -24,8 +24,8 @@ impl Transactions {
     /// Returns an identity with a producer id that was never used.
     ///
     /// # Errors
-    /// Returns [`TransactionError::ConcurrentTransactions`] without a spare id. The decision then
-    /// requests some.
+    /// Returns [`TransactionError::ConcurrentTransactions`] if no spare id is available. The
+    /// decision then requests more.
     pub(super) fn new_identity(
         &mut self,
         decision: &mut TransactionDecision,

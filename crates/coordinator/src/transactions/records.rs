@@ -20,10 +20,11 @@ pub struct TransactionRecord {
 pub struct TransactionValue {
     /// The state.
     pub status: TransactionStatus,
-    /// `ProducerId` and `ProducerEpoch`. While markers are being written, their identity.
+    /// `ProducerId` and `ProducerEpoch`. While markers are being written, this is the identity that
+    /// they carry.
     pub producer: ProducerIdentity,
     /// `PreviousProducerId`: the producer id before the last change of the identity, if the client
-    /// may not have seen the change yet. If the id is the same, the epoch was raised by one.
+    /// may not have seen the change yet. If the id is the same, the epoch was bumped by one.
     /// Otherwise, the epochs of the previous id were exhausted.
     pub previous_producer_id: Option<ProducerId>,
     /// `NextProducerId` and `NextProducerEpoch`: the client's identity, if its producer id differs
@@ -33,9 +34,10 @@ pub struct TransactionValue {
     pub timeout_ms: i32,
     /// The partitions that need a marker, sorted by topic.
     pub topics: Vec<TransactionTopic>,
-    /// The time of this record, in ms since 1970. Higher than that of earlier records of the id.
+    /// The time of this record, in ms since 1970. It is higher than in any earlier record for the
+    /// same id.
     pub last_update_timestamp_ms: i64,
-    /// The start of the transaction, in ms since 1970. `None` in state `Empty`.
+    /// The start time of the transaction, in ms since 1970. `None` in state `Empty`.
     pub start_timestamp_ms: Option<i64>,
     /// `ClientTransactionVersion`: 2 if the transaction ended with an epoch of its own.
     pub client_transaction_version: i16,

@@ -1,4 +1,4 @@
-//! The states of a transaction, with the names and numbers of Kafka.
+//! The states of a transaction, with Kafka's names and numbers.
 
 use std::fmt;
 
@@ -11,8 +11,8 @@ pub enum Verdict {
     Abort,
 }
 
-/// The state of a transactional id. Kafka's states 6 and 7 exist only in the memory of its
-/// coordinators.
+/// The state of a transactional id. Kafka's states 6 and 7 exist only in memory and are never
+/// written to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransactionStatus {
     /// There has been no transaction since the producer was initialized.
@@ -40,7 +40,7 @@ impl TransactionStatus {
         Self::CompleteAbort,
     ];
 
-    /// The number in the log.
+    /// The number that represents the state in the log.
     pub fn number(self) -> i8 {
         match self {
             Self::Empty => 0,
@@ -52,7 +52,7 @@ impl TransactionStatus {
         }
     }
 
-    /// Returns the state with a number.
+    /// Returns the state with the given number.
     pub fn from_number(number: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|status| status.number() == number)
     }
@@ -69,7 +69,7 @@ impl TransactionStatus {
         }
     }
 
-    /// Parses a Kafka name.
+    /// Parses a state name as Kafka spells it.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|status| status.as_str() == name)
     }

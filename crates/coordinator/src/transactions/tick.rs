@@ -6,10 +6,10 @@ use super::{
 };
 use crate::{Now, TransactionalId};
 
-/// The maximum number of ids per tick. The next tick follows immediately.
+/// The maximum number of ids per tick. If more are due, the next tick follows immediately.
 const IDS_PER_TICK: usize = 1_000;
 
-/// The pause after an abort that failed because there was no spare producer id, in ms.
+/// The delay before retrying an abort that failed because there was no spare producer id, in ms.
 const ABORT_PAUSE_MS: i64 = 1_000;
 
 impl Transactions {
@@ -23,7 +23,7 @@ impl Transactions {
             match &mut entry.state {
                 State::Ongoing { deadline_ms, .. } => {
                     *deadline_ms = now.monotonic_ms.saturating_add(ABORT_PAUSE_MS);
-                    // Without a spare producer id, the abort is repeated after the pause.
+                    // Without a spare producer id, the abort is retried after the delay.
                     let _ = self.end_transaction(&mut decision, &id, Verdict::Abort, true, now);
                 }
                 State::Ending { .. } => {

@@ -13,7 +13,7 @@ use crate::{MemoryBudget, Now, Token, TransactionalId, memory::MemoryShare};
 /// The maximum length of a transactional id, in bytes.
 pub(super) const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
 
-/// The maximum number of parked requests of an id.
+/// The maximum number of parked requests per id.
 const PARKED_MAX: usize = 8;
 
 /// How long to wait before rechecking an apparently expired id while the wall clock is unconfirmed,
@@ -31,14 +31,14 @@ pub(super) struct Transactional {
     /// The identity before the last change, if the client may not have seen the change yet.
     pub(super) previous: Option<ProducerIdentity>,
     pub(super) timeout_ms: i32,
-    /// The start of the last transaction on the wall clock. `None` if there has been none since the
-    /// producer was initialized.
+    /// The start time of the last transaction on the wall clock. `None` if there has been none
+    /// since the producer was initialized.
     pub(super) started_ms: Option<i64>,
     /// The time of the last record on the wall clock. It increases with each record, so it
     /// identifies the end of a transaction.
     pub(super) updated_ms: i64,
     pub(super) state: State,
-    /// Requests that wait until the transaction has ended. Empty in all other states.
+    /// Requests that wait until the transaction has ended. Empty unless the state is `Ending`.
     pub(super) parked: Vec<ParkedRequest>,
     pub(super) memory: MemoryShare,
 }
@@ -54,7 +54,7 @@ pub(super) enum State {
     },
     Ending {
         verdict: Verdict,
-        /// The identity of the markers.
+        /// The producer identity that the markers carry.
         marker: ProducerIdentity,
         /// The partitions that still need a marker.
         owed: Partitions,
@@ -147,7 +147,7 @@ impl Transactional {
         }
     }
 
-    /// The identity of the producer, or that of the markers while they are being written.
+    /// The producer's identity, or the markers' identity while they are being written.
     pub(super) fn visible_producer(&self) -> ProducerIdentity {
         match self.state {
             State::Ending { marker, .. } => marker,
@@ -170,8 +170,8 @@ impl Transactional {
         topics
     }
 
-    /// The rule for the markers of the transaction. With 2, their epoch belongs to this transaction
-    /// only, so a partition can reject a late marker.
+    /// The transaction version for the markers. With version 2, their epoch belongs to this
+    /// transaction only, so a partition can reject a late marker.
     fn transaction_version(&self) -> i16 {
         let has_own_epoch =
             matches!(self.state, State::Ending { .. } | State::Ended(_)) && self.previous.is_some();

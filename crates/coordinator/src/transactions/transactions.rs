@@ -11,14 +11,14 @@ use super::{
 };
 use crate::{MemoryBudget, Now, ProducerId, Token, TransactionalId, timers::Timers};
 
-/// The maximum time for which a request is parked, in ms. A parked request blocks its connection.
+/// How long a request can stay parked, in ms. A parked request blocks its connection.
 const PARKED_MS: i64 = 1_000;
 
 /// The transactional ids of one partition of `__transaction_state`.
 #[derive(Debug)]
 pub struct Transactions {
     pub(super) config: TransactionConfig,
-    /// The leader epoch of the partition. Partitions reject markers of earlier coordinators.
+    /// The leader epoch of the partition. Partitions reject markers from earlier coordinators.
     pub(super) coordinator_epoch: LeaderEpoch,
     pub(super) ids: BTreeMap<TransactionalId, Transactional>,
     /// One timer for each id. Its purpose depends on the state.
@@ -43,7 +43,7 @@ impl Transactions {
     }
 
     /// Changes the configuration. It applies to later requests. The next [`tick`](Self::tick)
-    /// removes ids that have expired under it.
+    /// removes ids that have expired under the new settings.
     pub fn set_config(&mut self, config: TransactionConfig) {
         if config.transactional_id_expiration_ms != self.config.transactional_id_expiration_ms {
             for (id, _) in self.ids.iter().filter(|(_, entry)| entry.is_idle()) {

@@ -15,12 +15,12 @@ pub(crate) struct ClassicGroup {
     pub(in crate::group) phase: Phase,
     /// The time at which the group entered the phase, in ms since 1970, or -1 if unknown.
     pub(in crate::group) phase_since_unix_ms: i64,
-    /// The protocol type of the members, or of the last ones if there are none. `None` if there
-    /// never were any.
+    /// The protocol type of the members, or of the former members if the group is empty. `None` if
+    /// the group never had members.
     pub(in crate::group) protocol_type: Option<String>,
     /// The generation number. It is incremented when all members have joined. 0: no generation yet.
     pub(in crate::group) generation_id: i32,
-    /// The protocol of the generation. `None` while the group is empty.
+    /// The protocol selected for the generation. `None` while the group is empty.
     pub(in crate::group) protocol_name: Option<String>,
     /// The member that computes the assignment. It is one of `members`, if there are any.
     pub(in crate::group) leader: Option<MemberId>,
@@ -40,7 +40,7 @@ pub(crate) struct ClassicGroup {
     pub(in crate::group) pending_syncs: BTreeSet<MemberId>,
     /// The topics that the members subscribe to. `None` if unknown.
     pub(in crate::group) subscribed_topics: Option<BTreeSet<String>>,
-    /// Whether the log contains a record of the group.
+    /// Whether the log contains a record for the group.
     pub(in crate::group) is_stored: bool,
     /// Whether a static member received a new id since the last record was written.
     pub(in crate::group) has_unwritten_ids: bool,
@@ -63,7 +63,7 @@ pub(in crate::group) enum Phase {
 /// The delay of the first rebalance of an empty group (KIP-134).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::group) struct InitialDelay {
-    /// The time by which the delay can still be extended, in ms.
+    /// How much longer the delay can be extended, in ms.
     pub(in crate::group) remaining_ms: i32,
     /// Whether a member joined during the current delay.
     pub(in crate::group) has_grown: bool,
@@ -100,7 +100,7 @@ impl ClassicGroup {
         self.memory.resize(self.measure_own_memory());
     }
 
-    /// Computes the memory of the group and its members from the current state.
+    /// Computes the memory usage of the group and its members from the current state.
     pub(crate) fn measure_memory(&self) -> usize {
         let members = self.members.values().map(Member::measure_memory);
         let pending = self.pending_members.keys().map(|id| memory::of_pending_member(id.as_str()));
@@ -142,7 +142,7 @@ impl ClassicGroup {
         self.is_empty() && self.pending_members.is_empty()
     }
 
-    /// Whether the members are consumers, so that their metadata contains a subscription.
+    /// Whether the members are consumers, in which case their metadata contains a subscription.
     pub(crate) fn has_consumers(&self) -> bool {
         self.protocol_type.as_deref() == Some("consumer")
     }

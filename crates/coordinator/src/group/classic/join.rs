@@ -12,7 +12,7 @@ use crate::{
     timers::Timer,
 };
 
-/// The maximum time that a new member's join can wait, in ms. Its client may be gone, and it has no
+/// How long a new member's join request can wait, in ms. Its client may be gone, and it has no
 /// session yet to detect that.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1_000;
 
@@ -35,7 +35,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Checks that the member exceeds neither the group size limit nor the memory limit.
+    /// Checks that adding the member exceeds neither the group size limit nor the memory limit.
     fn check_room(&self, ctx: &Context<'_>, request: &JoinGroup) -> Result<(), GroupError> {
         let max = ctx.config.group_max_size;
         let returning = request.group_instance_id.as_ref().and_then(|id| self.static_members.get(id));
@@ -49,8 +49,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether the member fits into `group.max.size`. During a rebalance, only members that have
-    /// already joined count.
+    /// Whether the member can join without exceeding `group.max.size`. During a rebalance, only
+    /// members that have already joined count.
     fn has_room_for(&self, member_id: &MemberId, max: usize) -> bool {
         match self.phase {
             Phase::Empty => true,
@@ -92,8 +92,8 @@ impl ClassicGroup {
         let needs_rebalance = match self.phase {
             Phase::Empty | Phase::Preparing(_) => true,
             Phase::Completing => has_changed,
-            // The leader requests a rebalance by joining again, for example after a topic got more
-            // partitions.
+            // The leader requests a rebalance by joining again, for example after a topic has
+            // gained partitions.
             Phase::Stable => has_changed || is_leader,
         };
         if needs_rebalance {
@@ -185,7 +185,7 @@ impl ClassicGroup {
         joined.collect()
     }
 
-    /// Removes a member that received an id and has not joined with it.
+    /// Removes a pending member: one that was given an id but has not yet joined with it.
     pub(super) fn remove_pending(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) -> bool {
         let was_pending = self.pending_members.remove(member_id).is_some();
         if was_pending {

@@ -22,10 +22,10 @@ pub(in crate::group) struct Member {
     pub(in crate::group) protocols: Vec<Protocol>,
     /// The assignment in the current generation. Empty until the leader has sent the assignments.
     pub(in crate::group) assignment: Bytes,
-    /// Whether the reply to the first join is still outstanding. The member does not know its id
-    /// then and cannot send heartbeats.
+    /// Whether the reply to the first join is still outstanding. Until that reply, the member does
+    /// not know its id and cannot send heartbeats.
     pub(in crate::group) is_new: bool,
-    /// The memory of the member. Call `update_memory` after a change.
+    /// The memory used by the member. Call `update_memory` after a change.
     pub(in crate::group) memory: MemoryShare,
 }
 

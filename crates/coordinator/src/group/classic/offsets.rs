@@ -5,7 +5,7 @@ use super::group::{ClassicGroup, Phase};
 use crate::{GroupError, MemberId, context::Context, group::Committer, offsets::RetentionStart};
 
 impl ClassicGroup {
-    /// Checks a commit.
+    /// Validates an offset commit.
     ///
     /// A member can commit in its own generation, but not while it waits for its assignment. Other
     /// clients can commit only while the group is empty. Transactional commits from old clients do
@@ -37,13 +37,13 @@ impl ClassicGroup {
         }
     }
 
-    /// Checks a deletion of offsets. The subscriptions are unknown unless the members are
+    /// Validates an offset deletion. The subscriptions are unknown unless the members are
     /// consumers.
     pub(crate) fn check_offset_delete(&self) -> Result<(), GroupError> {
         if self.is_empty() || self.has_consumers() { Ok(()) } else { Err(GroupError::NonEmptyGroup) }
     }
 
-    /// The start of the retention time of a topic's offsets (KIP-211).
+    /// Returns when the retention period of a topic's offsets starts (KIP-211).
     pub(crate) fn retention_start(&self, topic: &str) -> RetentionStart {
         let knows_subscriptions = self.has_consumers() && self.subscribed_topics.is_some();
         match self.phase {

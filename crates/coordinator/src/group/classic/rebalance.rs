@@ -52,7 +52,7 @@ impl ClassicGroup {
     }
 
     /// Completes the rebalance if all members have joined. The first rebalance of an empty group
-    /// always waits for its delay.
+    /// always waits out the initial delay.
     pub(super) fn complete_join_if_all_joined(&mut self, ctx: &mut Context<'_>) {
         let all_joined = self.parked_joins.len() == self.members.len() && self.pending_members.is_empty();
         if self.phase == Phase::Preparing(None) && all_joined {
@@ -95,7 +95,8 @@ impl ClassicGroup {
         self.start_generation(ctx);
     }
 
-    /// Makes sure that the leader has joined. Otherwise selects another member that has.
+    /// Makes sure that the leader has joined. If it has not, makes a member that has joined the
+    /// leader.
     fn leader_has_joined(&mut self) -> bool {
         let has_joined = self.leader.as_ref().is_some_and(|leader| self.parked_joins.contains_key(leader));
         if !has_joined && let Some(other) = self.parked_joins.keys().next() {

@@ -44,7 +44,8 @@ impl ClassicGroup {
         }
     }
 
-    /// An upper bound for the size of the group's record with the new metadata of this member.
+    /// An upper bound on the size of the group's record once it includes this member's new
+    /// metadata.
     fn size_with(&self, request: &JoinGroup) -> usize {
         let longest = request.protocols.iter().map(|protocol| protocol.metadata.len()).max().unwrap_or(0);
         sizes::of_group(&self.to_value()) + longest + request.client_id.len() + request.client_host.len()
@@ -53,7 +54,7 @@ impl ClassicGroup {
     /// The reply to a static member that returns to a stable group.
     ///
     /// The generation continues, so the leader must not compute assignments. If the client does not
-    /// support `skip_assignment`, the reply names another leader.
+    /// support `skip_assignment`, the reply names a different member as the leader.
     fn rejoined(
         &self,
         member_id: &MemberId,
@@ -73,8 +74,8 @@ impl ClassicGroup {
         joined
     }
 
-    /// Moves everything from the old member id to the new one. Requests that wait under the old id
-    /// are fenced.
+    /// Moves everything from the old member id to the new one. Requests still waiting under the old
+    /// id are fenced.
     fn replace(&mut self, ctx: &mut Context<'_>, replaced: &MemberId, member_id: &MemberId) {
         let Some(member) = self.members.remove(replaced) else { return };
         ctx.timers.cancel(Timer::Session(self.id.clone(), replaced.clone()));

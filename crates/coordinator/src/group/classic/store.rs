@@ -30,9 +30,9 @@ impl ClassicGroup {
         ctx.decision.records.push(Record::GroupMetadata { group_id: self.id.clone(), value: Some(value) });
     }
 
-    /// Writes new ids of static members while their rebalance is in progress. If the record would
-    /// be too large, nothing is written; the assignments of this generation will then be rejected
-    /// as well.
+    /// Writes the new ids of static members while their rebalance is in progress. If the record
+    /// would be too large, nothing is written; the assignments of this generation will then be
+    /// rejected as well.
     pub(super) fn store_new_ids(&mut self, ctx: &mut Context<'_>) {
         let value = GroupMetadataValue { leader: None, ..self.to_value() };
         if self.has_unwritten_ids && ctx.config.check_record(sizes::of_group(&value)).is_ok() {

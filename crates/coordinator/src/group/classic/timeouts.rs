@@ -6,8 +6,8 @@ use super::group::{ClassicGroup, Phase};
 use crate::{MemberId, context::Context};
 
 impl ClassicGroup {
-    /// Removes a member whose session has expired. A member with a pending request counts as alive,
-    /// unless it is new, because a new member's client may be gone.
+    /// Removes a member whose session has expired. A member with a pending request counts as alive.
+    /// New members are the exception, because their client may be gone.
     pub(crate) fn session_timed_out(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
         if self.pending_members.remove(member_id).is_some() {
             return self.complete_join_if_all_joined(ctx);

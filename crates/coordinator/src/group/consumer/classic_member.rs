@@ -47,7 +47,7 @@ impl ConsumerGroup {
             Subscription::parse(metadata).ok_or_else(|| reject(GroupError::InconsistentGroupProtocol))?;
         self.find_or_add_classic(ctx, request, &member_id).map_err(reject)?;
         let is_new_subscription = self.update(ctx, &member_id, |metadata| {
-            // A static member stays static, even if it does not repeat its instance id.
+            // A static member stays static even if this request omits its instance id.
             metadata.instance_id = request.group_instance_id.clone().or_else(|| metadata.instance_id.take());
             metadata.rack_id = subscription.rack_id.map(str::to_owned);
             metadata.client_id.clone_from(&request.client_id);
@@ -206,7 +206,7 @@ impl ConsumerGroup {
         if member.is_classic() { Ok(member) } else { Err(GroupError::UnknownMemberId) }
     }
 
-    /// Whether other members still own all partitions that are missing from the member's target.
+    /// Whether every target partition that the member lacks is still owned by another member.
     fn waits_for_others(&self, member_id: &MemberId) -> bool {
         let Some(target) = self.targets.get(member_id) else { return false };
         let mut missing = target.iter().filter(|partition| self.owners.get(partition) != Some(member_id));
@@ -230,8 +230,8 @@ fn check_generation(member: &Member, requested: i32) -> Result<(), GroupError> {
     if requested == current { Ok(()) } else { Err(GroupError::IllegalGeneration { requested, current }) }
 }
 
-/// The protocol name for the reply: the first one that the member supports. It does not matter,
-/// because the coordinator computes the assignment.
+/// The protocol name for the reply: the first one that the member supports. The choice is
+/// irrelevant, because the coordinator computes the assignment.
 fn protocol_name(member: &Member) -> String {
     let classic = member.metadata.classic_member_metadata.as_ref();
     let first = classic.and_then(|classic| classic.supported_protocols.first());

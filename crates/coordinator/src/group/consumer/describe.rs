@@ -37,7 +37,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The description for DescribeGroups, in the terms of classic groups.
+    /// The description for DescribeGroups, in the format used for classic groups.
     pub(crate) fn describe(&self, topics: &Topics, now: Now) -> GroupDescription {
         let members = self.members.iter().map(|(member_id, member)| MemberDescription {
             member_id: member_id.clone(),

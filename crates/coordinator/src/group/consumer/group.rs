@@ -27,12 +27,12 @@ pub(crate) struct ConsumerGroup {
     /// has written.
     pub(super) assignment_epoch: i32,
     pub(in crate::group) members: BTreeMap<MemberId, Member>,
-    /// Members that have to join again with the id that they received in the classic protocol
-    /// (KIP-394). Each has a session timer.
+    /// Classic members that have to rejoin with the id they were given (KIP-394). Each has a
+    /// session timer.
     pub(super) pending_members: BTreeMap<MemberId, MemoryShare>,
     /// The members that have an instance id.
     pub(super) static_members: BTreeMap<InstanceId, MemberId>,
-    /// The target assignment of each member. Each partition has at most one target.
+    /// The target assignment of each member. Each partition is in at most one target assignment.
     pub(super) targets: BTreeMap<MemberId, Assignment>,
     /// The owner of each partition: the member that has it in its current assignment or still has
     /// to revoke it.
@@ -42,7 +42,7 @@ pub(crate) struct ConsumerGroup {
     pub(super) needs_new_target: bool,
     /// The subscriptions of the members.
     pub(super) subscriptions: Subscriptions,
-    /// The time at which this coordinator last raised the epoch, on the monotonic clock in ms.
+    /// The time at which this coordinator last bumped the epoch, on the monotonic clock in ms.
     pub(super) raised_ms: Option<i64>,
     /// The time at which the group entered its current state, as far as this coordinator knows, in
     /// ms since 1970.

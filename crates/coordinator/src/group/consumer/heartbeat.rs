@@ -17,7 +17,7 @@ use crate::{
     sizes,
 };
 
-/// The interval at which an unconfirmed assignment is sent again, in ms. It equals the heartbeat
+/// The interval at which an unconfirmed assignment is sent again, in ms. This equals the heartbeat
 /// interval of a stable group. Clients that repeat all fields after a lost response receive it
 /// earlier.
 const RESEND_INTERVAL_MS: i64 = 5_000;
@@ -112,8 +112,8 @@ impl ConsumerGroup {
         Ok(MemberUpdate { member_id, member_epoch, heartbeat_interval_ms, assignment })
     }
 
-    /// Records which topics the regular expression of a member may match. Returns whether its
-    /// matches must be checked again.
+    /// Records which topics a member's regular expression may match. Returns whether its matches
+    /// must be checked again.
     fn note_filter(&mut self, now: Now, member_id: &MemberId, request: &ConsumerGroupHeartbeat) -> bool {
         let metadata = self.members.get(member_id).map(|member| &member.metadata);
         let Some(expression) = metadata.and_then(|it| it.subscribed_topic_regex.as_deref()) else {
@@ -123,11 +123,11 @@ impl ConsumerGroup {
         self.subscriptions.note_filter(expression, filter, is_sent, now.monotonic_ms)
     }
 
-    /// Whether the response must contain the assignment: if it has changed, and regularly until the
-    /// member confirms it.
+    /// Whether the response must contain the assignment.
     ///
-    /// Kafka sends it once. After a lost response, the client is expected to repeat all fields. Not
-    /// all clients do: librdkafka repeats the last heartbeat unchanged.
+    /// The assignment is sent when it changes, and then periodically until the member confirms it.
+    /// Kafka sends it only once. After a lost response, the client is expected to repeat all
+    /// fields. Not all clients do: librdkafka repeats the last heartbeat unchanged.
     fn needs_assignment(
         &mut self,
         now: Now,
@@ -188,8 +188,8 @@ impl ConsumerGroup {
         Err(GroupError::GroupMaxSizeReached { max })
     }
 
-    /// Moves everything from the former member to the new one, which has to receive the assignment
-    /// first.
+    /// Moves everything from the former member to its replacement, which has yet to receive the
+    /// assignment.
     pub(super) fn replace(&mut self, ctx: &mut Context<'_>, former: &MemberId, member_id: &MemberId) {
         let Some(Member { metadata, current, .. }) = self.members.get(former).cloned() else { return };
         let target = self.target(former);
@@ -202,7 +202,8 @@ impl ConsumerGroup {
     }
 
     /// Updates the metadata of a member. Returns whether the member is new or its subscription has
-    /// changed. Both cases require memory, because a different subscription can match more topics.
+    /// changed. Both cases require free memory, because a different subscription can match more
+    /// topics.
     pub(super) fn update(
         &mut self,
         ctx: &mut Context<'_>,
@@ -228,7 +229,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The memory of a new member that sends this heartbeat.
+/// The memory that a new member sending this heartbeat would use.
 pub(crate) fn memory_of_consumer(request: &ConsumerGroupHeartbeat) -> usize {
     let mut metadata = no_metadata();
     describe(&mut metadata, request);

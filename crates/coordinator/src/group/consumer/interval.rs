@@ -31,8 +31,8 @@ const CALM_HEARTBEATS_PER_S: usize = 200;
 
 impl ConsumerGroup {
     /// The time until the member's next heartbeat, in ms. It is short while the member waits for
-    /// other members. It is also short after a change of the group, because more changes often
-    /// follow, for example when many members start together.
+    /// other members. It is also short after the group changes, because more changes often follow,
+    /// for example when many members start together.
     pub(super) fn heartbeat_interval_ms(&self, ctx: &Context<'_>, current: &CurrentAssignment) -> i32 {
         let (calm_ms, longest_ms) = ctx.config.consumer_heartbeat_interval_ms(&self.id);
         let age_ms = self.raised_ms.map(|raised_ms| ctx.now.monotonic_ms.saturating_sub(raised_ms));
@@ -41,7 +41,8 @@ impl ConsumerGroup {
         {
             (BUSY_INTERVAL_MS, self.members.len() / BUSY_HEARTBEATS_PER_MS)
         } else {
-            // Each member has a session timer, and there are hardly any other timers.
+            // Each member has a session timer, and other timers are rare, so the timer count
+            // approximates the member count.
             let members = ctx.timers.len();
             let affordable_ms = members.saturating_mul(1_000) / CALM_HEARTBEATS_PER_S;
             (calm_ms, affordable_ms)

@@ -8,10 +8,10 @@ use crate::{
     records::{ConsumerGroupMemberMetadataValue, CurrentMemberAssignmentValue},
 };
 
-/// The epoch of a heartbeat with which a member leaves.
+/// The member epoch that a member sends to leave the group.
 pub(super) const LEAVE_EPOCH: i32 = -1;
-/// The epoch of a heartbeat with which a static member leaves temporarily. It keeps this epoch
-/// until it returns.
+/// The member epoch that a static member sends to leave temporarily. It keeps this epoch until it
+/// returns.
 pub(super) const TEMPORARY_LEAVE_EPOCH: i32 = -2;
 
 /// A member of a consumer group.
@@ -74,8 +74,8 @@ impl MemberState {
         }
     }
 
-    /// Unknown states of later versions are treated as `UnreleasedPartitions`, which is checked
-    /// again with each heartbeat.
+    /// Unknown states written by later versions are treated as `UnreleasedPartitions`, which is
+    /// checked again with each heartbeat.
     fn from_number(number: i8) -> Self {
         match number {
             0 => Self::Stable,
@@ -86,7 +86,7 @@ impl MemberState {
 }
 
 impl Member {
-    /// Creates a member without metadata and partitions.
+    /// Creates a member with no metadata and no partitions.
     pub(super) fn empty() -> Self {
         Self { metadata: no_metadata(), current: CurrentAssignment::default(), delivery: Delivery::NotSent }
     }
@@ -104,7 +104,7 @@ impl Member {
         first.and_then(|protocol| Subscription::parse(&protocol.metadata)).unwrap_or_default().version
     }
 
-    /// The session timeout, in ms. Classic members have their own.
+    /// The session timeout, in ms. Classic members specify their own.
     pub(super) fn session_timeout_ms(&self, default_ms: i32) -> i32 {
         let classic = self.metadata.classic_member_metadata.as_ref();
         classic.map_or(default_ms, |classic| classic.session_timeout_ms)

@@ -38,7 +38,7 @@ impl Part {
 }
 
 impl ConsumerGroup {
-    /// The memory of a part of the group, or 0 if the group does not have it.
+    /// The memory used by a part of the group, or 0 if that part does not exist.
     pub(super) fn measure(&self, part: &Part) -> usize {
         match part {
             Part::Member(member_id) => {
@@ -52,7 +52,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Computes the memory of the group from its current state.
+    /// Computes the group's memory usage from its current state.
     pub(crate) fn measure_memory(&self) -> usize {
         let members = self.members.values().map(Member::measure_memory);
         let targets = self.targets.values().map(memory::of_assignment);

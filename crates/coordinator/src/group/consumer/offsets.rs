@@ -5,7 +5,7 @@ use super::{group::ConsumerGroup, member::Member};
 use crate::{GroupError, MemberId, group::Committer, offsets::RetentionStart};
 
 impl ConsumerGroup {
-    /// Checks a commit.
+    /// Validates an offset commit.
     ///
     /// A member can commit in its own epoch. Other clients can commit only while the group is
     /// empty. Transactional commits from old clients do not identify a member and are accepted.
@@ -22,7 +22,7 @@ impl ConsumerGroup {
         check_epoch(member, epoch)
     }
 
-    /// Checks a fetch. A request that names a member must contain its current epoch.
+    /// Validates an offset fetch. A request that names a member must contain its current epoch.
     pub(crate) fn check_fetch(&self, member_id: Option<&MemberId>, epoch: i32) -> Result<(), GroupError> {
         match member_id {
             Some(member_id) if epoch >= 0 || !member_id.is_empty() => {
@@ -33,8 +33,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// The start of the retention time (KIP-211). The time at which the group became empty is not
-    /// stored, so it restarts with each failover.
+    /// Returns when the retention period starts (KIP-211). The time at which the group became empty
+    /// is not stored, so the period restarts after each failover.
     pub(crate) fn retention_start(&self, topic: &str) -> RetentionStart {
         if self.is_empty() {
             RetentionStart::EmptySince(self.since_unix_ms)

@@ -1,4 +1,4 @@
-//! The records of a consumer group. Each change of the group is a record, which is applied here
+//! The records of a consumer group. Each change to the group is a record, which is applied here
 //! both when it is written and when it is replayed.
 
 use common::TopicId;
@@ -105,7 +105,7 @@ impl ConsumerGroup {
         self.remove_static_member(member.metadata.instance_id.as_ref(), member_id);
     }
 
-    /// Removes the entry of a static member, unless another member already has the instance id.
+    /// Removes a static member's entry, unless another member already has the instance id.
     fn remove_static_member(&mut self, instance_id: Option<&InstanceId>, member_id: &MemberId) {
         if let Some(instance_id) = instance_id
             && self.static_members.get(instance_id) == Some(member_id)
@@ -198,7 +198,7 @@ impl ConsumerGroup {
     /// was rebalancing.
     pub(in crate::group) fn continue_from(&mut self, ctx: &mut Context<'_>, epoch: i32) {
         if self.is_empty() {
-            // There is nothing to write. The first member raises the epoch.
+            // There is nothing to write. The first member bumps the epoch.
             self.epoch = epoch;
             return;
         }

@@ -11,10 +11,10 @@ use crate::{
     regular_expression::compile,
 };
 
-/// The `version` of matches that a [`TopicFilter`] has limited.
+/// The `version` of matches that were restricted by a [`TopicFilter`].
 const FILTERED: i64 = -1;
 
-/// The interval at which filtered matches are checked for changes of permissions, in ms.
+/// The interval at which filtered matches are checked for permission changes, in ms.
 const FILTER_INTERVAL_MS: i64 = 10_000;
 
 /// The topics that a regular expression may match. As in Kafka, the permissions of one member apply
@@ -27,7 +27,7 @@ struct Visibility {
     checked_ms: i64,
 }
 
-/// The subscriptions of all members, with the number of members for each.
+/// The subscriptions of all members, each with its number of subscribers.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
     /// The number of members for each topic name.
@@ -98,8 +98,8 @@ impl Subscriptions {
             .collect()
     }
 
-    /// Resolves the new regular expressions, or all of them, to topics. Returns the expressions
-    /// whose matches have changed.
+    /// Resolves regular expressions to topics: only the new ones, unless `all` is set. Returns the
+    /// expressions whose matches have changed.
     pub(super) fn resolve(
         &self,
         topics: &Topics,

@@ -18,7 +18,7 @@ use crate::{
 pub(super) enum TargetChange {
     /// A member joined, left or changed its subscription.
     Members,
-    /// Topics were created or deleted, got more partitions, or became visible or hidden.
+    /// Topics were created or deleted, gained partitions, or became visible or hidden.
     Topics,
 }
 
@@ -26,7 +26,7 @@ impl ConsumerGroup {
     /// Updates the target assignment after a member joined, left or changed its subscription.
     ///
     /// A group that is about to become a classic group keeps its epoch. Its members then get
-    /// REBALANCE_IN_PROGRESS, and not an error that makes them give up their partitions.
+    /// REBALANCE_IN_PROGRESS, rather than an error that makes them give up their partitions.
     pub(super) fn members_changed(&mut self, ctx: &mut Context<'_>) {
         if can_downgrade(self, ctx.config) {
             self.needs_new_target = true;
@@ -35,7 +35,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Raises the group epoch and computes a new target assignment, if necessary.
+    /// Bumps the group epoch and computes a new target assignment, if necessary.
     pub(super) fn update_target(&mut self, ctx: &mut Context<'_>, cause: TargetChange) {
         self.needs_new_target = false;
         let has_new_matches = self.refresh_expressions(ctx, cause == TargetChange::Topics);

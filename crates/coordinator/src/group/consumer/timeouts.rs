@@ -1,4 +1,4 @@
-//! Timeouts of members, and changes from outside of the group.
+//! Member timeouts, and changes that originate outside the group.
 
 use super::{group::ConsumerGroup, member::MemberState, target::TargetChange};
 use crate::{MemberId, context::Context, timers::Timer};
@@ -43,7 +43,7 @@ impl ConsumerGroup {
         self.known_state = self.state();
     }
 
-    /// Processes changes of topics.
+    /// Handles topic changes.
     pub(crate) fn topics_changed(&mut self, ctx: &mut Context<'_>) {
         if !self.members.is_empty() {
             self.update_target(ctx, TargetChange::Topics);

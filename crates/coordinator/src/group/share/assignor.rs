@@ -1,4 +1,5 @@
-//! The assignor `simple`: each partition has a member, and each member has a partition.
+//! The `simple` assignor: each partition gets at least one member, and each member at least one
+//! partition.
 //!
 //! Members get equal numbers of partitions, and keep them if possible. If there are more members
 //! than partitions, several members share a partition.
@@ -29,7 +30,7 @@ pub(super) fn assign(members: &[ShareMemberSpec<'_>]) -> Vec<Assignment> {
         return vec![Assignment::default(); members.len()];
     }
     let mut assigned = keep(members, &mut users, active);
-    // Each partition needs a member: the one with the fewest partitions.
+    // Give each unassigned partition to the subscriber with the fewest partitions.
     let unused: Vec<Place> =
         users.iter().filter(|(_, count)| **count == 0).map(|(place, _)| *place).collect();
     for place in unused {
@@ -39,7 +40,7 @@ pub(super) fn assign(members: &[ShareMemberSpec<'_>]) -> Vec<Assignment> {
             users.insert(place, 1);
         }
     }
-    // Each member needs a partition: the one with the fewest members.
+    // Give each idle member the subscribed partition with the fewest members.
     for (member, target) in members.iter().zip(&mut assigned).filter(|(_, target)| target.is_empty()) {
         let least_used = member.subscribed.iter().min_by_key(|place| users.get(place).copied().unwrap_or(0));
         if let Some(place) = least_used {
@@ -50,8 +51,11 @@ pub(super) fn assign(members: &[ShareMemberSpec<'_>]) -> Vec<Assignment> {
     assigned.into_iter().map(|places| places.into_iter().collect()).collect()
 }
 
-/// Returns the partitions that members keep: at most an equal share of the partitions for each
-/// member, and of the members for each partition. Counts the users of each partition.
+/// Returns the partitions that members keep from their previous assignments, and counts the members
+/// of each partition in `users`.
+///
+/// No member keeps more than its fair share of partitions, and no partition more than its fair
+/// share of members.
 fn keep(
     members: &[ShareMemberSpec<'_>],
     users: &mut BTreeMap<Place, usize>,

@@ -14,17 +14,17 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct ShareGroup {
     pub(super) id: GroupId,
-    /// 0 if no member has joined yet.
+    /// The group epoch, or 0 if no member has joined yet.
     pub(super) epoch: i32,
     pub(super) assignment_epoch: i32,
     pub(crate) members: BTreeMap<MemberId, ShareMember>,
     pub(super) targets: BTreeMap<MemberId, Assignment>,
-    /// The partitions that can have a state in `__share_group_state`, sorted by topic id.
+    /// The partitions that may have state in `__share_group_state`, sorted by topic id.
     pub(super) states: Vec<SharedTopic>,
-    /// The time at which this coordinator last raised the epoch, on the monotonic clock in ms.
+    /// The time at which this coordinator last bumped the epoch, on the monotonic clock in ms.
     pub(super) raised_ms: Option<i64>,
     pub(super) since_unix_ms: i64,
-    /// The time of the last reported poll or change of the partitions.
+    /// When a poll was last reported or the partition list last changed.
     pub(super) used_unix_ms: i64,
     pub(super) memory: MemoryShare,
 }
@@ -60,7 +60,7 @@ impl ShareGroup {
         self.members.is_empty()
     }
 
-    /// Whether no record of the group was ever written.
+    /// Whether the group has never written a record.
     pub(crate) fn is_removable(&self) -> bool {
         self.is_empty() && self.epoch == 0 && self.states.is_empty()
     }
@@ -76,17 +76,17 @@ impl ShareGroup {
         names.any(|name| name == topic)
     }
 
-    /// The partitions that can have a state in `__share_group_state`.
+    /// The partitions that may have state in `__share_group_state`.
     pub(crate) fn shared_topics(&self) -> &[SharedTopic] {
         &self.states
     }
 
-    /// Committed offsets belong to other types of groups.
+    /// Always fails: only the other group types have committed offsets.
     pub(crate) fn check_offsets(&self) -> Result<(), GroupError> {
         Err(GroupError::GroupIdNotFound)
     }
 
-    /// Computes the memory of the group from its current state.
+    /// Computes the group's memory usage from its current state.
     pub(crate) fn measure_memory(&self) -> usize {
         let members = self.members.values().map(|member| {
             memory::of_share_member(&member.metadata) + memory::of_assignment(&member.assigned)

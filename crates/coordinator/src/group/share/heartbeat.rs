@@ -18,13 +18,13 @@ use crate::{
     timers::Timer,
 };
 
-/// The epoch of a heartbeat with which a member leaves.
+/// The member epoch that a member sends to leave the group.
 const LEAVE_EPOCH: i32 = -1;
 
 /// The maximum length of a member id, as in Kafka.
 const MEMBER_ID_CHARS_MAX: usize = 36;
 
-/// The heartbeat interval after a change of the group, in ms. More changes often follow.
+/// The heartbeat interval after the group changes, in ms. More changes often follow.
 const BUSY_INTERVAL_MS: i32 = 200;
 
 /// Checks the fields of a heartbeat that do not depend on the group.
@@ -100,7 +100,8 @@ impl ShareGroup {
         let current_epoch = self.members.get(member_id).map_or(0, |member| member.epoch);
         let has_changed = current_epoch != self.epoch || request.member_epoch == 0;
         if has_changed {
-            // The response can be lost. The epoch that the member knows stays valid.
+            // The response may be lost, so the epoch that the member currently knows must stay
+            // valid.
             self.write_current(ctx, member_id, request.member_epoch);
         }
         let is_outdated = request.member_epoch != self.epoch;
@@ -165,8 +166,8 @@ impl ShareGroup {
         self.remove(ctx, &gone);
     }
 
-    /// Gives all members a full session timeout, after the group was loaded. The log does not
-    /// contain the time at which the last member left.
+    /// Gives all members a full session timeout after the group is loaded. The log does not contain
+    /// the time at which the last member left.
     pub(crate) fn activate(&mut self, ctx: &mut Context<'_>) {
         self.since_unix_ms = ctx.now.unix_ms;
         let members: Vec<MemberId> = self.members.keys().cloned().collect();
@@ -227,7 +228,7 @@ impl ShareGroup {
         self.store_states(ctx);
     }
 
-    /// Changes the list of partitions that can have a state, for an administrator.
+    /// Applies an administrator's change to the list of partitions that may have state.
     pub(crate) fn change_states(
         &mut self,
         ctx: &mut Context<'_>,
@@ -241,7 +242,7 @@ impl ShareGroup {
         Ok(())
     }
 
-    /// Adds partitions to the list of those that can have a state, and removes topics from it.
+    /// Adds partitions to the list of those that may have state, and removes topics from it.
     pub(crate) fn update_states(
         &mut self,
         ctx: &mut Context<'_>,
@@ -263,7 +264,8 @@ impl ShareGroup {
         }
     }
 
-    /// Stores which partitions can have a state, so that administrators can list and delete them.
+    /// Stores which partitions may have state, so that administrators can list and delete that
+    /// state.
     fn store_states(&mut self, ctx: &mut Context<'_>) {
         let mut assigned: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
         for (topic_id, partition) in self.targets.values().flat_map(|target| target.iter()) {

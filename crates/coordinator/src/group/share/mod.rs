@@ -1,5 +1,5 @@
 //! Share groups (KIP-932): several members can have the same partition, so a member moves to its
-//! target assignment at once.
+//! target assignment in a single step.
 //!
 //! The coordinator only assigns partitions. Their leaders decide which member holds which record.
 //!

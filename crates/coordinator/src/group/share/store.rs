@@ -1,4 +1,4 @@
-//! The records of a share group. Each change of the group is a record, which is applied here both
+//! The records of a share group. Each change to the group is a record, which is applied here both
 //! when it is written and when it is replayed.
 
 use super::group::ShareGroup;

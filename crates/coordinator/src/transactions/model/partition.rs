@@ -52,7 +52,7 @@ pub(super) enum Marked {
 struct Producer {
     epoch: i16,
     next_sequence: i32,
-    /// The transaction of each record without a marker.
+    /// The transaction of each record that no marker has decided yet.
     open: Vec<usize>,
 }
 
@@ -126,7 +126,7 @@ impl Partition {
         Marked::Written(std::mem::take(&mut producer.open))
     }
 
-    /// Another replica becomes the leader. It does not know the verifications in progress.
+    /// Another replica becomes the leader. It does not know about the verifications in progress.
     pub(super) fn change_leader(&mut self) {
         self.guards.clear();
     }
@@ -156,7 +156,8 @@ impl Transaction {
         self.check();
     }
 
-    /// Checks that all decided records have the same verdict, and the one that the producer knows.
+    /// Checks that all decided records have the same verdict, and that it matches the one that the
+    /// producer knows.
     fn check(&self) {
         assert!(self.committed == 0 || self.aborted == 0, "a transaction is torn: {self:?}");
         match self.acknowledged {

@@ -16,7 +16,7 @@ use crate::ProducerId;
 /// The transaction timeout, in ms.
 const TIMEOUT_MS: i32 = 1_000;
 
-/// The next step of a process, if it is possible.
+/// The step that a process attempts next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Choice {
     Produce(usize),
@@ -27,7 +27,7 @@ pub(super) enum Choice {
     Initialize,
 }
 
-/// The error of a batch.
+/// An error in response to a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ProduceError {
     Fenced,
@@ -48,7 +48,7 @@ pub(super) struct Process {
     added: BTreeSet<usize>,
     must_abort: bool,
     must_initialize: bool,
-    /// The request without a response.
+    /// The request that is awaiting a response.
     waiting: Option<(u64, Message)>,
     calls: u64,
     /// Whether the producer got a permanent error.
@@ -84,7 +84,7 @@ impl Process {
             if choice != Choice::Abort || !matches!(message, Message::Produce(_)) {
                 return Some(message.clone());
             }
-            // The result of the batch is unknown, so the next one needs another epoch.
+            // The result of the batch is unknown, so the next one needs a new epoch.
             self.waiting = None;
             self.must_abort = true;
             self.must_initialize = !self.is_v2;
@@ -129,7 +129,7 @@ impl Process {
         })
     }
 
-    /// Ends the transaction. A producer of KIP-98 does not send anything if it has no partitions.
+    /// Ends the transaction. A KIP-98 producer does not send anything if it has no partitions.
     fn end(&mut self, producer: ProducerIdentity, verdict: Verdict) -> Option<Message> {
         if !self.is_v2 && self.added.is_empty() {
             self.finish();

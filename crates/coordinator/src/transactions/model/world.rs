@@ -168,8 +168,8 @@ impl World {
         self.processes.push(Process::new(self.processes.len(), id, is_v2));
     }
 
-    /// Executes a step of a process of an id. `age` is the number of processes that started after
-    /// it.
+    /// Executes a step in one of an id's processes. `age` is the number of processes that started
+    /// after it.
     pub(super) fn act(&mut self, id: usize, age: usize, choice: Choice) {
         let mut of_id = self.processes.iter_mut().rev().filter(|process| process.id == id);
         let Some(process) = of_id.nth(age) else { return };
@@ -183,8 +183,8 @@ impl World {
         self.network.extend(process.act(choice, &mut self.transactions));
     }
 
-    /// Whether a message can arrive twice. Without epochs of their own, old transactions cannot
-    /// detect this.
+    /// Whether a message can arrive twice. KIP-98 transactions have no epoch of their own, so they
+    /// cannot detect duplicates.
     fn can_repeat(&self, message: &Message) -> bool {
         match message {
             Message::Marker(marker) => marker.transaction_version == 2,
@@ -193,7 +193,7 @@ impl World {
         }
     }
 
-    /// A producer of KIP-98 continues. Its earlier requests cannot arrive any more.
+    /// Called when a KIP-98 producer moves on. Its earlier requests can no longer arrive.
     fn close_connections(&mut self, process: usize) {
         if !self.processes[process].is_v2 {
             self.network.retain(|message| match message {
@@ -264,7 +264,7 @@ impl World {
         ProducerId(self.producer_ids)
     }
 
-    /// A request of a new process fences all other processes of its id. If it arrives twice, it
+    /// A request from a new process fences all other processes of its id. If it arrives twice, it
     /// also fences its own process.
     fn note_fencing(&mut self, origin: &Origin, request: &InitProducerId) {
         let Origin::Client { process: sender, call } = *origin else { return };
@@ -347,7 +347,7 @@ impl World {
         let survivors = survivors.min(self.pending.len());
         self.log.extend(self.pending.drain(..survivors).flat_map(|decision| decision.records));
         self.pending.clear();
-        // The broker repeats its reports, unless another one is the coordinator now.
+        // The broker repeats its reports, unless another broker is the coordinator now.
         let reports = std::mem::take(&mut self.origins).into_values().filter_map(|origin| match origin {
             Origin::Report(marker) => Some(marker),
             _ => None,
@@ -451,8 +451,8 @@ impl World {
         self.network.push(Message::Marked(marker));
     }
 
-    /// Checks that a record follows from the last one of its id. A decision must not change, and no
-    /// transaction may begin before the last one is complete.
+    /// Checks that a record is a valid successor of the previous record for its id. A decision must
+    /// not change, and no transaction may begin before the last one is complete.
     fn note_record(&mut self, TransactionRecord { transactional_id: id, value }: &TransactionRecord) {
         use TransactionStatus::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit};
         let status = |value: &Option<TransactionValue>| value.as_ref().map_or(Empty, |value| value.status);
@@ -467,7 +467,7 @@ impl World {
         assert!(is_valid, "{id} changes from {before} to {after}");
     }
 
-    /// Checks that the state in memory equals that of the log, and that its size is counted.
+    /// Checks that the state in memory matches the log, and that its memory is accounted for.
     fn check_log(&self) {
         assert_eq!(self.coordinator.memory.used(), self.coordinator.measure_memory(), "memory in use");
         for (id, entry) in &self.coordinator.ids {
@@ -477,7 +477,7 @@ impl World {
             assert_eq!((loaded.client, loaded.previous), (entry.client, entry.previous), "{id}");
             let mut memory = entry.to_value();
             if matches!(logged.status, TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort) {
-                // The log has all partitions, including those with a marker.
+                // The log lists all partitions, including those that already have a marker.
                 memory.topics.clone_from(&logged.topics);
             }
             assert_eq!(memory, logged, "{id} differs from its record");

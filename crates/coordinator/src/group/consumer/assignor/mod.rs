@@ -13,8 +13,8 @@ use crate::{InstanceId, MemberId, assignment::Assignment};
 pub(in crate::group) enum Assignor {
     /// All members get the same number of partitions.
     Uniform,
-    /// Each member gets a range of each topic, and the same range of topics with the same number of
-    /// partitions.
+    /// Each member gets a contiguous range of each topic's partitions. Topics with the same
+    /// partition count are divided into the same ranges.
     Range,
 }
 
@@ -66,7 +66,7 @@ impl GroupSpec<'_> {
     }
 }
 
-/// A topic with the indexes of the members that subscribe to it.
+/// A topic, with the indexes of the members that subscribe to it.
 #[derive(Debug)]
 struct Topic {
     id: TopicId,

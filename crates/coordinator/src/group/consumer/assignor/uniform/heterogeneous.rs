@@ -1,8 +1,7 @@
 //! The `uniform` assignor for members with different subscriptions.
 //!
-//! It keeps existing assignments and gives free partitions to the members with the fewest. Then it
-//! moves partitions from members with more to members with fewer, as long as this improves the
-//! balance.
+//! It keeps existing assignments and gives free partitions to the least loaded members. Then it
+//! moves partitions from more loaded to less loaded members, as long as this improves the balance.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +44,7 @@ pub(super) fn assign(spec: &GroupSpec<'_>) -> Vec<Assignment> {
 
 /// The assignment of one topic's partitions.
 struct TopicAssignment {
-    /// The partitions of each member, by its index.
+    /// The partitions of each member, keyed by member index.
     by_member: BTreeMap<usize, Vec<i32>>,
     unassigned: BTreeSet<i32>,
 }

@@ -1,4 +1,4 @@
-//! The `uniform` assignor for members with equal subscriptions. Each member has the same quota.
+//! The `uniform` assignor for members with identical subscriptions. Each member has the same quota.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use super::super::GroupSpec;
 use crate::assignment::Assignment;
 
 /// Keeps the assignment of each member up to its quota, and gives the other partitions to members
-/// below it.
+/// below their quota.
 pub(super) fn assign(topics: &[(TopicId, i32)], spec: &GroupSpec<'_>) -> Vec<Assignment> {
     let mut unassigned: BTreeSet<(TopicId, i32)> =
         topics.iter().flat_map(|(id, count)| (0..*count).map(|partition| (*id, partition))).collect();
