@@ -10,7 +10,8 @@ use coordinator::{MemoryBudget, Now};
 /// The minimum time between two warnings about exhausted memory, in ms.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
-/// The memory of all groups and transactional ids that a broker coordinates. Clones share it.
+/// The memory budget for all groups and transactional ids that a broker coordinates. Clones share
+/// the budget.
 #[derive(Debug, Clone)]
 pub struct CoordinatorMemory {
     budget: MemoryBudget,
@@ -46,7 +47,7 @@ impl CoordinatorMemory {
         MemoryUsage { used_bytes: self.budget.used(), max_bytes, refuses_groups }
     }
 
-    /// Makes a decision, and logs a warning if the memory was exhausted. Warns at most once in
+    /// Makes a decision, and logs a warning if the memory was exhausted. Warns at most once per
     /// [`WARNING_INTERVAL_MS`].
     pub(crate) fn watch<T>(&self, now: Now, decide: impl FnOnce() -> T) -> T {
         let refusals = self.budget.refusals();

@@ -3,8 +3,8 @@
 //! A state machine makes its decisions synchronously, in memory. The [host](crate::host) appends
 //! the records of each transition to the partition. After the commit, it sends the replies and
 //! starts the actions. After a failure, it discards the state machine and replays the committed
-//! records into a new one. Time, ids and everything else from outside are arguments, so the same
-//! records always lead to the same state.
+//! records into a new one. Time, ids and all other external inputs are passed as arguments, so the
+//! same records always lead to the same state.
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -28,8 +28,8 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// The settings. They apply to later requests.
     type Config: Debug + Clone + PartialEq + Send + Sync + 'static;
 
-    /// Facts about the cluster that the state depends on. A change can cause records, so it waits
-    /// until the partition accepts them.
+    /// Facts about the cluster that the state depends on. Applying a change can produce records, so
+    /// it is deferred until the partition accepts writes.
     type Context: Clone + PartialEq + Send + Sync + 'static;
 
     /// Limits that all state machines of this kind on a broker share.
@@ -49,10 +49,10 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
         transaction: Option<ProducerId>,
     ) -> Result<(), ReplayError>;
 
-    /// Ends the transaction of a producer. Its marker was replayed or appended.
+    /// Ends a producer's transaction, after its marker has been replayed or appended.
     fn end_transaction(&mut self, producer: ProducerId, is_committed: bool);
 
-    /// Starts to serve requests as the leader in `epoch`, after all records were replayed.
+    /// Starts serving requests as the leader in `epoch`, after all records have been replayed.
     fn activate(&mut self, context: Self::Context, epoch: LeaderEpoch, now: Now) -> Decided<Self>;
 
     /// Handles a request. The reply may be part of a later transition.
@@ -61,7 +61,7 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// Applies new settings.
     fn set_config(&mut self, config: Self::Config);
 
-    /// Applies a change of the cluster.
+    /// Applies a change to the cluster context.
     fn set_context(&mut self, context: Self::Context, now: Now) -> Decided<Self>;
 
     /// Does the work that is due.
@@ -71,7 +71,8 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     fn next_deadline(&self) -> Option<i64>;
 
     /// Returns the transaction that all records of a request belong to. The host checks the
-    /// producer before the request is handled, because the log would refuse its records.
+    /// producer before the request is handled, because the log would refuse records from an invalid
+    /// producer.
     fn transaction(_request: &Self::Request) -> Option<Transaction> {
         None
     }
@@ -88,18 +89,19 @@ pub(crate) type Decided<M> = Result<Transition<M>, EncodeError>;
 pub(crate) struct Transition<M: StateMachine> {
     /// The records, in order. They share one batch unless they are too large.
     pub(crate) records: Vec<EncodedRecord>,
-    /// Replies to this request and to earlier ones. Without records, they wait for earlier batches.
+    /// Replies to this request and to earlier ones. Without new records, they wait for earlier
+    /// batches.
     pub(crate) replies: Vec<(Token, M::Reply)>,
     /// Work for other tasks. It waits for the same batches as the replies.
     pub(crate) actions: Vec<M::Action>,
 }
 
 /// Receives actions whose records are committed, with the partition and the leader epoch. Does not
-/// block. After a failure, the state machine returns all unfinished actions again.
+/// block. After a failure, the state machine re-emits all unfinished actions.
 pub(crate) type ActionSink<M> =
     Arc<dyn Fn(PartitionId, LeaderEpoch, Vec<<M as StateMachine>::Action>) + Send + Sync>;
 
-/// The key and value of a record. A value of `None` removes the entry of the key.
+/// The key and value of a record. A value of `None` is a tombstone.
 pub(crate) type EncodedRecord = (Vec<u8>, Option<Vec<u8>>);
 
 /// The reason why a record cannot be replayed.

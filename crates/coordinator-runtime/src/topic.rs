@@ -22,7 +22,7 @@ use tokio::{sync::Mutex, time::timeout};
 
 use crate::topic_creator::{TopicCreator, created_or_exists};
 
-/// The maximum time that a client waits for the topic.
+/// How long a client request waits for the topic to be created.
 const CREATE_WAIT: Duration = Duration::from_secs(5);
 
 /// The number of partitions of `__jobs`. All jobs of a queue are in one partition.
@@ -106,7 +106,8 @@ fn limit_partitions(partitions: i32) -> i32 {
     partitions.min(i32::try_from(PARTITIONS_PER_TOPIC_MAX).unwrap_or(i32::MAX))
 }
 
-/// Converts a number of replicas. Numbers that exceed `i16` mean all brokers.
+/// Converts a replica count. Values that overflow `i16` are clamped, which in effect means all
+/// brokers.
 fn as_i16(replicas: i32) -> i16 {
     i16::try_from(replicas).unwrap_or(i16::MAX)
 }
@@ -118,7 +119,7 @@ pub(crate) fn record_bytes_max(config: &LiveConfig, image: &SharedImage, topic: 
     topic.as_ref().map_or(usize::MAX, |topic| usize::try_from(current(topic)).unwrap_or(usize::MAX))
 }
 
-/// The reason why the topic does not exist.
+/// The reason why the topic is not available.
 #[derive(Debug, Error)]
 pub enum CoordinatorTopicError {
     /// This broker is not registered yet.
@@ -132,7 +133,7 @@ pub enum CoordinatorTopicError {
     NotReady,
 }
 
-/// An internal topic. Clones share it.
+/// A handle to an internal topic. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct CoordinatorTopic {
     shared: Arc<Shared>,
@@ -143,7 +144,7 @@ struct Shared {
     creator: TopicCreator,
     options: TopicOptions,
     image: SharedImage,
-    /// Held while the topic is created, so that concurrent callers share one request.
+    /// Held while the topic is being created, so that concurrent callers share one request.
     creating: Mutex<()>,
 }
 
@@ -246,11 +247,11 @@ impl CoordinatorTopic {
         Ok(())
     }
 
-    /// Creates the topic with these numbers of partitions and replicas. The topic settings are
-    /// always the same.
+    /// Creates the topic with the given partition count and replication factor. The topic settings
+    /// are always the same.
     ///
     /// # Errors
-    /// Returns [`CoordinatorTopicError`], also if the topic exists.
+    /// Returns [`CoordinatorTopicError`], including when the topic already exists.
     pub async fn create(
         &self,
         num_partitions: i32,
@@ -258,8 +259,8 @@ impl CoordinatorTopic {
     ) -> Result<TopicInfo, CoordinatorTopicError> {
         let Shared { creator, options, .. } = &*self.shared;
         let min_insync_replicas = options.min_insync_replicas.map(|min| min.min(replication_factor));
-        // If its decision were lost, a transaction could commit in some partitions and abort in
-        // others. Likewise, a finished job could reappear.
+        // These topics need clean leader elections. If a transaction's decision were lost, it could
+        // commit in some partitions and abort in others. Likewise, a finished job could reappear.
         let is_clean = matches!(options.name, TRANSACTION_STATE_TOPIC | JOBS_TOPIC);
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),

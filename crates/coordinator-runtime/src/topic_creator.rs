@@ -1,4 +1,4 @@
-//! [`TopicCreator`]: requests internal topics from the controller.
+//! [`TopicCreator`]: asks the controller to create internal topics.
 
 use cluster_link::controller_link::ControllerLink;
 use common::{BrokerId, TopicName};
@@ -19,7 +19,7 @@ impl TopicCreator {
     /// Creates a topic with these settings. Settings without a value keep their defaults.
     ///
     /// # Errors
-    /// Returns [`CoordinatorTopicError`], also if the topic exists.
+    /// Returns [`CoordinatorTopicError`], including when the topic already exists.
     pub(crate) async fn create<const N: usize>(
         &self,
         name: &'static str,
@@ -49,7 +49,7 @@ impl TopicCreator {
     }
 }
 
-/// Ignores the error if another broker has created the topic.
+/// Ignores the error if another broker has already created the topic.
 pub(crate) fn created_or_exists(
     created: Result<TopicInfo, CoordinatorTopicError>,
 ) -> Result<(), CoordinatorTopicError> {

@@ -4,13 +4,14 @@ use common::MetadataVersion;
 use http_api::{HistoryEntry, query::HistoryQuery};
 use metadata_client::{HttpClient, api};
 
-/// The maximum number of changes that are read at once. They fit into one batch.
+/// The maximum number of changes that are read at once. This many fit into one batch.
 const CHANGES_MAX: u32 = 250;
 
-/// The event that marks missing changes. The node has received a snapshot instead of them.
+/// The event that marks a gap in the history, where the node received a snapshot instead of the
+/// individual changes.
 const GAP: &str = "SNAPSHOT_INSTALLED";
 
-/// The history of the metadata, on all metadata nodes.
+/// A client for the metadata history, which any metadata node can serve.
 #[derive(Debug, Clone)]
 pub(super) struct ChangeHistory {
     pub(super) http: HttpClient,
@@ -49,7 +50,7 @@ impl ChangeHistory {
     }
 }
 
-/// Removes the last version from a full page, because some of its changes may be on the next one.
+/// Removes the last version from a full page, because some of its changes may be on the next page.
 fn whole_versions(mut changes: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
     let is_full = changes.len() >= usize::try_from(CHANGES_MAX).unwrap_or(usize::MAX);
     let versions = changes.first().zip(changes.last()).map(|(first, last)| (first.version, last.version));

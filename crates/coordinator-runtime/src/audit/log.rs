@@ -1,4 +1,4 @@
-//! [`AuditLog`]: passes entries to the writer of the audit log.
+//! [`AuditLog`]: passes entries to the audit log writer.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::{
 /// The maximum number of requests that wait for the writer.
 const QUEUE_LENGTH: usize = 64;
 
-/// The maximum time until entries are durable.
+/// How long `append` waits for entries to become durable.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Entries for the log. `written` is dropped without a message if they were not written.
@@ -21,14 +21,14 @@ pub(super) struct AppendRequest {
     pub(super) written: oneshot::Sender<()>,
 }
 
-/// The audit log, if this broker leads it. Clones share it.
+/// A handle for appending to the audit log while this broker leads it. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct AuditLog {
     requests: mpsc::Sender<AppendRequest>,
 }
 
 impl AuditLog {
-    /// Creates the log and the queue of its writer.
+    /// Creates the log and the queue from which its writer reads.
     pub(super) fn new() -> (Self, mpsc::Receiver<AppendRequest>) {
         let (requests, received) = mpsc::channel(QUEUE_LENGTH);
         (Self { requests }, received)

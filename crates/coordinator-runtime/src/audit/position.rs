@@ -1,4 +1,4 @@
-//! Finds the position of the writer: the metadata version in the last record of the log.
+//! Finds the writer's position: the metadata version in the last record of the log.
 
 use std::sync::Arc;
 
@@ -9,16 +9,16 @@ use replica_manager::partition::{Partition, PartitionError, PartitionEvent, Read
 use runtime::blocking;
 use tokio::sync::Notify;
 
-/// The maximum size of the last batches that are read at once. At least one is read.
+/// The maximum number of bytes to read from the end of the log. At least one batch is always read.
 const READ_BYTES: usize = 64 * 1024;
 
-/// The maximum decompressed size of a batch. The writer does not compress them.
+/// The maximum decompressed size of a batch. The writer does not compress its batches.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
 /// Returns the version up to which the log contains all changes. `None` if the log is empty.
 ///
 /// A new leader does not know the high watermark at first. All records in its log will be
-/// committed, so it waits until they are.
+/// committed, so this function waits until they are.
 pub(super) async fn last_version(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,
@@ -44,7 +44,7 @@ pub(super) async fn last_version(
     Ok(read.take_batches().iter().filter_map(|piece| version_in(piece)).next_back())
 }
 
-/// Returns the metadata version in the last record of some batches.
+/// Returns the metadata version in the last record of the given batches.
 fn version_in(bytes: &[u8]) -> Option<MetadataVersion> {
     let mut version = None;
     for batch in Batch::all(bytes).flatten() {
@@ -56,7 +56,7 @@ fn version_in(bytes: &[u8]) -> Option<MetadataVersion> {
     version
 }
 
-/// Returns the key of a record that is written when all changes up to `version` are in the log.
+/// Returns the key for a record that is written once all changes up to `version` are in the log.
 pub(super) fn key_of(version: MetadataVersion) -> String {
     version.0.to_string()
 }

@@ -10,16 +10,16 @@ use crate::{
     topic_creator::{TopicCreator, created_or_exists},
 };
 
-/// The time for which entries are kept.
+/// How long entries are kept.
 pub(super) const RETENTION: Duration = Duration::from_secs(90 * 24 * 3600);
 
 /// The maximum number of replicas.
 const REPLICAS: i16 = 3;
 
-/// The time between two attempts.
+/// The delay between attempts to create the topic.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// Creates the topic of the audit log.
+/// Creates the audit log topic.
 #[derive(Debug, Clone)]
 pub(super) struct AuditTopic {
     pub(super) creator: TopicCreator,
@@ -29,7 +29,7 @@ pub(super) struct AuditTopic {
 }
 
 impl AuditTopic {
-    /// Creates the topic if it does not exist, and waits until this broker knows it.
+    /// Creates the topic if it does not exist, and waits until this broker sees it in its metadata.
     pub(super) async fn ensure(&self) {
         while !self.exists() {
             match self.create().await {

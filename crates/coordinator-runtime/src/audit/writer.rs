@@ -29,7 +29,7 @@ const CHANGES_INTERVAL: Duration = Duration::from_secs(1);
 /// The back-off after failures, for example while too few replicas are in sync.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(200), Duration::from_secs(10));
 
-/// The reason why the writer must start again.
+/// The reason why the writer must restart.
 #[derive(Debug, Error)]
 enum WriteError {
     /// The partition does not accept the batch, or this broker no longer leads it.
@@ -58,13 +58,14 @@ struct Progress {
     version: MetadataVersion,
     /// No further changes exist up to this version.
     checked: MetadataVersion,
-    /// Older changes are not copied. Their entries would be deleted immediately.
+    /// Changes older than this are not copied, because retention would delete their entries
+    /// immediately.
     since_ms: u64,
 }
 
 impl AuditWriter {
     /// Creates the writer and the log to which it writes. `nodes` are the URLs of the metadata
-    /// nodes, `configured_brokers` is the number of brokers in `services.json`.
+    /// nodes, and `configured_brokers` is the number of brokers in `services.json`.
     pub fn new(
         broker_id: BrokerId,
         configured_brokers: usize,
@@ -153,7 +154,7 @@ impl AuditWriter {
         }
     }
 
-    /// Copies all changes that are missing in the log.
+    /// Copies all changes that are missing from the log.
     async fn copy_changes(
         &self,
         partition: &Arc<Partition>,
@@ -179,7 +180,7 @@ impl AuditWriter {
     }
 }
 
-/// Whether the writer ends because another broker takes over.
+/// Whether the writer failed because another broker took over as leader.
 fn is_leader_change(error: &WriteError) -> bool {
     matches!(error, WriteError::Partition(PartitionError::NotLeader | PartitionError::Unknown))
 }

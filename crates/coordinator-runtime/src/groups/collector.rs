@@ -1,5 +1,5 @@
-//! The metrics of group coordinators, computed on each request to `/metrics`. The name is the same
-//! as in Kafka's JMX exporter.
+//! The metrics of group coordinators, computed on each request to `/metrics`. The metric name is
+//! the same as in Kafka's JMX exporter.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use prometheus_client::{
 use super::Groups;
 use crate::{host::Stage, memory::MemoryUsage};
 
-/// Exposes the metrics of the coordinators of a broker.
+/// Exposes the metrics of a broker's group coordinators.
 #[derive(Debug)]
 pub struct GroupCollector(pub Groups);
 

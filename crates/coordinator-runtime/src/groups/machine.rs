@@ -1,4 +1,4 @@
-//! The state machine of consumer groups: the crate `coordinator`, with records in Kafka's format.
+//! The consumer group state machine: the `coordinator` crate, with records in Kafka's format.
 
 use std::{convert::Infallible, sync::Arc};
 

@@ -1,9 +1,9 @@
 //! Consumer groups on the partitions of `__consumer_offsets`.
 //!
 //! - [`requests`]: [`Groups`] sends requests to the coordinator of a group.
-//! - [`machine`]: the crate `coordinator` as a replicated state machine. [`codec`] converts its
+//! - [`machine`]: the `coordinator` crate as a replicated state machine. [`codec`] converts its
 //!   records to Kafka's format.
-//! - [`options`] has the settings and [`collector`] the metrics.
+//! - [`options`] provides the settings and [`collector`] the metrics.
 
 mod codec;
 mod collector;

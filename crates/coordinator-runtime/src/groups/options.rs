@@ -1,4 +1,4 @@
-//! Derives the settings of group coordinators from those of the broker.
+//! Derives the group coordinator settings from the broker settings.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,7 +11,8 @@ use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 
 use crate::topic::record_bytes_max;
 
-/// The maximum size of the metadata of a committed offset. The record stores the length in 16 bits.
+/// The maximum size of a committed offset's metadata, in bytes. The record stores the length in 16
+/// bits.
 const OFFSET_METADATA_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Returns the current settings of the coordinators.
@@ -50,7 +51,7 @@ pub(super) fn coordinator_settings(
     }
 }
 
-/// Returns the settings of individual groups.
+/// Returns the per-group setting overrides.
 fn group_configs(image: &SharedImage) -> BTreeMap<GroupId, GroupConfig> {
     let own = |configs: &Configs| {
         let number = |key: SettingKey<i32>| configs.get(key.name()).map(|value| key.read(Some(value)));

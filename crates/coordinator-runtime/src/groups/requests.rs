@@ -1,4 +1,4 @@
-//! Sends requests to the coordinators of groups on this broker.
+//! Sends requests to the group coordinators on this broker.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ use crate::{
     topic::CoordinatorTopic,
 };
 
-/// The groups that this broker coordinates. Clones share them.
+/// The groups that this broker coordinates. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Groups {
     shared: Arc<Shared>,
@@ -39,15 +39,15 @@ struct Shared {
 /// The result of [`Groups::survey`].
 #[derive(Debug)]
 pub struct GroupSurvey {
-    /// The groups. Their offsets are missing if a coordinator has too many.
+    /// The groups. Offsets are omitted for any coordinator that has too many to report.
     pub groups: Vec<GroupStats>,
     /// Whether all coordinators responded.
     pub is_complete: bool,
 }
 
 impl Groups {
-    /// Starts to coordinate groups, as soon as this broker leads partitions of
-    /// `__consumer_offsets`. All coordinators of the broker share `memory`.
+    /// Starts coordinating groups as soon as this broker leads partitions of `__consumer_offsets`.
+    /// All coordinators of the broker share `memory`.
     pub fn start(
         tasks: &Tasks,
         config: LiveConfig,
@@ -69,7 +69,8 @@ impl Groups {
         Self { shared: Arc::new(Shared { config, host, memory }) }
     }
 
-    /// Returns the timeout for a commit to become durable (`offsets.commit.timeout.ms`).
+    /// Returns how long to wait for an offset commit to become durable
+    /// (`offsets.commit.timeout.ms`).
     pub fn commit_timeout(&self) -> Duration {
         self.shared.config.get(broker_config::OFFSETS_COMMIT_TIMEOUT_MS)
     }
@@ -100,7 +101,7 @@ impl Groups {
         self.submit_to(self.shared.host.partition_of(group_id)?, request, None).await
     }
 
-    /// Returns a guard for the transaction of a producer that commits offsets of a group. Verify
+    /// Returns a guard for the transaction in which a producer commits a group's offsets. Verify
     /// the transaction with its coordinator after this call, not before. Returns `None` if the
     /// transaction is already open in the group's partition.
     ///
@@ -136,8 +137,8 @@ impl Groups {
         self.submit_to(partition, request, guard).await?.reply().await
     }
 
-    /// Ends the transaction of a producer in a partition of `__consumer_offsets`. Completes when
-    /// the committed offsets are visible.
+    /// Ends a producer's transaction in a partition of `__consumer_offsets`. Completes when the
+    /// committed offsets are visible.
     ///
     /// # Errors
     /// Returns the same errors as
@@ -153,15 +154,15 @@ impl Groups {
     /// Sends a request to all owners on this broker and waits for their replies.
     ///
     /// # Errors
-    /// Returns [`CoordinatorError`] if an owner cannot respond. An owner that just stopped has no
-    /// groups any more and is skipped.
+    /// Returns [`CoordinatorError`] if an owner cannot respond. An owner that has just stopped no
+    /// longer has any groups and is skipped.
     pub async fn call_all<C: Call + Clone>(&self, request: &C) -> Result<Vec<C::Reply>, CoordinatorError> {
         let replies = self.shared.host.call_all(request.clone().into()).await?;
         Ok(replies.into_iter().filter_map(C::reply).collect())
     }
 
-    /// Returns the groups of this broker for metrics. All coordinators are asked in parallel, so
-    /// that one whose replies wait for a commit does not delay the others.
+    /// Returns this broker's groups for metrics. All coordinators are asked in parallel, so that
+    /// one whose replies wait for a commit does not delay the others.
     pub async fn survey(&self, offsets_max: usize, time_limit: Duration) -> GroupSurvey {
         let partitions = self.shared.host.partitions();
         let replies = partitions.into_iter().map(|partition| {
@@ -174,7 +175,7 @@ impl Groups {
         for result in join_all(replies).await {
             match result {
                 Ok(Ok(groups)) => survey.groups.extend(groups),
-                // The owner just stopped and has no groups any more.
+                // The owner has just stopped and no longer has any groups.
                 Ok(Err(CoordinatorError::NotCoordinator | CoordinatorError::InDoubt)) => {}
                 Ok(Err(
                     CoordinatorError::Loading
@@ -195,7 +196,7 @@ impl Groups {
         self.shared.host.load_errors()
     }
 
-    /// Returns the memory of all groups and transactional ids that this broker coordinates.
+    /// Returns the memory usage of all groups and transactional ids that this broker coordinates.
     pub fn memory(&self) -> MemoryUsage {
         let max_bytes = self.shared.config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES);
         self.shared.memory.usage(max_bytes)
@@ -222,7 +223,7 @@ impl Groups {
     }
 }
 
-/// Provides the settings of groups and the topics to their coordinators.
+/// Provides the group settings and the topic list to the group coordinators.
 struct GroupInputs {
     config: LiveConfig,
     image: SharedImage,
@@ -253,7 +254,7 @@ pub(crate) fn topics_of(image: &SharedImage) -> Arc<Topics> {
     }))
 }
 
-/// A request that is in the queue of an owner.
+/// A request that has been queued for an owner.
 #[derive(Debug)]
 pub struct PendingReply<C> {
     reply: ReplyReceiver<GroupMachine>,

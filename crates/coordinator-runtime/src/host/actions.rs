@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 pub(super) struct PendingActions<A> {
     /// The actions of decisions in the open batch.
     open: Vec<A>,
-    /// Actions with the number of batches that have to be committed first.
+    /// Actions, each with the number of batches that must be committed before it can start.
     appended: VecDeque<(usize, Vec<A>)>,
-    /// The number of batches that were committed so far.
+    /// The number of batches that have been committed so far.
     committed: usize,
 }
 
@@ -25,15 +25,15 @@ impl<A> PendingActions<A> {
         self.open.extend(actions);
     }
 
-    /// Closes the open batch. Its actions wait for all batches that are `in_flight`, including
-    /// their own.
+    /// Closes the open batch. Its actions wait for all batches that are `in_flight`, including the
+    /// one being closed.
     pub(super) fn close_batch(&mut self, in_flight: usize) {
         if !self.open.is_empty() {
             self.appended.push_back((self.committed + in_flight, std::mem::take(&mut self.open)));
         }
     }
 
-    /// Records that the first batch in flight was committed.
+    /// Records that the oldest in-flight batch has been committed.
     pub(super) fn commit_batch(&mut self) {
         self.committed += 1;
     }

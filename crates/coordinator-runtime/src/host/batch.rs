@@ -4,7 +4,7 @@
 //! Several decisions share a batch, up to a size limit. Many commits therefore cost only one
 //! append, one sync and one round of replication.
 //!
-//! The records of a transaction get their own batch, which contains the producer.
+//! The records of a transaction get their own batch, whose header identifies the producer.
 
 use bytes::Bytes;
 use commit_log::TransactionGuard;
@@ -12,7 +12,7 @@ use common::Offset;
 use coordinator::{Token, Transaction};
 use record_batch::{BatchBuilder, BuildError, ProducerId, ProducerStamp};
 
-/// A batch of this size accepts no further decision.
+/// A batch that has reached this size accepts no further decisions.
 const FULL_BYTES: usize = 512 * 1024;
 
 /// The records of one decision are split at this size.
@@ -32,7 +32,7 @@ pub(super) struct BatchTransaction {
 }
 
 impl BatchTransaction {
-    /// Returns the producer as it appears in the batch. All batches begin at sequence number 0, as
+    /// Returns the producer fields for the batch header. All batches begin at sequence number 0, as
     /// in Kafka.
     pub(super) fn producer(&self) -> ProducerStamp {
         let Transaction { producer_id, producer_epoch } = self.transaction;
@@ -69,12 +69,13 @@ impl<R> OpenBatch<R> {
         self.size_bytes >= FULL_BYTES
     }
 
-    /// Whether the batch accepts no more records, even of the same decision.
+    /// Whether the batch accepts no more records, even from the same decision.
     pub(super) fn is_too_large(&self) -> bool {
         self.size_bytes >= SPLIT_BYTES
     }
 
-    /// Whether records of this transaction, or of none, can be added to the batch.
+    /// Whether the batch can take records from this transaction, or non-transactional records if
+    /// `None`.
     pub(super) fn accepts(&self, transaction: Option<Transaction>) -> bool {
         self.builder.is_none() || self.transaction() == transaction
     }
@@ -84,7 +85,7 @@ impl<R> OpenBatch<R> {
         self.transaction.as_ref().map(|of_batch| of_batch.transaction)
     }
 
-    /// Adds a record with this time, in ms since 1970. The batch must
+    /// Adds a record with the given timestamp, in ms since 1970. The batch must
     /// [accept](OpenBatch::accepts) its transaction.
     pub(super) fn add(
         &mut self,
@@ -107,7 +108,7 @@ impl<R> OpenBatch<R> {
     /// Returns the batch, if it has records, and the replies.
     ///
     /// # Errors
-    /// Returns an error if the records are more than a batch can hold.
+    /// Returns an error if the records do not fit into one batch.
     pub(super) fn take(&mut self) -> Result<(Option<ClosedBatch>, Replies<R>), BuildError> {
         let Self { builder, transaction, replies, .. } = std::mem::take(self);
         let bytes = builder.map(|builder| builder.build(Offset(0))).transpose()?;

@@ -20,7 +20,7 @@ use crate::state_machine::StateMachine;
 /// The partitions that this broker leads, with their leader epochs.
 type Led = BTreeMap<PartitionId, (LeaderEpoch, Arc<Partition>)>;
 
-/// The source of the settings and of the context.
+/// The source of the settings and the context.
 pub(crate) trait Inputs<M: StateMachine>: Send + 'static {
     /// Returns the current settings.
     fn config(&self) -> M::Config;
@@ -120,8 +120,8 @@ impl<M: StateMachine> Host<M> {
     }
 }
 
-/// Returns the partitions of `topic` that this broker leads. A read-only topic has none, because a
-/// restoration is still importing its records.
+/// Returns the partitions of `topic` that this broker leads. None are returned for a read-only
+/// topic, because a restore is still importing its records.
 fn led_partitions(topic: &str, image: &SharedImage, partitions: &Partitions) -> Led {
     let id = image.read(|state| {
         state.topic(topic).filter(|topic| !is_read_only(&topic.configs)).map(|topic| topic.topic_id)

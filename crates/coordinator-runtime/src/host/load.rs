@@ -1,8 +1,9 @@
 //! Loads the state machine of a partition by replaying its committed records in order.
 //!
 //! A new leader does not know the high watermark at first. All records in its log will be
-//! committed, because the followers copy it. It therefore reads up to the log end offset at the
-//! time of its election, and is ready when the high watermark has reached that offset.
+//! committed, because the followers replicate that log. The leader therefore reads up to the log
+//! end offset at the time of its election, and is ready when the high watermark has reached that
+//! offset.
 
 use std::{ops::Range, sync::Arc};
 
@@ -17,7 +18,7 @@ use tokio::sync::Notify;
 
 use crate::state_machine::{ReplayError, StateMachine};
 
-/// The maximum number of bytes of one read.
+/// The maximum number of bytes per read.
 const READ_BYTES: usize = 2 << 20;
 
 /// The maximum decompressed size of a batch, in bytes. Coordinators write much smaller batches.
@@ -30,7 +31,7 @@ pub(super) enum LoadError {
     #[error(transparent)]
     Partition(#[from] PartitionError),
     /// A batch is damaged.
-    #[error("the batch at offset {offset}: {error}")]
+    #[error("cannot decode the batch at offset {offset}: {error}")]
     Batch {
         /// The offset.
         offset: Offset,
@@ -38,7 +39,7 @@ pub(super) enum LoadError {
         error: BatchError,
     },
     /// A record cannot be replayed.
-    #[error("the record at offset {offset}: {error}")]
+    #[error("cannot replay the record at offset {offset}: {error}")]
     Record {
         /// The offset.
         offset: Offset,
@@ -58,8 +59,8 @@ struct Progress<M> {
     records: u64,
 }
 
-/// Replays a partition that this broker leads in this epoch into a new state machine. Returns it
-/// with the number of records.
+/// Replays a partition that this broker leads in this epoch into a new state machine. Returns the
+/// state machine and the number of records replayed.
 pub(super) async fn load<M: StateMachine>(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,

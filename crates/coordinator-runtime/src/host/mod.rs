@@ -2,10 +2,10 @@
 //! leads.
 //!
 //! - [`leadership`] starts an owner when this broker becomes the leader of a partition, and stops
-//!   it when another broker does.
+//!   it when another broker takes over.
 //! - [`owner`] is the task of one partition. It [loads](load) the state, then [serves](serve)
 //!   requests. [`batch`] collects the records that it appends, [`actions`] the work that starts
-//!   after their commit, and [`stage`] exposes its stage to other tasks.
+//!   once they are committed, and [`stage`] exposes its stage to other tasks.
 //! - [`routing`] passes requests and markers to owners.
 
 mod actions;
@@ -37,7 +37,7 @@ use crate::{
     topic::CoordinatorTopic,
 };
 
-/// The reason why a coordinator cannot respond now. Clients retry, here or at another broker.
+/// The reason why a coordinator cannot respond now. Clients retry, on this broker or another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum CoordinatorError {
     /// The internal topic does not exist or accepts no records (COORDINATOR_NOT_AVAILABLE).
@@ -74,7 +74,7 @@ pub(crate) struct Host<M: StateMachine> {
     actions: ActionSink<M>,
 }
 
-/// An owner, as other tasks see it.
+/// A handle through which other tasks reach an owner.
 #[derive(Debug)]
 struct Entry<M: StateMachine> {
     epoch: LeaderEpoch,

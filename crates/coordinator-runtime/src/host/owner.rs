@@ -16,14 +16,14 @@ use tokio::{
 use super::{CoordinatorError, load::load, serve::Serving, stage::Stage};
 use crate::state_machine::{ActionSink, StateMachine};
 
-/// The maximum number of requests in the queue of an owner. Further requests wait until the queue
-/// has space.
+/// The maximum number of requests in an owner's queue. Further requests wait until the queue has
+/// space.
 pub(super) const QUEUE_LENGTH: usize = 1024;
 
 /// The back-off after failures.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(50), Duration::from_secs(5));
 
-/// The back-off is reset after this time without a failure.
+/// The back-off is reset after this long without a failure.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// A command for an owner, with the sender for the reply.
@@ -36,11 +36,12 @@ pub(super) enum Command<M: StateMachine> {
     EndTransaction { marker: TransactionMarker, reply_to: MarkerSender },
 }
 
-/// The sender for the result of a marker. If the owner drops it, the marker must be sent again.
+/// The sender for the result of a marker write. If the owner drops it, the marker must be sent
+/// again.
 pub(super) type MarkerSender = oneshot::Sender<Result<(), PartitionError>>;
 
-/// The sender for a reply. If the owner drops it without a reply, it has lost its state, which is
-/// [`CoordinatorError::InDoubt`].
+/// The sender for a reply. If the owner drops it without a reply, the owner has lost its state, and
+/// the caller gets [`CoordinatorError::InDoubt`].
 pub(super) type ReplySender<M> = oneshot::Sender<Result<<M as StateMachine>::Reply, CoordinatorError>>;
 
 /// The owner of one partition.
@@ -51,14 +52,16 @@ pub(super) struct Owner<M: StateMachine> {
     pub(super) context: watch::Receiver<M::Context>,
     pub(super) queue: mpsc::Receiver<Command<M>>,
     pub(super) stage: Stage,
-    /// Pauses of this broker do not count towards the timeouts of sessions and leases.
+    /// This clock stops while the broker process is paused, so pauses do not count towards session
+    /// and lease timeouts.
     pub(super) clock: RunningClock,
     pub(super) budget: M::Budget,
     pub(super) actions: ActionSink<M>,
 }
 
 impl<M: StateMachine> Owner<M> {
-    /// Runs until the broker stops, or until the task is aborted because another broker leads.
+    /// Runs until the broker stops, or until the task is aborted because another broker has become
+    /// the leader.
     pub(super) async fn run(mut self, stop: StopSignal) {
         let _ = stop.or(self.own()).await;
     }
@@ -81,7 +84,7 @@ impl<M: StateMachine> Owner<M> {
                     let error = Serving::new(self, machine).run().await;
                     tracing::warn!(
                         event = "coordinator.lost", %partition,
-                        "loading the state again, without changes that were not committed: {error}",
+                        "reloading the state and discarding uncommitted changes: {error}",
                     );
                     if served.elapsed() > STABLE_AFTER {
                         failures = 0;

@@ -43,7 +43,7 @@ impl<M: StateMachine> Host<M> {
         };
         match sent {
             Ok(()) => Ok(reply),
-            // The metadata can be ahead of the owners for a moment.
+            // The metadata can name this broker as the leader shortly before the owner has started.
             Err(CoordinatorError::NotCoordinator) if self.topic.is_led_here(partition) => {
                 Err(CoordinatorError::Loading)
             }
@@ -106,18 +106,19 @@ impl<M: StateMachine> Host<M> {
         let (reply_to, _) = oneshot::channel();
         let sent = queue.try_send(Command::Request { request, guard: None, reply_to });
         let Err(TrySendError::Full(command)) = sent else { return };
-        // Thousands of clients can disconnect at the same time.
+        // The queue can be full when thousands of clients disconnect at once, so wait for space in
+        // a separate task.
         self.tasks.spawn(TaskKind::Request, "coordinator.request", move |stop| async move {
             let _ = stop.or(queue.send(command)).await;
         });
     }
 
-    /// Ends the transaction of a producer in a partition. Completes when the marker is committed
-    /// and the state machine has applied it.
+    /// Ends a producer's transaction in a partition. Completes when the marker is committed and the
+    /// state machine has applied it.
     ///
     /// # Errors
     /// Returns the same errors as [`Partition::write_marker`]. Also returns
-    /// [`PartitionError::NotLeader`] while the state is loaded.
+    /// [`PartitionError::NotLeader`] while the state is being loaded.
     pub(crate) async fn end_transaction(
         &self,
         partition: PartitionId,

@@ -7,9 +7,9 @@
 //! the log, but replies never are.
 //!
 //! The owner is suspended while the partition accepts no records: too few replicas are in sync, the
-//! disk is full, or another broker may lead. Nothing is decided that could not be stored, and no
-//! time passes for the state machine. Requests that change nothing are still answered, unless
-//! another broker may lead.
+//! disk is full, or another broker may be the leader. Nothing is decided that could not be stored,
+//! and no time passes for the state machine. Requests that change nothing are still answered,
+//! unless another broker may be the leader.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -42,7 +42,7 @@ const REQUESTS_PER_TURN: usize = 256;
 /// is reached.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// The interval at which to check whether the partition accepts records again.
+/// How often to check whether the partition accepts records again.
 const SUSPENSION_CHECK: Duration = Duration::from_millis(100);
 
 /// The reason why a decision could not be stored.
@@ -72,7 +72,7 @@ struct InFlight<R> {
 pub(super) struct Serving<'a, M: StateMachine> {
     owner: &'a mut Owner<M>,
     machine: M,
-    /// The senders of waiting replies, by the token of the request.
+    /// The reply senders of outstanding requests, by token.
     waiting: BTreeMap<Token, ReplySender<M>>,
     next_token: u64,
     batch: OpenBatch<M::Reply>,
@@ -80,7 +80,7 @@ pub(super) struct Serving<'a, M: StateMachine> {
     actions: PendingActions<M::Action>,
     /// Set while the partition accepts no records.
     suspension: Option<Suspension>,
-    /// The total time of all suspensions, in ms.
+    /// The total time spent suspended, in ms.
     suspended_ms: i64,
 }
 
@@ -126,7 +126,8 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         }
     }
 
-    /// Activates the state machine. This can take seconds, during which it would delay other tasks.
+    /// Activates the state machine. This can take seconds, so it runs on a blocking thread to avoid
+    /// delaying other tasks.
     async fn activate(mut self) -> Result<Self, StoreError> {
         let (context, epoch, now) = (self.context(), self.owner.epoch, self.now());
         let Self { owner, mut machine, .. } = self;
@@ -228,7 +229,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
                 _ => Event::Requests,
             },
             () = tokio::time::sleep(SUSPENSION_CHECK), if is_suspended => Event::Other,
-            // Marked as changed again, because `run_due_work` reads them.
+            // Mark the value as changed again, so that `run_due_work` picks it up.
             Ok(()) = config.changed() => {
                 config.mark_changed();
                 Event::Other
@@ -304,7 +305,8 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         if self.batch.transaction() == Some(transaction.transaction) {
             return Ok(Ok(()));
         }
-        // The log must know all earlier records of the producer.
+        // Append the open batch first, so that the log has seen all of the producer's earlier
+        // records.
         self.append()?;
         Ok(self.owner.partition.check_transaction(transaction.producer(), transaction.guard.as_ref()))
     }
@@ -316,7 +318,8 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         marker: &TransactionMarker,
         reply_to: MarkerSender,
     ) -> Result<(), StoreError> {
-        // The marker also ends the records of earlier decisions.
+        // Append the open batch first, because the marker also applies to the records of earlier
+        // decisions.
         self.append()?;
         let ack = match self.owner.partition.write_marker(marker, Some(self.owner.epoch)) {
             Ok(ack) => ack,
@@ -340,7 +343,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         Ok(())
     }
 
-    /// Adds a transition without a transaction to the open batch.
+    /// Adds a non-transactional transition to the open batch.
     fn add(&mut self, transition: Transition<M>) -> Result<(), StoreError> {
         self.add_to(None, transition)
     }
@@ -397,7 +400,8 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         }
     }
 
-    /// Sends the replies of the first batch, which is committed, and of other committed batches.
+    /// Sends the replies for the oldest batch, which is committed, and for any later committed
+    /// batches.
     fn release(&mut self) -> Result<(), StoreError> {
         while let Some(first) = self.in_flight.pop_front() {
             self.actions.commit_batch();
@@ -427,8 +431,8 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         self.owner.context.borrow_and_update().clone()
     }
 
-    /// Returns the time for the state machine. It stops during a suspension and a pause of the
-    /// process.
+    /// Returns the time for the state machine. This clock stops while the owner is suspended or the
+    /// process is paused.
     fn now(&self) -> Now {
         let clock_ms = match &self.suspension {
             Some(suspension) => suspension.since_ms,

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-/// The stage of an owner. The owner sets it, other tasks read it. Clones share it.
+/// The stage of an owner. The owner sets it, and other tasks read it through clones.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Stage {
     shared: Arc<Shared>,
@@ -14,7 +14,7 @@ pub(crate) struct Stage {
 #[derive(Debug, Default)]
 struct Shared {
     serves: AtomicBool,
-    /// The error of the last attempt to load. The owner retries.
+    /// The error from the last load attempt. The owner keeps retrying.
     load_error: Mutex<Option<String>>,
 }
 
@@ -40,7 +40,7 @@ impl Stage {
         self.shared.serves.load(Ordering::Acquire)
     }
 
-    /// Returns the error of the last attempt to load, if it failed.
+    /// Returns the error from the last load attempt, if it failed.
     pub(crate) fn load_error(&self) -> Option<String> {
         self.shared.load_error.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -1,8 +1,8 @@
 //! Large job bodies. Small bodies are stored inline in the job.
 //!
-//! A large body is split into records in its queue's partition. The job contains their
-//! offsets. They stay valid, because compaction and replication keep offsets. The records are
-//! written before the job, and removed with it.
+//! A large body is split into records in its queue's partition. The job stores their offsets, which
+//! stay valid because compaction and replication preserve offsets. The records are written before
+//! the job, and removed with it.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -24,11 +24,11 @@ pub const INLINE_BYTES_MAX: usize = 64 << 10;
 /// The maximum size of a body, in bytes.
 pub const BODY_BYTES_MAX: usize = 64 << 20;
 
-/// The size of the records of a large body, in bytes. A batch must be smaller than
+/// The size of each chunk of a large body, in bytes. A batch must be smaller than
 /// `max.message.bytes`.
 pub(super) const CHUNK_BYTES: usize = 900 << 10;
 
-/// The maximum number of records that are being replicated at the same time.
+/// The maximum number of chunks that are being replicated at the same time.
 const IN_FLIGHT_MAX: usize = 8;
 
 /// Writes a body to the partition of its queue, and waits until all records are committed.
@@ -96,7 +96,8 @@ fn digest(body: &[u8]) -> u64 {
     words.chain(rest).fold(BASIS, |hash, word| (hash ^ word).wrapping_mul(PRIME).rotate_left(29))
 }
 
-/// Reads one part of a body. `None` if it was removed, because the job has ended. Blocks.
+/// Reads one chunk of a body. Returns `None` if it was removed because the job has ended. This call
+/// blocks.
 pub(super) fn read_chunk(
     partition: &Arc<Partition>,
     offset: Offset,

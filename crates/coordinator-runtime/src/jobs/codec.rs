@@ -1,8 +1,8 @@
-//! Converts the records of `__jobs` between bytes and the types of the crate `coordinator`.
+//! Converts the records of `__jobs` between bytes and the `coordinator` crate's types.
 //!
-//! A key is the number of the record type and a text. A value is a version, the length of a JSON
-//! object, the object, and the body of the job. Fields can be added to the object without a new
-//! version.
+//! A key consists of the record type number and a string. A value consists of a version, the length
+//! of a JSON object, the object itself, and the job's body. Fields can be added to the object
+//! without a new version.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ const SCHEDULE: u16 = 3;
 const POSITION: u16 = 4;
 const CHUNK: u16 = 5;
 
-/// The first bytes of the objects of [`JobValue`], as they are written.
+/// The prefixes with which serialized [`JobValue`] objects begin.
 const ACTIVE_START: &[u8] = br#"{"state":"active","#;
 const FINISHED_START: &[u8] = br#"{"state":"finished","#;
 
@@ -142,7 +142,7 @@ struct PositionValue {
     offset: Offset,
 }
 
-/// Encodes a record. A part of a large body has no value here; see [`encode_chunk`].
+/// Encodes a record. A chunk of a large body has no value here; see [`encode_chunk`].
 pub(super) fn encode(record: JobRecord) -> EncodedRecord {
     let name = |key: &JobKey| format!("{}/{}", key.queue, key.id);
     match record {
@@ -168,7 +168,7 @@ pub(super) fn encode(record: JobRecord) -> EncodedRecord {
     }
 }
 
-/// Encodes the key of a part of a large body. The value of the record is the data.
+/// Encodes the key for a chunk of a large body. The record's value is the chunk's data.
 pub(super) fn chunk_key(chunk: BodyChunk) -> Vec<u8> {
     key(CHUNK, &format!("{}/{}", chunk.upload, chunk.index))
 }
@@ -202,7 +202,7 @@ fn value(object: &impl Serialize, body: &[u8]) -> Vec<u8> {
 /// # Errors
 /// Returns [`ReplayError`].
 pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, ReplayError> {
-    let malformed = || ReplayError::Malformed("the key of the record is malformed".to_owned());
+    let malformed = || ReplayError::Malformed("the record key is malformed".to_owned());
     let (number, text) = key.split_first_chunk::<2>().ok_or_else(malformed)?;
     let text = std::str::from_utf8(text).map_err(|_| malformed())?;
     let job_key = || {
@@ -246,8 +246,8 @@ pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, Repl
     }
 }
 
-/// Splits the value of a job into the object and the body. Avoids the parser of [`JobValue`] if
-/// possible, which first copies all fields to find the tag.
+/// Splits a job's value into the JSON object and the body. Where possible, this bypasses the
+/// deserializer of [`JobValue`], which copies all fields before it finds the tag.
 fn parse_job(value: &[u8]) -> Result<(JobValue, &[u8]), ReplayError> {
     let object = value.get(size_of::<u16>() + size_of::<u32>()..).unwrap_or_default();
     if object.starts_with(ACTIVE_START) {
@@ -265,7 +265,7 @@ fn parse<T: DeserializeOwned>(value: &[u8]) -> Result<(T, &[u8]), ReplayError> {
     let (version, rest) = value.split_first_chunk::<2>().ok_or_else(|| malformed("it has no version"))?;
     let version = u16::from_be_bytes(*version);
     if version > VALUE_VERSION {
-        return Err(ReplayError::FromNewerBroker(format!("version {version} of the value is unknown")));
+        return Err(ReplayError::FromNewerBroker(format!("unknown record value version {version}")));
     }
     let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(|| malformed("it has no length"))?;
     let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);

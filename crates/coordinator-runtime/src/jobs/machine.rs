@@ -1,4 +1,4 @@
-//! The state machine of job queues: [`Jobs`], with records as bytes.
+//! The job queue state machine: [`Jobs`], with records as bytes.
 
 use std::convert::Infallible;
 
@@ -19,7 +19,7 @@ impl StateMachine for JobMachine {
     type Request = Request;
     type Reply = Reply;
     type Action = Infallible;
-    /// The maximum memory for all jobs of the broker, in bytes.
+    /// The memory limit for all jobs on the broker, in bytes.
     type Config = usize;
     type Context = ();
     type Budget = MemoryBudget;

@@ -2,7 +2,7 @@
 //!
 //! - [`requests`]: [`JobQueues`] sends requests to the owner of a queue.
 //! - [`bodies`]: large bodies, which are stored as separate records.
-//! - [`machine`]: the queues of the crate `coordinator` as a replicated state machine. [`codec`]
+//! - [`machine`]: the `coordinator` crate's queues as a replicated state machine. [`codec`]
 //!   converts its records to bytes.
 
 mod bodies;

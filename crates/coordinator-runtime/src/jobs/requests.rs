@@ -1,4 +1,4 @@
-//! Sends requests to the owners of queues on this broker.
+//! Sends requests to the queue owners on this broker.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -24,7 +24,7 @@ use crate::{
     topic::CoordinatorTopic,
 };
 
-/// The job queues that this broker owns. Clones share them.
+/// The job queues that this broker owns. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct JobQueues {
     host: Arc<Host<JobMachine>>,
@@ -71,7 +71,8 @@ impl JobQueues {
     /// Sends a request to all owners on this broker and waits for their replies.
     ///
     /// # Errors
-    /// Returns [`CoordinatorError`] if an owner cannot respond. One that just stopped is skipped.
+    /// Returns [`CoordinatorError`] if an owner cannot respond. An owner that has just stopped is
+    /// skipped.
     pub async fn call_all<C: Call + Clone>(&self, request: &C) -> Result<Vec<C::Reply>, CoordinatorError> {
         let replies = self.host.call_all(request.clone().into()).await?;
         Ok(replies.into_iter().filter_map(C::reply).collect())
@@ -118,7 +119,7 @@ impl JobQueues {
         Ok(JobBody::Stored(bodies::write(&partition, upload, &body).await?))
     }
 
-    /// Reads one part of a large body. `None` if the job has ended.
+    /// Reads one chunk of a large body. Returns `None` if the job has ended.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`].
@@ -145,7 +146,7 @@ impl JobQueues {
     }
 }
 
-/// Provides the maximum memory for jobs. The limit has the same value as the limit for groups, but
+/// Provides the memory limit for jobs. The limit has the same value as the limit for groups, but
 /// usage is counted separately.
 struct JobInputs {
     config: LiveConfig,

@@ -57,7 +57,7 @@ impl ShareStateClient {
         Self { shared: Arc::new(Shared { broker_id, local, image, options, connections }) }
     }
 
-    /// Whether `__share_group_state` exists. Without it, no state exists.
+    /// Whether `__share_group_state` exists. Without it, no share state can exist.
     pub fn can_exist(&self) -> bool {
         self.shared.local.topic().partitions().is_some()
     }
@@ -65,7 +65,7 @@ impl ShareStateClient {
     /// Creates or resets a state. Creates `__share_group_state` if necessary.
     ///
     /// # Errors
-    /// The error code of the owner, or COORDINATOR_NOT_AVAILABLE if it does not respond.
+    /// Returns the owner's error code, or COORDINATOR_NOT_AVAILABLE if it does not respond.
     pub async fn initialize(&self, request: InitializeState) -> Result<(), ErrorCode> {
         let topic = self.shared.local.topic();
         topic.ensure().await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
@@ -86,7 +86,7 @@ impl ShareStateClient {
         check(result.map(|partition| partition.error_code))
     }
 
-    /// Returns a state to the leader of the partition. `None` if it is not initialized.
+    /// Reads a state on behalf of the partition leader. Returns `None` if it is not initialized.
     ///
     /// # Errors
     /// Returns the same errors as [`initialize`](Self::initialize).
@@ -191,7 +191,7 @@ impl ShareStateClient {
         }))
     }
 
-    /// Returns the broker that owns a state, or `None` if it is this one.
+    /// Returns the broker that owns a state, or `None` if this broker owns it.
     fn remote_owner(&self, key: &StateKey) -> Result<Option<BrokerId>, ErrorCode> {
         let owner = self.shared.local.topic().coordinator_of(&key.to_string());
         let owner = owner.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
@@ -210,8 +210,8 @@ impl ShareStateClient {
         })
     }
 
-    /// Returns the connection to a broker. Opens it without the lock, so that a broker that does
-    /// not respond does not delay requests to other brokers.
+    /// Returns the connection to a broker. A new connection is opened without holding the lock, so
+    /// that an unresponsive broker does not delay requests to other brokers.
     async fn connection(&self, broker: BrokerId) -> Option<Arc<Connection>> {
         let known = self.shared.connections.lock().await.get(&broker).cloned();
         if let Some(connection) = known.filter(|connection| !connection.is_closed()) {

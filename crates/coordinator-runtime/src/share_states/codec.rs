@@ -1,5 +1,5 @@
-//! Converts the records of `__share_group_state` between bytes in the format of Kafka and the types
-//! of the crate `share`.
+//! Converts the records of `__share_group_state` between Kafka's binary format and the `share`
+//! crate's types.
 //!
 //! Each record is a snapshot of a state, so compaction keeps exactly the current states.
 
@@ -24,7 +24,7 @@ const NO_EPOCH: i32 = -1;
 /// The sentinel for an absent offset.
 const NO_OFFSET: i64 = -1;
 
-/// Encodes a record that is written at this time, in ms since 1970.
+/// Encodes a record with the given write timestamp, in ms since 1970.
 ///
 /// # Errors
 /// Returns an error if the group id is longer than the format allows.

@@ -1,4 +1,4 @@
-//! The state machine of share group states: [`ShareStates`], with records in Kafka's format.
+//! The state machine for share group states: [`ShareStates`], with records in Kafka's format.
 
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 
@@ -12,10 +12,10 @@ use share::{
 use super::codec;
 use crate::state_machine::{Decided, ReplayError, StateMachine, Transition};
 
-/// How long after a failover the metadata of this broker may lack a new topic, in ms.
+/// How long after a failover this broker's metadata may still be missing a new topic, in ms.
 const UNKNOWN_TOPICS_MS: i64 = 60_000;
 
-/// 2026-01-01, in ms since 1970. State epochs count the seconds since then.
+/// 2026-01-01, in ms since 1970. State epochs start at the number of seconds since then.
 const STATE_EPOCHS_BEGIN_MS: i64 = 1_767_225_600_000;
 
 /// A request for one state.
@@ -26,7 +26,7 @@ pub(crate) enum StateRequest {
     Write(WriteState),
     Delete(StateKey),
     Summarize(StateKey),
-    /// Lists the states with records whose dead letters are not written.
+    /// Lists the states that have pending dead letters.
     ListWithDeadLetters,
 }
 
@@ -47,9 +47,9 @@ pub(crate) enum StateReply {
 #[derive(Debug)]
 pub(crate) struct ShareStateMachine {
     states: ShareStates,
-    /// The topics of the last context.
+    /// The topics from the most recent context.
     topics: Arc<Topics>,
-    /// Topics with states that this broker did not know when it loaded them.
+    /// Topics that have stored states but were missing from this broker's metadata at load time.
     unknown_topics: BTreeSet<TopicId>,
     /// The time after which topics that are still unknown count as deleted.
     unknown_until_ms: i64,
@@ -125,7 +125,7 @@ impl StateMachine for ShareStateMachine {
     fn is_read_only(request: &StateRequest) -> bool {
         match request {
             StateRequest::Summarize(_) | StateRequest::ListWithDeadLetters => true,
-            // A read stores the leader epoch.
+            // A read is not read-only, because it stores the leader epoch.
             StateRequest::Read(_)
             | StateRequest::Initialize(_)
             | StateRequest::Write(_)
@@ -161,12 +161,12 @@ impl ShareStateMachine {
     }
 }
 
-/// Returns the epoch of a new state. If a group is deleted and created again, it differs from the
-/// previous one. Otherwise, partition leaders would mistake the new group's dead letters for
+/// Returns the epoch of a new state. A group that is deleted and recreated gets a different epoch
+/// than before. Otherwise, partition leaders would mistake the new group's dead letters for
 /// duplicates of the previous group's.
 fn first_epoch(now: Now) -> i32 {
     let seconds = now.unix_ms.saturating_sub(STATE_EPOCHS_BEGIN_MS) / 1_000;
-    // Resets need room for higher epochs.
+    // Leave room for resets, which increase the epoch.
     i32::try_from(seconds.clamp(0, i64::from(i32::MAX / 2))).unwrap_or_default()
 }
 

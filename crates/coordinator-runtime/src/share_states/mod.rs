@@ -2,8 +2,8 @@
 //!
 //! - [`requests`]: [`ShareGroupStates`] sends requests to the owner of a state.
 //! - [`client`]: [`ShareStateClient`] does the same for states on any broker.
-//! - [`machine`]: the states of the crate `share` as a replicated state machine. [`codec`] converts
-//!   its records to Kafka's format.
+//! - [`machine`]: the `share` crate's states as a replicated state machine. [`codec`] converts its
+//!   records to Kafka's format.
 
 mod client;
 mod codec;

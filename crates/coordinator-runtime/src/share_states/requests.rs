@@ -16,7 +16,7 @@ use crate::{
     topic::CoordinatorTopic,
 };
 
-/// The share group states that this broker stores. Clones share them.
+/// The share group states that this broker stores. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ShareGroupStates {
     host: Arc<Host<ShareStateMachine>>,
@@ -97,8 +97,8 @@ impl ShareGroupStates {
         }
     }
 
-    /// Returns the states on this broker with records whose dead letters have not been written yet.
-    /// Skips states that are being loaded.
+    /// Returns the states on this broker that have pending dead letters. Skips states that are
+    /// being loaded.
     pub async fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
         let mut found = Vec::new();
         for partition in self.host.partitions() {

@@ -31,7 +31,7 @@ impl ActionQueue {
         self.added.notify_one();
     }
 
-    /// Takes all actions, and waits if there are none. Cancel safe.
+    /// Takes all queued actions, waiting until there is at least one. Cancel safe.
     pub(super) async fn take(&self) -> Vec<PendingAction> {
         loop {
             let actions = std::mem::take(&mut *abort_if_poisoned(self.waiting.lock()));

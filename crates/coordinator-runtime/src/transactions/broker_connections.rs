@@ -7,7 +7,7 @@ use common::BrokerId;
 use kafka_client::{Address, Connection, ConnectionOptions, RequestError};
 use kafka_wire::Request;
 
-/// The connections of one task to other brokers. Each request in flight has its own.
+/// One task's connections to other brokers. Each in-flight request uses its own connection.
 pub(super) struct BrokerConnections {
     image: SharedImage,
     options: ConnectionOptions,
@@ -15,7 +15,8 @@ pub(super) struct BrokerConnections {
     idle: BTreeMap<BrokerId, Vec<Connection>>,
 }
 
-/// A connection for one request. It is opened by the request if none was idle.
+/// A connection for one request. If no idle connection was available, it is opened when the request
+/// is sent.
 pub(super) struct RequestConnection {
     broker: BrokerId,
     idle: Option<Connection>,
@@ -46,7 +47,7 @@ impl RequestConnection {
     pub(super) async fn call<R: Request>(self, request: &R) -> Option<(Connection, R::Response)> {
         let Self { broker, idle, image, options } = self;
         let log = move |error: &RequestError| {
-            tracing::debug!(event = "coordinator.no_response", %broker, "a broker does not respond: {error}");
+            tracing::debug!(event = "coordinator.no_response", %broker, "no response from a broker: {error}");
         };
         let connection = match idle {
             Some(connection) => connection,

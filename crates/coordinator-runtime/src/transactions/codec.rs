@@ -1,5 +1,5 @@
-//! Converts the records of `__transaction_state` between bytes in the format of Kafka and the types
-//! of the crate `coordinator`.
+//! Converts the records of `__transaction_state` between Kafka's binary format and the
+//! `coordinator` crate's types.
 
 use bytes::Bytes;
 use common::{TopicName, topic_name::InvalidTopicName};
@@ -22,13 +22,13 @@ use crate::state_machine::{EncodedRecord, ReplayError};
 /// The version in which values are written. Version 0 cannot store all of the producer ids.
 const VALUE_VERSION: i16 = 1;
 
-/// The value that represents a missing producer id.
+/// The sentinel for an absent producer id.
 const NO_ID: i64 = -1;
 
-/// The value that represents a missing epoch.
+/// The sentinel for an absent epoch.
 const NO_EPOCH: i16 = -1;
 
-/// The value that represents a missing time.
+/// The sentinel for an absent timestamp.
 const NO_TIME: i64 = -1;
 
 /// The reason why a record cannot be decoded.

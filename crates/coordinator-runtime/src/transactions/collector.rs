@@ -11,7 +11,7 @@ use prometheus_client::{
 use super::Transactions;
 use crate::groups::encode_stages;
 
-/// Exposes the metrics of the transaction coordinators of a broker.
+/// Exposes the metrics of a broker's transaction coordinators.
 #[derive(Debug)]
 pub struct TransactionCollector(pub Transactions);
 

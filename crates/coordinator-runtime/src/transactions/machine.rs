@@ -1,5 +1,5 @@
-//! The state machine of transactions: the module `transactions` of the crate `coordinator`, with
-//! records in Kafka's format.
+//! The transaction state machine: the `coordinator` crate's `transactions` module, with records in
+//! Kafka's format.
 
 use common::LeaderEpoch;
 use coordinator::{

@@ -11,7 +11,7 @@ use tokio::{
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Hold {
     number: u64,
-    /// The end of the delay.
+    /// When the hold expires.
     pub(super) until: Option<Instant>,
 }
 
@@ -20,11 +20,11 @@ pub(super) struct Hold {
 struct Progress {
     /// The latest hold that the sender has seen.
     hold: u64,
-    /// The number of markers that are not written yet, excluding the delayed ones.
+    /// The number of markers that have not been written yet, excluding the delayed ones.
     pending: usize,
 }
 
-/// Connects the requests for a hold with the marker sender.
+/// Passes hold requests to the marker sender, and its progress back.
 #[derive(Debug, Default)]
 pub(super) struct MarkerHold {
     hold: watch::Sender<Hold>,
@@ -32,9 +32,9 @@ pub(super) struct MarkerHold {
 }
 
 impl MarkerHold {
-    /// Begins a hold, and waits until all earlier markers are written. Returns whether they are. If
-    /// `limit` is zero, ends the hold and returns whether it was still in effect; another backup
-    /// may have ended it.
+    /// Begins a hold, and waits until all earlier markers are written. Returns whether they were
+    /// written in time. If `limit` is zero, ends the hold and returns whether it was still in
+    /// effect; another backup may have ended it.
     pub(super) async fn begin(&self, limit: Duration) -> bool {
         let now = Instant::now();
         let until = now + limit;
@@ -54,7 +54,7 @@ impl MarkerHold {
         matches!(timeout_at(until, written).await, Ok(Ok(_)))
     }
 
-    /// Notifies the sender of holds.
+    /// Returns a receiver through which the marker sender learns of holds.
     pub(super) fn watch(&self) -> watch::Receiver<Hold> {
         self.hold.subscribe()
     }
@@ -68,7 +68,7 @@ impl MarkerHold {
         });
     }
 
-    /// The number of markers that are not written yet.
+    /// The number of markers that have not been written yet.
     pub(super) fn pending(&self) -> usize {
         self.progress.borrow().pending
     }

@@ -1,8 +1,8 @@
-//! The queue of markers that are not written yet. It decides when to send them to which broker, and
-//! does not perform I/O.
+//! The queue of markers that have not been written yet. It decides when to send them to which
+//! broker, and does not perform I/O.
 //!
-//! Each broker gets a few requests at a time, because one of them can wait for a slow follower.
-//! Markers that arrive in the meantime share the next request.
+//! Each broker can have several requests in flight, because any one of them may be blocked by a
+//! slow follower. Markers that arrive in the meantime share the next request.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ const MARKERS_PER_REQUEST: usize = 1_000;
 /// The maximum number of requests in flight to one broker.
 const REQUESTS_PER_BROKER: usize = 4;
 
-/// The pauses after failures of a marker.
+/// The back-off between attempts to write a marker.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// The broker that must write a marker.
@@ -33,16 +33,16 @@ pub(super) enum MarkerTarget {
     Deleted,
 }
 
-/// A marker that is not written yet.
+/// A marker that has not been written yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PendingMarker {
     pub(super) marker: Marker,
-    /// The partition of `__transaction_state` that has the transaction.
+    /// The partition of `__transaction_state` that stores the transaction.
     pub(super) coordinator: PartitionId,
     failures: u32,
 }
 
-/// All markers that are not written yet.
+/// All markers that have not been written yet.
 #[derive(Debug, Default)]
 pub(super) struct MarkerQueue {
     /// All markers that are in the queue, in flight or being reported.
@@ -52,27 +52,27 @@ pub(super) struct MarkerQueue {
     waiting: BTreeMap<BrokerId, Vec<PendingMarker>>,
     /// The number of requests in flight to each broker.
     in_flight: BTreeMap<BrokerId, usize>,
-    /// Markers to retry, by time. The number distinguishes equal times.
+    /// Markers to retry, keyed by due time. The number breaks ties.
     delayed: BTreeMap<(Instant, u64), PendingMarker>,
     delays: u64,
 }
 
 impl MarkerQueue {
-    /// Adds a marker, unless it is in the queue already. Coordinators return unfinished markers
-    /// again after a failure.
+    /// Adds a marker, unless it is in the queue already. Coordinators re-emit unfinished markers
+    /// after a failure.
     pub(super) fn add(&mut self, marker: Marker, coordinator: PartitionId) {
         if self.known.insert(marker.clone()) {
             self.unassigned.push(PendingMarker { marker, coordinator, failures: 0 });
         }
     }
 
-    /// The number of markers that are not reported yet.
+    /// The number of markers that have not been reported yet.
     pub(super) fn len(&self) -> usize {
         self.known.len()
     }
 
     /// Assigns all markers that can be sent now to brokers. Returns those whose partition was
-    /// deleted. They stay known until [`remove`](Self::remove).
+    /// deleted. Those stay in the queue until [`remove`](Self::remove) is called.
     pub(super) fn assign(
         &mut self,
         now: Instant,
@@ -94,7 +94,7 @@ impl MarkerQueue {
         deleted
     }
 
-    /// Assigns all markers again that are not in flight, because leaders have changed.
+    /// Reassigns all markers that are not in flight, after leaders have changed.
     pub(super) fn reassign(&mut self) {
         self.unassigned.extend(std::mem::take(&mut self.waiting).into_values().flatten());
         self.unassigned.extend(std::mem::take(&mut self.delayed).into_values());
@@ -125,7 +125,7 @@ impl MarkerQueue {
         self.known.remove(marker);
     }
 
-    /// Sends a marker again after a pause.
+    /// Schedules a marker to be resent after a back-off.
     pub(super) fn retry(&mut self, mut pending: PendingMarker, now: Instant) {
         pending.failures = pending.failures.saturating_add(1);
         self.delays += 1;

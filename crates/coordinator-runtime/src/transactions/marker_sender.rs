@@ -34,7 +34,7 @@ use super::{
 /// The number of producer ids that a coordinator gets at a time.
 const PRODUCER_IDS: usize = 4;
 
-/// The pause before a report or an allocation is repeated.
+/// The delay before a report or an allocation is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends the markers of all transaction coordinators on this broker.
@@ -43,7 +43,7 @@ pub struct MarkerSender {
     image: SharedImage,
     producer_ids: ProducerIds,
     link: ControllerLink,
-    /// The proofs that requests to each broker come from this broker.
+    /// For each broker, the proof that authenticates this broker's requests to it.
     proofs: BTreeMap<BrokerId, Bytes>,
     connections: BrokerConnections,
     queue: MarkerQueue,
@@ -56,7 +56,7 @@ pub struct MarkerSender {
 /// The completion of one of the sender's operations.
 enum SenderEvent {
     Sent(Box<SentMarkers>),
-    /// The coordinator has stored that these markers are written.
+    /// The coordinator has recorded these markers as written.
     Reported(Vec<Marker>),
     AllocatedProducerIds,
 }
@@ -182,9 +182,10 @@ impl MarkerSender {
         let proof = proof.clone();
         let sending = async move {
             let request = encode(&markers, proof);
-            // A broker that does not respond must not delay markers that another one can write. If
-            // it still leads some of the partitions, it is alive and responds soon. A second copy
-            // of their markers could end the next transaction.
+            // An unresponsive broker must not delay markers that another broker can write. However,
+            // if it still leads some of the partitions, it is alive and will respond soon. Keep
+            // waiting in that case, because a second copy of their markers could end the next
+            // transaction.
             let moved = image.wait_for(|state| {
                 let leads = |pending: &PendingMarker| {
                     find_target(state, &pending.marker.partition) == MarkerTarget::Leader(broker)
@@ -212,8 +213,8 @@ impl MarkerSender {
         self.complete(written);
     }
 
-    /// Reports markers that are written. They stay in the queue until the coordinator has stored
-    /// this. Otherwise, a second copy could be sent and end the next transaction.
+    /// Reports written markers. They stay in the queue until the coordinator has recorded the
+    /// report. Otherwise, a second copy could be sent and end the next transaction.
     fn complete(&self, written: Vec<PendingMarker>) {
         let mut by_coordinator: BTreeMap<PartitionId, Vec<Marker>> = BTreeMap::new();
         for PendingMarker { marker, coordinator, .. } in written {
@@ -249,7 +250,7 @@ impl MarkerSender {
     }
 }
 
-/// Returns the markers that are written, and queues the others for a retry.
+/// Returns the markers that were written, and queues the others for a retry.
 fn retry_unwritten(
     queue: &mut MarkerQueue,
     markers: Vec<PendingMarker>,
@@ -265,8 +266,8 @@ fn retry_unwritten(
                 written.push(pending);
                 continue;
             }
-            // This does not prove that another broker sends the marker. If one does, the marker is
-            // dropped before a retry, as soon as this broker has the new metadata.
+            // This does not prove that another broker will send the marker. If one does, the marker
+            // is dropped before a retry, as soon as this broker has the new metadata.
             Some(ErrorCode::TRANSACTION_COORDINATOR_FENCED) => tracing::warn!(
                 event = "coordinator.marker_fenced",
                 transactional_id = %pending.marker.transactional_id,
@@ -278,7 +279,7 @@ fn retry_unwritten(
                 event = "coordinator.marker_refused",
                 transactional_id = %pending.marker.transactional_id,
                 topic = %partition.topic, partition = partition.partition,
-                "a partition refuses the marker of a transaction, which stays open there; \
+                "a partition refused a transaction marker, so the transaction stays open there; \
                  the marker is sent again",
             ),
             _ => {}
@@ -304,10 +305,10 @@ async fn report<C: Call<Reply = ()> + Clone>(
 
 /// Finds the broker that must write a marker to a partition.
 ///
-/// The metadata of this broker contains the topic, unless it was deleted: the coordinator checked
-/// it before it added the partition, and the election of a coordinator is a later change. A topic
-/// that was created again gets the marker, too. It may have records of the transaction, and the
-/// marker has no effect if it has none.
+/// This broker's metadata contains the topic, unless it was deleted: the coordinator checked it
+/// before it added the partition, and the election of a coordinator is a later change. A recreated
+/// topic gets the marker, too. It may have records of the transaction, and the marker has no effect
+/// if it has none.
 fn find_target(state: &State, partition: &TransactionPartition) -> MarkerTarget {
     let topic = state.topic(partition.topic.as_str());
     let index = usize::try_from(partition.partition).ok();
@@ -342,8 +343,8 @@ fn encode(markers: &[PendingMarker], proof: Bytes) -> WriteTxnMarkersRequest {
     WriteTxnMarkersRequest { markers: entries.collect(), proof }
 }
 
-/// Returns the error codes by producer id, topic and partition. A producer has a single
-/// transaction.
+/// Returns the error codes by producer id, topic and partition. A producer has only one transaction
+/// at a time.
 fn error_codes(response: &WriteTxnMarkersResponse) -> BTreeMap<(i64, String, i32), ErrorCode> {
     let mut codes = BTreeMap::new();
     for marker in &response.markers {

@@ -1,4 +1,4 @@
-//! Sends requests to the coordinators of transactions on this broker.
+//! Sends requests to the transaction coordinators on this broker.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::{
     topic::{CoordinatorTopic, record_bytes_max},
 };
 
-/// The transactions that this broker coordinates. Clones share them.
+/// The transactions that this broker coordinates. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Transactions {
     shared: Arc<Shared>,
@@ -30,7 +30,7 @@ struct Shared {
 }
 
 impl Transactions {
-    /// Starts to coordinate transactions, as soon as this broker leads partitions of
+    /// Starts coordinating transactions as soon as this broker leads partitions of
     /// `__transaction_state`. All coordinators of the broker share `memory`.
     pub fn start(
         tasks: &Tasks,
@@ -79,14 +79,14 @@ impl Transactions {
     ///
     /// # Errors
     /// Returns [`CoordinatorError`] if a coordinator cannot respond, for example while it is
-    /// loading. One that just stopped is skipped.
+    /// loading. A coordinator that has just stopped is skipped.
     pub async fn call_all<C: Call + Clone>(&self, request: &C) -> Result<Vec<C::Reply>, CoordinatorError> {
         let replies = self.shared.host.call_all(request.clone().into()).await?;
         Ok(replies.into_iter().filter_map(C::reply).collect())
     }
 
-    /// Takes the actions that the coordinators have decided on, and waits if there are none. Cancel
-    /// safe. Only the marker sender calls this.
+    /// Takes the actions that the coordinators have decided on, waiting until there is at least
+    /// one. Cancel safe. Only the marker sender calls this.
     pub async fn next_actions(&self) -> Vec<PendingAction> {
         self.shared.actions.take().await
     }
@@ -125,8 +125,8 @@ impl Transactions {
     }
 
     /// Delays the markers of transactions that end from now on, for up to `limit`. Producers get
-    /// their responses as usual. Returns whether all earlier markers are written. Zero ends the
-    /// delay.
+    /// their responses as usual. Returns whether all earlier markers are written. A `limit` of zero
+    /// ends the delay.
     ///
     /// Backups rely on this: during the delay, each transaction has either all of its markers or
     /// none.
@@ -150,7 +150,7 @@ impl Transactions {
     }
 }
 
-/// Provides the settings of transactions to their coordinators.
+/// Provides the transaction settings to the transaction coordinators.
 struct TransactionInputs {
     config: LiveConfig,
     image: SharedImage,

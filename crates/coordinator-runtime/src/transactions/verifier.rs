@@ -1,9 +1,9 @@
 //! Verifies with transaction coordinators that partitions belong to a transaction, before the
 //! leaders of these partitions accept its first batch (KIP-890).
 //!
-//! Partitions of many producers share a request to each broker. A request can wait until the last
-//! transaction of a producer is complete, so a broker gets several requests at a time, each on its
-//! own connection.
+//! Checks for many producers are batched into one request per broker. A request can block until a
+//! producer's previous transaction is complete, so a broker gets several requests at a time, each
+//! on its own connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,10 +29,10 @@ use crate::topic::CoordinatorTopic;
 const TRANSACTIONS_PER_REQUEST: usize = 500;
 
 /// The maximum number of requests in flight to one broker. If the markers of a transaction are
-/// delayed, its checks wait for a second, together with all others in the request.
+/// delayed, its checks wait for up to a second, together with all others in the request.
 const REQUESTS_PER_BROKER: usize = 16;
 
-/// The capacity of the queue to the task. Further calls wait until it has room.
+/// The capacity of the verifier task's queue. Further calls wait until it has room.
 const QUEUE_LENGTH: usize = 1024;
 
 /// A partition that must belong to a transaction.
@@ -107,11 +107,11 @@ impl TransactionVerifier {
         Self { checks }
     }
 
-    /// Checks with the coordinator that a partition belongs to a transaction. Take the guard of the
-    /// partition before this call, and use it for the batch after the call.
+    /// Checks with the coordinator that a partition belongs to a transaction. Take the partition's
+    /// guard before this call, and use it for the batch after the call.
     ///
     /// # Errors
-    /// The error code of the coordinator, or COORDINATOR_NOT_AVAILABLE if it does not respond.
+    /// Returns the coordinator's error code, or COORDINATOR_NOT_AVAILABLE if it does not respond.
     pub async fn check(&self, check: TransactionCheck) -> Result<(), ErrorCode> {
         let (reply_to, reply) = oneshot::channel();
         let unavailable = Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
@@ -160,7 +160,7 @@ impl VerifierTask {
                 let sending = async move {
                     let response = tokio::select! {
                         response = connection.call(&request) => response,
-                        // A broker that does not respond must not delay transactions that have
+                        // An unresponsive broker must not delay transactions that have moved to
                         // another coordinator.
                         () = topic.wait_for_move(&partitions, broker) => None,
                     };

@@ -1,4 +1,4 @@
-//! Records of groups with the consumer protocol (KIP-848).
+//! Records of groups that use the consumer protocol (KIP-848).
 
 use common::TopicId;
 use coordinator::{

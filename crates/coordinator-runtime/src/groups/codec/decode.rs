@@ -11,7 +11,7 @@ use kafka_wire::{
 
 use super::{RecordError, Value, WireValue, offsets_and_classic::Legacy, share};
 
-/// Decodes a record. `None` if it is obsolete.
+/// Decodes a record. Returns `None` if the record type is obsolete.
 ///
 /// # Errors
 /// Returns [`RecordError`].
@@ -59,7 +59,7 @@ pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>,
     }))
 }
 
-/// Decodes a record of one member of a consumer group.
+/// Decodes a record that describes one consumer group member.
 fn decode_member_record(kind: i16, key: &Bytes, value: Option<&Bytes>) -> Result<Record, RecordError> {
     Ok(match kind {
         wire::ConsumerGroupMemberMetadataKey::TYPE => {

@@ -1,5 +1,5 @@
-//! Converts the records of `__consumer_offsets` between bytes in the format of Kafka (ADR 0004) and
-//! the types of the crate `coordinator`.
+//! Converts the records of `__consumer_offsets` between Kafka's binary format (ADR 0004) and the
+//! `coordinator` crate's types.
 
 mod consumer;
 mod decode;

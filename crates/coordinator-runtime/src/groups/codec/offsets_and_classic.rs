@@ -1,4 +1,4 @@
-//! Records of offsets and of groups with the classic protocol.
+//! Offset records, and records of groups that use the classic protocol.
 
 use common::{Offset, TopicId};
 use coordinator::records::{GroupMetadataMember, GroupMetadataValue, OffsetCommitValue};
@@ -10,7 +10,7 @@ use super::{Value, WireValue};
 /// The version in which Kafka writes classic groups. Later versions add no data.
 const GROUP_METADATA_VERSION: i16 = 3;
 
-/// The value that represents a missing time.
+/// The sentinel for an absent timestamp.
 const NO_TIME: i64 = -1;
 
 /// An offset in the Kafka 0.8 format, which is read but never written.

@@ -49,7 +49,7 @@ pub(super) fn encode(record: ShareRecord) -> Result<EncodedRecord, EncodeError> 
     }
 }
 
-/// Encodes the partitions that can have a state. Partitions that were added to a topic count as
+/// Encodes the partitions that may have state. Partitions that were added to a topic count as
 /// initializing, and the others as initialized, because their leaders initialize them on demand.
 fn encode_states(group_id: String, topics: Option<Vec<SharedTopic>>) -> Result<EncodedRecord, EncodeError> {
     let info = |topic: &SharedTopic, partitions: Vec<i32>| states::TopicPartitionsInfo {
