@@ -2,7 +2,7 @@
 
 use common::Offset;
 
-/// The maximum number of batches in a state. It limits the size of a record.
+/// The maximum number of batches in a state. It limits the size of the state record.
 pub(crate) const STATE_BATCHES_MAX: usize = 20_000;
 
 /// The processing state of a record. Records that a consumer holds are stored as available.
@@ -14,12 +14,13 @@ pub enum DeliveryState {
     Acknowledged,
     /// The record is not delivered again, and its dead letter has not been written yet.
     Archiving,
-    /// The record is not delivered again: a consumer rejected it, or it was delivered too often.
+    /// The record is not delivered again: a consumer rejected it, or it was delivered too many
+    /// times.
     Archived,
 }
 
 impl DeliveryState {
-    /// Returns the number in Kafka's protocol and records.
+    /// Returns the number that represents the state in Kafka's protocol and records.
     pub fn number(self) -> i8 {
         match self {
             Self::Available => 0,
@@ -70,7 +71,7 @@ impl StateBatch {
         self.last < self.first
     }
 
-    /// Whether `next` directly follows and has the same state, so that both can become one.
+    /// Whether `next` directly follows and has the same state, so that the two can be merged.
     pub(crate) fn continues_in(&self, next: &Self) -> bool {
         self.last + 1 == next.first && self.state == next.state && self.delivery_count == next.delivery_count
     }

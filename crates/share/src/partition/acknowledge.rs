@@ -10,7 +10,7 @@ use super::{
 };
 use crate::DeliveryState;
 
-/// The reply of a consumer for a record.
+/// The type of acknowledgement that a consumer gives a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AcknowledgeKind {
     /// The log has no record at this offset.
@@ -50,7 +50,7 @@ pub struct AcknowledgedRange {
     pub kind: AcknowledgeKind,
 }
 
-/// The reason why acknowledgements are rejected. None of them has an effect.
+/// The reason why acknowledgements are rejected. None of them takes effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum AcknowledgeError {
     /// INVALID_REQUEST (42): the ranges are not ascending.
@@ -70,8 +70,8 @@ pub enum AcknowledgeError {
 }
 
 impl SharePartition {
-    /// Applies acknowledgements, either all or none. Returns the write that stores them, or `None`
-    /// if nothing has to be stored. Respond to the consumer after that write.
+    /// Applies acknowledgements, atomically. Returns the write that stores them, or `None` if
+    /// nothing has to be stored. Respond to the consumer after that write.
     ///
     /// # Errors
     /// Returns [`AcknowledgeError`].
@@ -98,7 +98,8 @@ impl SharePartition {
         Ok(is_stored.then(|| self.next_write()))
     }
 
-    /// Checks that the consumer holds all records. Records before the start offset are finished.
+    /// Checks that the consumer holds all the acknowledged records. Records before the start offset
+    /// are finished.
     fn check(&self, owner: &Owner, ranges: &[AcknowledgedRange]) -> Result<(), AcknowledgeError> {
         let mut next = Offset(0);
         for range in ranges {
@@ -123,7 +124,7 @@ impl SharePartition {
     }
 }
 
-/// Returns the status of a run after an acknowledgement of its owner.
+/// Returns the status of a run after its owner has acknowledged it.
 fn acknowledged(run: &Run, kind: AcknowledgeKind, deadline_ms: i64, config: &ShareConfig) -> Status {
     let Status::Acquired(lock) = &run.status else { return run.status.clone() };
     let state = match kind {

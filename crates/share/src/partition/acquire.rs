@@ -1,8 +1,8 @@
 //! Delivery of records to consumers.
 //!
 //! A fetch first determines the offset to read, then reads the log, and then acquires records from
-//! the batches that it has read. Which records are free follows from the runs and not from the
-//! read, so no record is delivered to two consumers.
+//! the batches that it has read. The runs, not the read, determine which records are available, so
+//! no record is delivered to two consumers.
 
 use common::Offset;
 
@@ -20,11 +20,11 @@ pub struct ReadBatch {
     /// The last offset.
     pub last: Offset,
     /// Whether consumers receive its records. Control batches and batches of aborted transactions
-    /// are finished without a delivery.
+    /// are finished without being delivered.
     pub is_visible: bool,
 }
 
-/// A fetch of a consumer.
+/// A consumer's fetch request.
 #[derive(Debug, Clone, Copy)]
 pub struct Acquisition<'a> {
     /// The consumer.
@@ -81,7 +81,8 @@ impl SharePartition {
     /// large.
     fn room(&self, config: &ShareConfig) -> i64 {
         let room = config.stored_ranges_max.saturating_sub(self.runs.len_max());
-        // Without held records, the window shrinks only if its first record is delivered.
+        // If no records are held, allow at least one delivery: the window can shrink only once its
+        // first record is delivered.
         i64::try_from(room).unwrap_or(i64::MAX).max(i64::from(self.runs.held() == 0))
     }
 
@@ -90,16 +91,18 @@ impl SharePartition {
         self.runs.len() < config.runs_max && self.runs.len_max() < config.stored_ranges_max
     }
 
-    /// Lets a full window grow again. Transaction markers and rejected records alternate with
-    /// acknowledged ones, so their runs would fill the window after one slow record.
+    /// Merges finished runs so that a full window can grow again. Transaction markers and rejected
+    /// records alternate with acknowledged ones, so their runs would otherwise fill the window
+    /// behind one slow record.
     pub(super) fn make_room(&mut self, config: &ShareConfig) {
         if !self.can_grow(config) {
             self.runs.merge_finished();
         }
     }
 
-    /// Delivers records to a consumer. `batches` are consecutive batches of the log, read from
-    /// [`next_read`](Self::next_read) on. Compaction has removed the offsets between them.
+    /// Delivers records to a consumer. `batches` are consecutive batches of the log, starting at
+    /// [`next_read`](Self::next_read). Any gaps between them are offsets that compaction has
+    /// removed.
     pub fn acquire(
         &mut self,
         fetch: Acquisition<'_>,
@@ -112,7 +115,8 @@ impl SharePartition {
         let (mut next, mut selected) = (fetch.from, 0_i64);
         for batch in batches {
             let room = self.room(config).saturating_sub(selected);
-            // The window can end within a batch, and its records can be delivered in any case.
+            // The window can end in the middle of a batch. Records already in the window can be
+            // delivered even if it cannot grow.
             let is_full = left <= 0 || room <= 0;
             if is_full || !self.include(batch.last, config) && batch.first.0 >= self.end {
                 break;
@@ -142,7 +146,8 @@ impl SharePartition {
         }
         let start = self.start;
         self.advance_start();
-        // Otherwise, the lag of an idle group would contain the skipped offsets.
+        // Store the new start offset. Otherwise, the lag of an idle group would include the skipped
+        // offsets.
         self.has_unsaved_start |= self.start > start;
         self.make_room(config);
         acquired
@@ -157,14 +162,14 @@ impl SharePartition {
             return false;
         }
         self.runs.insert(self.end, Run::available(last.0, 0));
-        // Small batches must not use up the runs.
+        // Merge the runs, so that small batches do not exhaust the run limit.
         self.runs.merge(self.end, last.0);
         self.end = last.0 + 1;
         true
     }
 
-    /// Finishes the available offsets from `first` up to, but not including `end`, at which
-    /// consumers receive no records. After a failover, the next fetch skips them again.
+    /// Marks the available offsets in `first..end` as finished, because they hold no records for
+    /// consumers. After a failover, the next fetch skips them again.
     fn skip(&mut self, first: Offset, end: Offset) {
         let (first, last) = (first.0.max(self.start), end.0.saturating_sub(1));
         if first > last {
@@ -207,7 +212,7 @@ impl SharePartition {
     }
 
     /// Undoes a delivery that was never sent to the client. Its records are available again, and
-    /// the delivery does not count.
+    /// their delivery count is restored.
     pub fn give_back(&mut self, owner: &Owner, ranges: &[AcquiredRange]) {
         for range in ranges {
             let (first, last) = (range.first.0.max(self.start), range.last.0);
@@ -225,11 +230,11 @@ impl SharePartition {
 }
 
 /// Limits a delivery of records whose earlier deliveries have failed, so that one bad record does
-/// not archive its neighbors. Once half of the delivery limit is reached, the delivery contains
-/// half of the records. The last one contains a single record.
+/// not cause its neighbors to be archived. Once half of the delivery limit is reached, the delivery
+/// contains half of the records. The final delivery contains a single record.
 ///
-/// `ranges` can belong to many batches. A limit for each batch would deliver small batches one by
-/// one, and the group could fall behind the producers.
+/// `ranges` can belong to many batches. A per-batch limit would deliver small batches one by one,
+/// and the group could fall behind the producers.
 fn limit_records(ranges: &mut Vec<AcquiredRange>, config: &ShareConfig) {
     let Some(delivery_count) = ranges.first().map(|range| range.delivery_count) else { return };
     if !is_limited(delivery_count, config) {
@@ -246,7 +251,7 @@ fn limit_records(ranges: &mut Vec<AcquiredRange>, config: &ShareConfig) {
     });
 }
 
-/// Whether the delivery with this number contains fewer records.
+/// Whether a delivery with this delivery count is limited to fewer records.
 fn is_limited(delivery_count: i16, config: &ShareConfig) -> bool {
     let limit = config.delivery_count_limit;
     let half = (limit / 2 + limit % 2).max(2);

@@ -1,5 +1,5 @@
 //! Dead letters: a record that is not delivered again is copied to another topic first, and then
-//! archived. The state in between is stored, so that the next leader continues.
+//! archived. The intermediate state is stored, so that a new leader can finish the work.
 
 use common::Offset;
 

@@ -21,7 +21,7 @@ pub struct OffsetRange {
     pub last: Offset,
 }
 
-/// The reply of a reader for records of its lease.
+/// A reader's reply for records in its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaseReply {
     /// The records were processed successfully.
@@ -46,7 +46,8 @@ pub enum ReplyRefusal {
 pub struct LeaseAcknowledgement {
     /// The number of records that this request has finished.
     pub acknowledged: i64,
-    /// The number of records that another consumer has received, or that were delivered too often.
+    /// The number of records that another consumer has received, or that were delivered too many
+    /// times.
     pub lost: i64,
     /// All records that this request has not finished.
     pub refused: Vec<(OffsetRange, ReplyRefusal)>,
@@ -61,7 +62,7 @@ enum ReplyEffect {
     Decides,
     /// An identical earlier reply has not been stored yet.
     IsDecided { is_in_flight: bool },
-    /// An identical earlier reply has been stored.
+    /// An identical earlier reply has already been stored.
     IsStored,
     /// The reply is too late, or the partition has no room for it.
     Refused(ReplyRefusal),
@@ -75,7 +76,7 @@ impl LeaseReply {
         }
     }
 
-    /// Whether an earlier reply of this kind leads to `state`.
+    /// Whether a reply of this kind results in `state`.
     fn leads_to(self, state: DeliveryState) -> bool {
         match self {
             Self::Accept => state == DeliveryState::Acknowledged,
@@ -83,7 +84,8 @@ impl LeaseReply {
         }
     }
 
-    /// `has_room` is whether the reply may split runs that no consumer holds.
+    /// Determines the reply's effect on a run. `has_room` indicates whether the reply may split
+    /// runs that no consumer holds.
     fn effect(self, run: &Run, owner: &Owner, has_room: bool) -> ReplyEffect {
         match &run.status {
             Status::Acquired(lock) if lock.owner == *owner => ReplyEffect::Decides,
@@ -109,7 +111,7 @@ impl LeaseReply {
 }
 
 impl LeaseAcknowledgement {
-    /// Adds the records from `first` to `last`. Has no effect if there are none.
+    /// Marks the records from `first` to `last` as refused. Has no effect if there are none.
     fn refuse(&mut self, first: i64, last: i64, refusal: ReplyRefusal) {
         if first <= last {
             self.refused.push((OffsetRange { first: Offset(first), last: Offset(last) }, refusal));
@@ -118,11 +120,10 @@ impl LeaseAcknowledgement {
 }
 
 impl SharePartition {
-    /// Applies the reply of a reader to records of its lease. Respond to the reader after the
-    /// write.
+    /// Applies a reader's reply to records in its lease. Respond to the reader after the write.
     ///
-    /// All records must be committed, because the window is extended to the last one: the previous
-    /// leader has not stored its deliveries.
+    /// All records must be committed, because the window is extended to include them. This is
+    /// necessary after a failover, since the previous leader did not store its deliveries.
     pub fn acknowledge_lease(
         &mut self,
         owner: &Owner,
@@ -191,8 +192,8 @@ impl SharePartition {
         result
     }
 
-    /// Makes the decisions of a reader part of the next write if the one in progress fails, because
-    /// the reader waits only for the next one.
+    /// Carries a reader's decisions over to the next write if the current one fails, because the
+    /// reader waits only for the next write.
     fn keep_decisions(&mut self, owner: &Owner, ranges: &[OffsetRange]) {
         for range in ranges {
             let (first, last) = (range.first.0.max(self.start), range.last.0.min(self.end.saturating_sub(1)));
@@ -228,7 +229,7 @@ impl SharePartition {
         held
     }
 
-    /// Gives a consumer more or less time for the records in these ranges that it holds.
+    /// Resets the lock deadline of the records in these ranges that a consumer holds.
     pub fn extend_lease(&mut self, owner: &Owner, ranges: &[OffsetRange], duration_ms: i64, now_ms: i64) {
         let deadline_ms = now_ms.saturating_add(duration_ms);
         for range in ranges {

@@ -20,7 +20,7 @@ impl From<&str> for Owner {
     }
 }
 
-/// Consecutive records in the same state. The key in [`Runs`] is the first offset.
+/// Consecutive records in the same state. Its key in [`Runs`] is the first offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Run {
     /// The last offset, inclusive.
@@ -52,8 +52,8 @@ pub(super) struct Lock {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Decision {
     pub(super) state: DeliveryState,
-    /// The lock of the consumer that waits for the result. It holds the records again if they
-    /// cannot be stored.
+    /// The lock of the consumer that waits for the result. The consumer regains the records if the
+    /// decision cannot be stored.
     pub(super) lock: Option<Lock>,
     /// Whether the write in progress contains the decision.
     pub(super) is_in_flight: bool,
@@ -67,7 +67,7 @@ pub(super) struct Runs {
     available: BTreeSet<i64>,
     /// The deadlines of locks, with the first offsets of their runs.
     deadlines: BTreeSet<(i64, i64)>,
-    /// The first offsets of runs with a decision that is not stored.
+    /// The first offsets of runs with a decision that has not been stored yet.
     deciding: BTreeSet<i64>,
     /// The first offsets of runs whose dead letters are pending.
     archiving: BTreeSet<i64>,
@@ -97,7 +97,8 @@ impl Run {
         }
     }
 
-    /// The deliveries of finished records no longer matter.
+    /// Whether two adjacent runs can be merged. The delivery counts of finished records do not
+    /// matter.
     fn can_merge(&self, next: &Self) -> bool {
         self.status == next.status && (self.is_finished() || self.deliveries == next.deliveries)
     }
@@ -113,7 +114,7 @@ impl Runs {
         self.by_first.len()
     }
 
-    /// The number of runs if each held record gets a state of its own.
+    /// The number of runs that there would be if each held record had a state of its own.
     pub(super) fn len_max(&self) -> usize {
         let held_runs = self.deadlines.len() + self.deciding.len() + self.archiving.len();
         let held = usize::try_from(self.held).unwrap_or(usize::MAX);
@@ -138,7 +139,7 @@ impl Runs {
         self.by_first.first_key_value().map(|(first, run)| (*first, run))
     }
 
-    /// Returns the runs that contain an offset from `first` to `last`.
+    /// Returns the runs that overlap the inclusive range from `first` to `last`.
     pub(super) fn overlapping(&self, first: i64, last: i64) -> impl Iterator<Item = (i64, &Run)> {
         let containing = self.by_first.range(..first).next_back().filter(|(_, run)| run.last >= first);
         // An inverted range would panic.
@@ -155,7 +156,7 @@ impl Runs {
         self.available.range(from..).next().copied()
     }
 
-    /// Returns the first offsets of all runs with a decision that is not stored.
+    /// Returns the first offsets of all runs with a decision that has not been stored yet.
     pub(super) fn deciding(&self) -> Vec<i64> {
         self.deciding.iter().copied().collect()
     }
@@ -230,7 +231,7 @@ impl Runs {
         self.insert(offset, run);
     }
 
-    /// Changes the runs in an inclusive range. `change` returns the new deliveries and status.
+    /// Changes the runs in an inclusive range. `change` returns the new delivery count and status.
     pub(super) fn change(&mut self, first: i64, last: i64, mut change: impl FnMut(&Run) -> (i16, Status)) {
         self.split_before(first);
         self.split_before(last.saturating_add(1));
@@ -245,7 +246,7 @@ impl Runs {
         self.merge(first, last);
     }
 
-    /// Merges all adjacent finished runs. Acknowledged and archived records together count as
+    /// Merges all adjacent finished runs. A mix of acknowledged and archived records counts as
     /// acknowledged.
     pub(super) fn merge_finished(&mut self) {
         let finished = self.iter().filter(|(_, run)| run.is_finished());

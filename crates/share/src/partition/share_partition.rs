@@ -16,7 +16,7 @@ use crate::{DeliveryState, StateBatch};
 pub struct SharePartition {
     pub(super) start: i64,
     pub(super) end: i64,
-    /// They cover all offsets from `start` to `end`.
+    /// The runs, which cover all offsets from `start` to `end`.
     pub(super) runs: Runs,
     /// Whether the start offset has moved without a decision that would store it.
     pub(super) has_unsaved_start: bool,
@@ -81,7 +81,7 @@ impl SharePartition {
     }
 
     /// Releases all records that a consumer holds, because its session has ended. The deliveries
-    /// still count towards the limit. Its acknowledgements that are not stored yet remain valid.
+    /// still count towards the limit. Its acknowledgements remain valid, even those not yet stored.
     pub fn release_owner(&mut self, owner: &Owner, config: &ShareConfig) {
         let held = self.runs.iter().filter(|(_, run)| run.owner() == Some(owner));
         let held: Vec<(i64, i64)> = held.map(|(first, run)| (first, run.last)).collect();
@@ -98,7 +98,7 @@ impl SharePartition {
         }
     }
 
-    /// Removes records that the log no longer contains. `log_start` is its first offset.
+    /// Removes records that the log no longer contains. `log_start` is the log's first offset.
     pub fn move_log_start(&mut self, log_start: Offset) {
         if log_start.0 <= self.start {
             return;
@@ -128,7 +128,7 @@ impl SharePartition {
 }
 
 /// Returns the status of a run after its consumer has released it or has lost its lock. Records
-/// that were delivered too often are archived.
+/// that were delivered too many times are archived.
 pub(super) fn release(run: &Run, config: &ShareConfig) -> Status {
     let state = release_state(run.deliveries, config);
     Status::Deciding(Decision { state, lock: None, is_in_flight: false })

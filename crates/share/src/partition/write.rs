@@ -2,7 +2,7 @@
 //!
 //! There is at most one write at a time, so writes cannot overtake each other. Each write contains
 //! the whole window. After a failed write, whose outcome may be unknown, the next one therefore
-//! replaces everything that it has stored.
+//! replaces everything that the failed write may have stored.
 
 use common::Offset;
 
@@ -13,14 +13,14 @@ use super::{
 };
 use crate::{DeliveryState, StateBatch};
 
-/// The number of a write.
+/// The sequence number of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WriteId(pub u64);
 
 /// A state to store. Report the result with [`SharePartition::finish_write`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateWrite {
-    /// The number of the write.
+    /// The sequence number of the write.
     pub id: WriteId,
     /// The start offset.
     pub start: Offset,
@@ -67,13 +67,13 @@ impl SharePartition {
         Some(StateWrite { id, start: Offset(start), batches })
     }
 
-    /// Reports the result of the write in progress. After a failure, consumers hold their records
-    /// again until their locks expire. Other changes are part of the next write.
+    /// Reports the result of the write in progress. After a failure, consumers regain their records
+    /// until their locks expire. Other changes are retried in the next write.
     pub fn finish_write(&mut self, is_stored: bool, config: &ShareConfig, now_ms: i64) {
         if !std::mem::take(&mut self.is_writing) {
             return;
         }
-        // Without decisions, only the start offset had moved.
+        // If the write failed, store the start offset again. It may have been the only change.
         self.has_unsaved_start |= !is_stored;
         for first in self.runs.deciding() {
             // An earlier step may have merged the run with the one before it.

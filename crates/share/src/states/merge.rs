@@ -15,7 +15,7 @@ pub(super) fn are_ascending(batches: &[StateBatch]) -> bool {
 }
 
 /// Returns the state after an update. `update` replaces the stored state of the offsets that it
-/// contains, but finished records stay finished: a delayed update of the same leader can arrive
+/// contains, but finished records stay finished: a delayed update from the same leader can arrive
 /// after a later one. Offsets before `start` are finished and omitted. Both lists must be
 /// ascending.
 pub(super) fn merge(stored: &[StateBatch], update: &[StateBatch], start: Offset) -> Vec<StateBatch> {

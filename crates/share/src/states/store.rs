@@ -42,7 +42,7 @@ impl fmt::Display for StateKey {
 pub struct ShareState {
     /// Increases each time the offsets are reset.
     pub state_epoch: i32,
-    /// The highest leader epoch that has used the state. `None`: no leader has.
+    /// The highest leader epoch that has used the state. `None` if no leader has used it yet.
     pub leader_epoch: Option<LeaderEpoch>,
     /// The first offset that is not finished. `None`: the first leader determines it.
     pub start: Option<Offset>,
@@ -80,7 +80,7 @@ pub struct WriteState {
     pub key: StateKey,
     /// The state epoch that the leader has read.
     pub state_epoch: i32,
-    /// The leader epoch. `None`: unknown, which is not checked.
+    /// The leader epoch. If it is `None`, the epoch is not checked.
     pub leader_epoch: Option<LeaderEpoch>,
     /// The start offset. `None`: unchanged.
     pub start: Option<Offset>,
@@ -101,7 +101,7 @@ pub struct StateSummary {
     pub finished: i64,
 }
 
-/// The reason why a request is rejected. It has no effect.
+/// The reason why a request is rejected. A rejected request has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum StateError {
     /// FENCED_STATE_EPOCH (124).
@@ -134,7 +134,7 @@ pub struct ShareStates {
 }
 
 impl ShareStates {
-    /// Applies a record of the log.
+    /// Applies a log record.
     pub fn replay(&mut self, (key, state): StateRecord) {
         match state {
             Some(state) => {
@@ -178,8 +178,8 @@ impl ShareStates {
         Ok(Some(self.store(key, state)))
     }
 
-    /// Returns a state, or `None` if it is not initialized. The record stores a higher leader
-    /// epoch.
+    /// Returns a state, or `None` if it is not initialized. If the request has a higher leader
+    /// epoch, also returns a record that stores it.
     ///
     /// # Errors
     /// Returns [`StateError::FencedLeaderEpoch`].
@@ -235,7 +235,7 @@ impl ShareStates {
         Some(StateSummary { state_epoch, leader_epoch, start, finished: count_finished(batches) })
     }
 
-    /// Returns the states with records whose dead letters are pending.
+    /// Returns the states that have pending dead letters.
     pub fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
         let is_archiving = |batch: &StateBatch| batch.state == DeliveryState::Archiving;
         let found = self.states.iter().filter(|(_, state)| state.batches.iter().any(is_archiving));
