@@ -1,5 +1,5 @@
-//! The connected clients, for operators: which programs use the broker, and with which versions of
-//! their software.
+//! Tracks connected clients, so that operators can see which programs and software versions use the
+//! broker.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 /// Longer client ids are truncated, because every traced batch can have a different one.
 const CLIENT_ID_BYTES_MAX: usize = 128;
 
-/// A client, as far as the broker knows it.
+/// The information that the broker has about a client.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientIdentity {
     /// The client id, which clients choose. At most 128 bytes.
@@ -31,7 +31,7 @@ pub struct ClientIdentity {
     pub address: IpAddr,
     /// The user.
     pub user: PrincipalName,
-    /// The software of the client, if it is known.
+    /// The client's software name and version, if known.
     pub software: Option<ClientSoftware>,
 }
 
@@ -42,7 +42,7 @@ pub struct ClientConnections {
     pub count: usize,
     /// The number of connections without TLS.
     pub plain_count: usize,
-    /// When the oldest one was opened, in Unix milliseconds.
+    /// When the oldest connection was opened, in Unix milliseconds.
     pub since_ms: u64,
     /// When the last request arrived, in Unix milliseconds.
     pub last_request_ms: u64,
@@ -113,8 +113,8 @@ impl ConnectionInfo {
         *self.session.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(session);
     }
 
-    /// Records a request. `client_id` is empty if the client sends none. Each request calls this,
-    /// so it takes no lock and reads no clock.
+    /// Records a request. `client_id` is empty if the client sends none. This is called for every
+    /// request, so it takes no lock and reads no clock.
     pub(crate) fn note_request(&self, client_id: &str, arrived: Instant) {
         self.last_request_ms.store(self.clock.ms_at(arrived), Ordering::Relaxed);
         if !client_id.is_empty() {
@@ -138,7 +138,7 @@ impl ConnectionInfo {
 }
 
 impl OpenConnections {
-    /// Lists a connection until the result is dropped.
+    /// Adds a connection to the list until the returned guard is dropped.
     pub(crate) fn add(&self, connection: &Arc<ConnectionInfo>) -> ListedConnection<'_> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         self.by_id.lock().unwrap_or_else(PoisonError::into_inner).insert(id, Arc::clone(connection));
@@ -147,7 +147,7 @@ impl OpenConnections {
 
     /// Returns all clients except for brokers.
     pub(crate) fn clients(&self) -> BTreeMap<ClientIdentity, ClientConnections> {
-        // Copied, so that new connections do not wait.
+        // Copy the list, so that new connections do not wait for the lock.
         let open: Vec<_> =
             self.by_id.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
         let mut clients: BTreeMap<ClientIdentity, ClientConnections> = BTreeMap::new();

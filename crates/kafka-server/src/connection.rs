@@ -27,14 +27,14 @@ use super::{
     writer::{PendingOutcome, ResponseWriter},
 };
 
-/// The time within which a client must log in, if a login is required.
+/// How long a client has to log in, if a login is required.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long requests may still run after the client has disconnected.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// How long a shutdown waits for responses. Most of them wait for replicas that may be shutting
-/// down, too.
+/// How long a shutdown waits for responses. Most pending responses are waiting for replicas that
+/// may be shutting down, too.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves a client until it disconnects or violates the protocol. After `stop`, the connection ends
@@ -93,7 +93,7 @@ pub(super) async fn serve(
         }
     };
     let written = match ended {
-        // Wait for all responses, but not longer than the timeout. The logs are closed after this.
+        // Wait for all responses, but no longer than the timeout. The logs are closed after this.
         None => timeout(SHUTDOWN_TIMEOUT, writing).await.ok(),
         Some(ConnectionEnd::Aborted(reason)) => {
             server.metrics.connection_aborted();
@@ -136,7 +136,7 @@ fn identify(
     })
 }
 
-/// Waits until a credential of the client is deleted, revoked or expires. `sessions` provides the
+/// Waits until the client's credential is deleted, is revoked or expires. `sessions` provides the
 /// session from the latest login. Returns the reason for closing the connection.
 async fn credential_end(server: &Server, mut sessions: watch::Receiver<Arc<ClientSession>>) -> &'static str {
     // Most anonymous clients never log in.
@@ -152,10 +152,10 @@ async fn credential_end(server: &Server, mut sessions: watch::Receiver<Arc<Clien
     }
 }
 
-/// Processes the logins of a connection, and refuses requests without a session.
+/// Handles a connection's logins, and refuses requests that lack a valid session.
 struct LoginGuard {
     sasl: SaslExchange,
-    /// Whether the client can send requests only after a login.
+    /// Whether the client must log in before it can send other requests.
     must_log_in: bool,
     /// The deadline for a required login.
     deadline: Instant,
@@ -171,7 +171,7 @@ impl LoginGuard {
         Self { sasl, must_log_in, deadline: Instant::now() + LOGIN_TIMEOUT, session_end: None }
     }
 
-    /// Whether the client can send other requests only after a login.
+    /// Whether the client is required to log in and has not done so yet.
     fn is_login_missing(&self, client: &Client) -> bool {
         self.must_log_in && client.session.login().is_none()
     }
@@ -223,7 +223,7 @@ async fn read_requests(
     queue: mpsc::Sender<PendingOutcome>,
     sessions: watch::Sender<Arc<ClientSession>>,
 ) -> ConnectionEnd {
-    // Requests share the client, because cloning its stop signal takes a lock.
+    // Requests share the client through an `Arc`, because cloning its stop signal takes a lock.
     let mut client = Arc::new(client);
     let mut logins = LoginGuard::new(server, &client);
     let pause = Arc::<ConnectionPause>::default();

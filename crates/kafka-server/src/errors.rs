@@ -16,7 +16,7 @@ use cluster_link::producer_ids::ProducerIdError;
 use coordinator_runtime::CoordinatorError;
 use replica_manager::partition::PartitionError;
 
-/// Returns the code for an error of a partition.
+/// Returns the code for a partition error.
 pub(super) fn from_partition_error(error: &PartitionError) -> ErrorCode {
     match error {
         PartitionError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -133,7 +133,7 @@ fn from_producer_error(refused: ProducerError) -> ErrorCode {
         ProducerError::OutOfOrder { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         ProducerError::OutsideTransaction { .. } => ErrorCode::INVALID_TXN_STATE,
         ProducerError::CoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
-        // Every client sends the batch again.
+        // All clients retry the batch after this code.
         ProducerError::Unverified { .. }
         | ProducerError::TransactionEnding { .. }
         | ProducerError::EarlierBatchRefused { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
@@ -153,12 +153,12 @@ pub(super) fn from_call_error(error: &CallError) -> ErrorCode {
     }
 }
 
-/// Returns the code for a command that the metadata does not allow.
+/// Returns the code for a command that the metadata state machine rejects.
 pub(super) fn from_rejection(rejection: Rejection) -> ErrorCode {
     from_problem_code(Problem::from(rejection).code)
 }
 
-/// Returns the code for an error of the controllers' REST API.
+/// Returns the code for an error from the controllers' REST API.
 pub(super) fn from_problem_code(code: Code) -> ErrorCode {
     match code {
         Code::InvalidTopicName => ErrorCode::INVALID_TOPIC_EXCEPTION,
@@ -209,7 +209,7 @@ pub(super) fn from_problem_code(code: Code) -> ErrorCode {
     }
 }
 
-/// Returns the code for a failed allocation of a producer id.
+/// Returns the code for a failed producer id allocation.
 pub(super) fn from_producer_id_error(error: &ProducerIdError) -> ErrorCode {
     match error {
         ProducerIdError::NotRegistered => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,

@@ -12,10 +12,10 @@
 //! The epoch increases by 1. |
 //!
 //! The number of sessions is limited, and so is the number of partitions in all sessions. If the
-//! cache is full, a new session evicts one that was not used for a while. Otherwise, it can evict a
-//! less important session: followers are more important than consumers, and larger sessions than
-//! smaller ones. Followers can evict consumers immediately. All other evictions require that the
-//! session has existed for a while.
+//! cache is full, a new session evicts one that has been idle for a while. Failing that, it can
+//! evict a less important session: followers are more important than consumers, and larger sessions
+//! than smaller ones. Followers can evict consumers immediately. All other evictions require that
+//! the session has existed for a while.
 
 mod cache;
 mod session;

@@ -1,13 +1,13 @@
 //! Identifies the brokers that send Fetch and WriteTxnMarkers requests.
 //!
 //! A fetch with a replica id moves the high watermark and affects the ISR. It must therefore come
-//! from the registered broker and from its current registration. The sender proves this with the
-//! key of the registration (`ReplicaState.Proof`). Brokers of earlier releases and scripts register
-//! without a key. Their fetches need no proof, but the epoch must match the registration.
+//! from that broker's current registration. The sender proves this with the registration's key
+//! (`ReplicaState.Proof`). Scripts and brokers from earlier releases register without a key. Their
+//! fetches need no proof, but the epoch must match the registration.
 //!
 //! If TLS is required, the connection's certificate must also name the broker.
 //!
-//! A transaction coordinator proves with its certificate or with the same key that it is a broker
+//! A transaction coordinator proves that it is a broker with its certificate or with the same key
 //! (`Proof`).
 
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub(super) struct FollowerCheck {
 }
 
 impl FollowerCheck {
-    /// Creates a check for requests to this broker. `broker_id` is its id.
+    /// Creates the check for requests sent to this broker, whose id is `broker_id`.
     pub(super) fn new(broker_id: BrokerId, image: SharedImage, link: ControllerLink) -> Self {
         Self { image, link, verified: VerifiedProofs::new(Audience::Broker(broker_id)) }
     }
@@ -55,7 +55,8 @@ impl FollowerCheck {
     /// - NOT_LEADER_OR_FOLLOWER: this broker does not know the registration yet. The follower
     ///   retries.
     /// - STALE_BROKER_EPOCH: the broker has a newer registration.
-    /// - TOPIC_AUTHORIZATION_FAILED, as in Kafka: the sender is not the broker that it names.
+    /// - TOPIC_AUTHORIZATION_FAILED, as in Kafka: the sender is not the broker that it claims to
+    ///   be.
     pub(super) async fn identify(
         &self,
         request: &FetchRequest,
@@ -83,7 +84,7 @@ impl FollowerCheck {
             tracing::debug!(
                 event = "kafka.unproven_follower",
                 broker = %id,
-                "a fetch does not prove that it comes from this broker"
+                "a fetch failed to prove that it came from the broker it names"
             );
             return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         }
@@ -94,8 +95,8 @@ impl FollowerCheck {
     /// the node that the connection's certificate names.
     ///
     /// # Errors
-    /// CLUSTER_AUTHORIZATION_FAILED: no registered broker has sent the proof. A coordinator sends
-    /// its markers again.
+    /// CLUSTER_AUTHORIZATION_FAILED: the proof does not match any registered broker. A real
+    /// coordinator then resends its markers.
     pub(super) async fn identify_marker_origin(
         &self,
         proof: &[u8],

@@ -1,4 +1,4 @@
-//! The response to HTTP clients, such as `curl` with the wrong port. Without it, they would
+//! The response to HTTP clients, such as `curl` pointed at the wrong port. Without it, they would
 //! only see that the connection is closed.
 
 use bytes::Bytes;
@@ -22,14 +22,14 @@ pub(super) fn is_http(first: [u8; 4]) -> bool {
     METHODS.contains(&first)
 }
 
-/// Returns the response.
+/// Returns the HTTP error response.
 pub(super) fn refusal() -> PendingOutcome {
     let response =
         EncodedResponse { pieces: vec![Bytes::from_static(RESPONSE)], memory: MemoryPermit::default() };
     std::future::ready(RequestOutcome::Response(response)).boxed()
 }
 
-/// Sends the response to a client without TLS if that is possible without waiting. Other clients
+/// Sends the response to a plaintext HTTP client if that is possible without waiting. Other clients
 /// receive nothing, because they would misinterpret it.
 pub(super) fn refuse_plain(socket: &TcpStream) {
     let mut request = [0; 4096];

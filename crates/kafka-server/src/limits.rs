@@ -1,4 +1,4 @@
-//! Limits for the resources that clients use, and counters of the current use.
+//! Limits on the resources that clients use, and counters that track current usage.
 
 use std::{
     collections::HashMap,
@@ -23,9 +23,10 @@ const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limits of the Kafka listener. Kafka's names are in parentheses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KafkaLimits {
-    /// Open connections (`max.connections`). Further connections are closed immediately.
+    /// Maximum number of open connections (`max.connections`). Further connections are closed
+    /// immediately.
     pub connections_max: usize,
-    /// Open connections from one address (`max.connections.per.ip`).
+    /// Maximum number of open connections from one address (`max.connections.per.ip`).
     pub connections_per_ip_max: usize,
     /// Maximum time that a connection may be idle (`connections.max.idle.ms`).
     pub idle_timeout: Duration,
@@ -33,22 +34,23 @@ pub struct KafkaLimits {
     pub session_max: Option<Duration>,
     /// Maximum size of a request in bytes (`socket.request.max.bytes`).
     pub request_bytes_max: usize,
-    /// Total size of all requests in memory, in bytes (`queued.max.request.bytes`).
+    /// Maximum total size of all requests in memory, in bytes (`queued.max.request.bytes`).
     pub queued_bytes_max: usize,
-    /// Requests of one connection that have no response yet.
+    /// Maximum number of outstanding requests per connection.
     pub requests_per_connection_max: usize,
     /// Maximum size of a fetch response in bytes (`fetch.max.bytes`). A single larger batch is
     /// still sent.
     pub fetch_bytes_max: usize,
-    /// Total size of records that were read from disk for fetches and not sent yet, in bytes.
+    /// Maximum total size of records that were read from disk for fetches and not sent yet, in
+    /// bytes.
     pub sending_bytes_max: usize,
-    /// Fetch sessions (`max.incremental.fetch.session.cache.slots`).
+    /// Maximum number of fetch sessions (`max.incremental.fetch.session.cache.slots`).
     pub fetch_sessions_max: usize,
-    /// Minimum time before another session can evict a fetch session
+    /// How long a fetch session is protected from eviction by other sessions
     /// (`min.incremental.fetch.session.eviction.ms`).
     pub fetch_session_eviction: Duration,
-    /// Maximum time without progress while a request or response is transferred, and maximum time
-    /// that a request waits for memory.
+    /// How long the transfer of a request or response may stall, and how long a request may wait
+    /// for memory.
     pub stall_timeout: Duration,
 }
 
@@ -194,9 +196,9 @@ impl MemoryBudget {
         Some(MemoryPermit(Some(acquired)))
     }
 
-    /// Waits until a request that has used memory since `since` must release it, because another
-    /// request waits for memory. Otherwise, clients that transfer a few bytes at a time could keep
-    /// all memory indefinitely.
+    /// Waits until a request that has held memory since `since` must release it, because another
+    /// request is waiting for memory. Otherwise, clients that transfer a few bytes at a time could
+    /// hold all memory indefinitely.
     pub(super) async fn release_requested(&self, since: Instant) {
         sleep_until(since + SHORTAGE_TIMEOUT).await;
         // The channel stays open as long as `self` exists.

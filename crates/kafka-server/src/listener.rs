@@ -1,8 +1,9 @@
 //! Accepts Kafka connections.
 //!
 //! The broker binds its ports when it starts, but they refuse connections until the metadata lists
-//! this broker. Before that, it could not name a controller or any broker in a response. librdkafka
-//! does not retry after such a response: its administrative requests then wait for minutes.
+//! this broker. Before that, the broker could not name a controller or any broker in a response.
+//! librdkafka does not retry after such a response: its administrative requests then wait for
+//! minutes.
 
 use std::{io, net::SocketAddr, sync::Arc};
 
@@ -14,7 +15,7 @@ use transport::{Listener, ReservedPort, Socket};
 
 use super::{Server, api, connection, quotas};
 
-/// Connections that wait to be accepted, per address.
+/// The maximum number of connections waiting to be accepted, per address.
 const BACKLOG: u32 = 1024;
 
 /// A Kafka listener with bound ports, which refuse connections until [`serve`] listens on them.
@@ -72,8 +73,9 @@ fn bind_address(address: SocketAddr) -> io::Result<(ReservedPort, SocketAddr)> {
     Ok((reserved, bound))
 }
 
-/// Starts a task for each listener. It accepts clients as soon as the metadata contains this broker
-/// with the listener, and stops at shutdown. The first listener is the inter-broker listener.
+/// Starts a task for each listener. Each task accepts clients as soon as the metadata lists the
+/// listener for this broker, and stops at shutdown. The first listener is the inter-broker
+/// listener.
 pub fn serve(tasks: &Tasks, listeners: Vec<BoundListener>, server: &Arc<Server>) {
     if listeners.is_empty() {
         server.set_open();
@@ -113,8 +115,8 @@ fn serve_listener(tasks: &Tasks, listener: BoundListener, is_first: bool, server
     });
 }
 
-/// Listens on all ports. Fails if it cannot listen on the first one, because another process may
-/// have bound the same port and listened first.
+/// Listens on all ports. Fails if it cannot listen on the first one, which can happen because
+/// another process may have bound the same port and listened first.
 fn listen(ports: Vec<ReservedPort>) -> Result<Vec<Listener>, BindError> {
     let mut listeners = Vec::with_capacity(ports.len());
     for reserved in ports {
@@ -140,13 +142,13 @@ impl Acceptor {
     fn start(&self, socket: Socket, peer: SocketAddr) -> Result<(), String> {
         let server = Arc::clone(&self.server);
         let slot = server.connections.acquire(peer.ip(), &server.limits())?;
-        // Small responses must not wait for acknowledgements of earlier ones. The call fails only
+        // Disable Nagle's algorithm, so that small responses are not delayed. The call fails only
         // if the socket is already closed; the next read then ends the connection.
         let _ = socket.set_nodelay();
         let name = self.name.clone();
         self.tasks.spawn(TaskKind::Connection, "kafka.connection", move |stop| {
-            // Boxed, because the wrapping futures would reserve this size several times, and most
-            // connections are idle.
+            // Boxed, because the wrapping futures would otherwise each reserve space for this one,
+            // and most connections are idle.
             let serving = Box::pin(connection::serve(socket, name, peer, server, stop));
             async move {
                 serving.await;

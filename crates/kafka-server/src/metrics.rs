@@ -1,4 +1,4 @@
-//! Metrics of the Kafka server, with the names of Kafka's JMX exporters.
+//! Metrics of the Kafka server, under the names that Kafka's JMX exporters use.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use prometheus_client::{
 
 use super::topic_counter::TopicCounter;
 
-/// Upper bounds for request durations in seconds: from an in-memory read to a long poll.
+/// Histogram buckets for request durations, in seconds. They range from an in-memory read to a long
+/// poll.
 const LATENCY_BUCKETS: [f64; 14] =
     [0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
@@ -32,7 +33,7 @@ pub(super) struct KafkaMetrics {
 }
 
 impl KafkaMetrics {
-    /// Creates metrics with the value 0.
+    /// Creates the metrics, with all values at 0.
     pub(super) fn new(image: &SharedImage) -> Self {
         Self {
             requests: Family::new_with_constructor(|| Histogram::new(LATENCY_BUCKETS)),
@@ -48,7 +49,8 @@ impl KafkaMetrics {
         }
     }
 
-    /// Records the duration of a request that has a response or needs none.
+    /// Records the duration of a request once its response is ready, or once it has finished if it
+    /// needs none.
     pub(super) fn request(&self, api: &'static str, took: Duration) {
         self.requests.get_or_create(&[("api", api)]).observe(took.as_secs_f64());
     }

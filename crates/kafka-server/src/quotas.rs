@@ -5,7 +5,7 @@
 //!   the connection.
 //! - A fetch with an exhausted quota gets a response without records.
 //! - Connections from an address that connects too often are closed after a delay.
-//! - Quotas do not apply to nodes.
+//! - Quotas do not apply to the cluster's own nodes.
 
 use std::{
     sync::{
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Server;
 
-/// Starts a task that applies changes of the quotas.
+/// Starts a task that applies quota changes.
 pub(super) fn follow_changes(tasks: &Tasks, server: &Arc<Server>) {
     let (server, feed) = (Arc::clone(server), server.image.subscribe());
     tasks.spawn(TaskKind::Coordinator, "kafka.quotas", move |stop| async move {
@@ -73,7 +73,7 @@ impl ConnectionPause {
 #[derive(Debug, Default)]
 pub(crate) struct RequestQuota {
     limited_keys: LimitedKeys,
-    /// The pause of the connection. `None` without quotas.
+    /// The connection's pause. `None` if no quotas are set.
     pause: Option<Arc<ConnectionPause>>,
     throttle_time_ms: AtomicI32,
 }
@@ -88,13 +88,14 @@ impl RequestQuota {
     pub(crate) fn throttle(&self, wait: Duration) {
         if let Some(pause) = self.pause.as_ref().filter(|_| !wait.is_zero()) {
             pause.extend(wait);
-            // Rounded up, because clients treat an empty response with 0 as an error.
+            // Rounded up, because clients treat an empty response with a throttle time of 0 as an
+            // error.
             let wait_ms = i32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX);
             self.throttle_time_ms.fetch_max(wait_ms, Ordering::Relaxed);
         }
     }
 
-    /// Returns the pause of the connection if the processing time of clients is limited.
+    /// Returns the connection's pause if any client has a quota on processing time.
     pub(crate) fn timed_pause(&self) -> Option<Arc<ConnectionPause>> {
         self.pause.as_ref().filter(|_| self.is_limited(QuotaKey::RequestPercentage)).cloned()
     }
@@ -114,7 +115,7 @@ pub(crate) struct TimeCharge {
 }
 
 impl TimeCharge {
-    /// Subtracts the time that threads have spent on the request.
+    /// Charges the client for the time that threads have spent on the request.
     pub(crate) fn charge(self, spent: Duration) {
         let (key, units) = (QuotaKey::RequestPercentage, percent_of_a_thread(spent));
         self.pause.extend(self.server.quotas().charge(key, &self.session, &self.client_id, units));
@@ -122,8 +123,9 @@ impl TimeCharge {
 }
 
 impl Server {
-    /// Returns the time after which a new connection must be closed, if its address connects too
-    /// often. The first of several listeners is for brokers and has no limit.
+    /// Returns the delay after which a new connection must be closed, if its address connects too
+    /// often. If there are several listeners, the first is the inter-broker listener and has no
+    /// limit.
     pub(super) fn refusal_delay(&self, session: &ClientSession) -> Option<Duration> {
         if !self.quotas().limited_keys().contains(QuotaKey::ConnectionCreationRate) {
             return None;

@@ -1,8 +1,8 @@
 //! Reads requests from a connection, one frame at a time.
 //!
-//! The buffer of a frame takes its memory from a budget that all connections share. It grows with
-//! the bytes that arrive, not with the announced length. A connection is closed if it waits too
-//! long for memory or if the client stops in the middle of a request. It is also closed if the
+//! A frame's buffer takes its memory from a budget that all connections share. The buffer grows
+//! with the bytes that arrive, not with the announced length. A connection is closed if it waits
+//! too long for memory or if the client stops in the middle of a request. It is also closed if the
 //! client sends slowly while other requests wait for memory.
 
 use std::{future::Future, io, sync::Arc, time::Duration};
@@ -50,7 +50,7 @@ impl From<FrameError> for ConnectionEnd {
 pub(super) struct RequestReader<'a> {
     stream: ReadHalf<'a>,
     frames: FrameReader,
-    /// Memory of the frame that is being received.
+    /// The memory reserved for the frame that is being received.
     memory: MemoryPermit,
     budget: MemoryBudget,
     stall_timeout: Duration,
@@ -67,13 +67,13 @@ impl<'a> RequestReader<'a> {
         }
     }
 
-    /// Changes the maximum size of the following requests.
+    /// Changes the maximum size of subsequent requests.
     pub(super) fn set_request_bytes_max(&mut self, bytes_max: usize) {
         self.frames.set_frame_bytes_max(bytes_max);
     }
 
-    /// Waits until the next request begins to arrive. It may return although no data has arrived,
-    /// because a socket counts as readable until a read finds it empty.
+    /// Waits until the next request begins to arrive. It may return even though no data has
+    /// arrived, because a socket counts as readable until a read finds it empty.
     pub(super) async fn wait_for_data(&mut self) -> io::Result<()> {
         if self.frames.pending_bytes() == 0 { self.stream.readable().await } else { Ok(()) }
     }
@@ -95,7 +95,7 @@ impl<'a> RequestReader<'a> {
         }
     }
 
-    /// Reserves memory, so that the current frame has `bytes` in total.
+    /// Grows the current frame's memory reservation to `bytes` in total.
     async fn reserve(&mut self, bytes: usize) -> Result<(), ConnectionEnd> {
         let more = bytes.saturating_sub(self.memory.bytes());
         if more > 0 {

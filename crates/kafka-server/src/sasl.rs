@@ -10,7 +10,7 @@
 //! - A client can log in again as the same user, for example before its session expires (KIP-368),
 //!   but at most once per second.
 //! - A failed login gets a response before the connection is closed, because some clients would
-//!   otherwise retry forever. It does not reveal whether the user exists.
+//!   otherwise retry forever. The response does not reveal whether the user exists.
 
 use std::{sync::Arc, time::Duration};
 
@@ -48,25 +48,25 @@ const REQUESTS_SINCE: i16 = 1;
 /// The name of the mechanism that sends the password itself.
 const PLAIN: &str = "PLAIN";
 
-/// The name of the mechanism with an OIDC token.
+/// The name of the mechanism that sends an OIDC token.
 const OAUTHBEARER: &str = "OAUTHBEARER";
 
 /// The minimum interval between re-authentications on a connection, as in Kafka. The first login
 /// does not count.
 const RELOGIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The error message of all failed logins.
+/// The error message for all failed logins.
 const FAILED: &str = "the user name, the password or the token is wrong";
 
-/// The login of a connection.
+/// The SASL login state of a connection.
 #[derive(Debug)]
 pub(crate) struct SaslExchange {
     stage: Stage,
     /// Whether the client sends tokens without request headers.
     is_raw: bool,
-    /// The maximum time until the next login (`connections.max.reauth.ms`).
+    /// How long a login remains valid (`connections.max.reauth.ms`).
     session_max: Option<Duration>,
-    /// The time at which the client last began to log in again.
+    /// When the client last started to re-authenticate.
     relogin_at: Option<Instant>,
 }
 
@@ -217,7 +217,7 @@ impl SaslExchange {
             let error_code = ErrorCode::ILLEGAL_SASL_STATE;
             return SaslHandshakeResponse { error_code, ..SaslHandshakeResponse::default() };
         }
-        // A recorded login can be attacked offline, so it requires TLS.
+        // An eavesdropped login can be attacked offline, so logins require TLS.
         let mechanisms = if session.is_private() { mechanisms(authorizer) } else { Vec::new() };
         let chosen =
             mechanisms.iter().any(|known| known == name).then(|| match ScramMechanism::from_name(name) {
@@ -245,7 +245,7 @@ impl SaslExchange {
         let is_oidc = matches!(self.stage, Stage::Chosen(Mechanism::OidcToken));
         let user = self.claimed_user(token);
         let attempt = authorizer.begin_login(session, user.as_deref()).await;
-        // A connection belongs to one user.
+        // A connection cannot switch to a different user.
         let is_same_user =
             |login: &Login| session.login().is_none_or(|former| former.principal() == login.principal());
         match self.check(authorizer, token).await {
@@ -341,7 +341,7 @@ fn mechanisms(authorizer: &Authorizer) -> Vec<String> {
     scram.chain([PLAIN]).chain(oidc).map(str::to_owned).collect()
 }
 
-/// Returns the login with the OIDC token in a message, if it is valid.
+/// Logs in with the OIDC token in a message. Returns `None` if the token is invalid.
 async fn log_in_with_oidc(authorizer: &Authorizer, message: &[u8]) -> Option<Login> {
     let message = BearerMessage::parse(message)?;
     let login = authorizer.log_in_with_oidc(message.token()).await?;

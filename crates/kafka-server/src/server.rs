@@ -36,16 +36,16 @@ use super::{
 /// Configuration of the Kafka server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KafkaSettings {
-    /// Id of this broker.
+    /// ID of this broker.
     pub broker_id: BrokerId,
-    /// Id of the cluster.
+    /// ID of the cluster.
     pub cluster_id: ClusterId,
     /// Number of brokers in `services.json`.
     pub configured_brokers: usize,
     /// The resource limits that the broker was started with.
     pub limits: KafkaLimits,
-    /// Maximum number of connections for which the process has file descriptors. It applies even if
-    /// `max.connections` is higher.
+    /// The maximum number of connections that the process's file descriptor limit allows. It
+    /// applies even if `max.connections` is higher.
     pub open_connections_max: usize,
     /// Permissions, and the mapping from certificates to user names.
     pub security: SecurityConfig,
@@ -60,13 +60,13 @@ pub struct Coordinators {
     pub groups: Groups,
     /// Transactions.
     pub transactions: Transactions,
-    /// Confirms transactions with coordinators on any broker.
+    /// Verifies transactions with coordinators on any broker.
     pub verifier: TransactionVerifier,
     /// The states of share groups on this broker.
     pub share_states: ShareGroupStates,
-    /// Reaches the states of share groups on any broker.
+    /// A client for share group states on any broker.
     pub share_client: ShareStateClient,
-    /// Starts a task for each partition of a share group.
+    /// Used to spawn one task per share partition.
     pub tasks: Tasks,
 }
 
@@ -80,7 +80,7 @@ pub struct Server {
     pub(super) limits: KafkaLimits,
     pub(super) image: SharedImage,
     pub(super) partitions: Partitions,
-    /// Sends changes for clients, see [`Server::call_controller`].
+    /// Forwards clients' changes to the controller; see [`Server::call_controller`].
     metadata: MetadataClient,
     /// Proves to controllers that a request comes from this broker.
     controller_proof: BrokerProof,
@@ -150,7 +150,7 @@ impl Server {
             })
         };
         let changing_image = Arc::clone(&image);
-        // The clock of the controllers, if it is known.
+        // Use the controllers' clock if it is known.
         let clock = partitions.services().wall_clock().clone();
         let now_ms = move || u64::try_from(clock.now().ms).unwrap_or(0);
         let authorizer = Authorizer::new(&settings.security, rules)?
@@ -206,8 +206,9 @@ impl Server {
         self.open_connections.clients()
     }
 
-    /// Returns the batch of a record in a partition that this broker leads, with the client that
-    /// wrote it. `None` if another broker received it, or if this broker has evicted its trace.
+    /// Returns the batch that contains a record, and the client that wrote it. This broker must
+    /// lead the partition. Returns `None` if another broker received it, or if this broker has
+    /// evicted its trace.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -237,14 +238,14 @@ impl Server {
         registry.register_collector(Box::new(ShareGroupCollector(Arc::clone(&self.share_groups))));
     }
 
-    /// Whether clients can connect. For a broker without a Kafka listener, this is always true
-    /// after its start.
+    /// Whether clients can connect. For a broker without a Kafka listener, this is true as soon as
+    /// it has started.
     pub fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Acquire)
     }
 
-    /// Records that a listener accepts clients. The server is open when all listeners in the
-    /// registration of this broker do.
+    /// Records that a listener accepts clients. The server is open once all of this broker's
+    /// registered listeners do.
     pub(super) fn listener_opened(&self) {
         let open = self.open_listeners.fetch_add(1, Ordering::AcqRel) + 1;
         let registered = self
@@ -255,8 +256,8 @@ impl Server {
         }
     }
 
-    /// Sends a call to the metadata nodes for the user of `session`, who becomes the author of the
-    /// change.
+    /// Sends a call to the metadata nodes on behalf of the user of `session`, who is recorded as
+    /// the author of the change.
     pub(super) async fn call_controller<T: DeserializeOwned>(
         &self,
         session: &ClientSession,
@@ -271,7 +272,7 @@ impl Server {
         self.metadata.http()
     }
 
-    /// Returns the discovery that finds the controller.
+    /// Returns the discovery client that finds the controller.
     pub(super) fn discovery(&self) -> &ControllerDiscovery {
         self.metadata.discovery()
     }

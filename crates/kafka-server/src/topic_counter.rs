@@ -1,4 +1,4 @@
-//! A counter for each topic, with a total that has no label, as in Kafka's JMX exporters.
+//! A per-topic counter with an unlabeled total, as in Kafka's JMX exporters.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,8 @@ pub(super) struct TopicCounter {
 }
 
 impl TopicCounter {
-    /// Creates a counter with the value 0. The image shows which topics have been deleted.
+    /// Creates a counter that starts at 0. The metadata image is used to detect which topics have
+    /// been deleted.
     pub(super) fn new(image: &SharedImage) -> Self {
         Self { total: Counter::default(), topics: Arc::default(), image: Arc::clone(image) }
     }

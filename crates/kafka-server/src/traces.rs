@@ -34,7 +34,7 @@ pub struct BatchTrace {
     pub writer: Arc<ClientIdentity>,
 }
 
-/// The latest batches of some partitions of a topic.
+/// The latest batches written to a subset of a topic's partitions.
 #[derive(Debug, Clone)]
 pub struct RecentBatches {
     /// The period in which they were written, in ms. Never 0.
@@ -51,7 +51,7 @@ pub(crate) struct Traces {
     history: PartitionHistory<StoredBatch>,
 }
 
-/// A batch in a list. The time is only converted for readers.
+/// A stored batch trace. Its arrival time is converted to wall clock time only when it is read.
 #[derive(Debug)]
 struct StoredBatch {
     topic_id: TopicId,
@@ -85,8 +85,8 @@ impl Traces {
         Self { clock: MonotonicClock::start(), history: PartitionHistory::default() }
     }
 
-    /// Remembers the client of a new batch, and evicts the oldest batch if there are too many.
-    /// `arrived` is the time of its request.
+    /// Remembers which client wrote a new batch, and evicts the oldest batch if there are too many.
+    /// `arrived` is when its request arrived.
     pub(crate) fn add(
         &self,
         partition: &PartitionName,
@@ -134,7 +134,8 @@ impl Traces {
         recent.collect()
     }
 
-    /// Returns the wall clock time at which `clock` was 0. Corrections of the wall clock change it.
+    /// Returns the wall clock time at which `clock` was 0. The result changes when the wall clock
+    /// is adjusted.
     fn started_at_ms(&self) -> u64 {
         clock::unix_ms().saturating_sub(self.clock.now_ms())
     }

@@ -34,7 +34,7 @@ pub(super) enum RequestOutcome {
     Response(EncodedResponse),
     /// Send nothing (acks=0).
     NoResponse,
-    /// Close the connection, for this reason.
+    /// Close the connection for the given reason.
     Close(String),
 }
 
@@ -57,7 +57,8 @@ pub(super) struct ResponseWriter<'a> {
 }
 
 impl ResponseWriter<'_> {
-    /// Writes responses until the queue ends. Returns the reason if the connection ends earlier.
+    /// Writes responses until the queue is closed. Returns the reason if the connection ends
+    /// earlier.
     pub(super) async fn run(mut self, mut queue: Receiver<PendingOutcome>) -> Result<(), String> {
         let mut next: Option<PendingOutcome> = None;
         loop {
@@ -115,7 +116,7 @@ impl ResponseWriter<'_> {
     }
 
     /// Sends everything in `left`, and removes what has been sent. Fails with `WouldBlock` if the
-    /// client must read first.
+    /// socket's send buffer is full.
     fn try_send(&self, left: &mut VecDeque<Bytes>) -> io::Result<()> {
         while !left.is_empty() {
             let slices: Vec<IoSlice<'_>> =

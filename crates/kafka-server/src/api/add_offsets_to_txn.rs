@@ -1,7 +1,7 @@
-//! AddOffsetsToTxn (25), versions 0 to 4: adds the offsets of a group to a transaction.
+//! AddOffsetsToTxn (25), versions 0 to 4: adds a group's offsets to a transaction.
 //!
-//! The transaction then contains the partition of `__consumer_offsets` that stores the group, so
-//! that this partition gets a marker.
+//! The transaction then contains the partition of `__consumer_offsets` that stores the group's
+//! offsets, so that this partition gets a marker.
 
 use std::sync::Arc;
 

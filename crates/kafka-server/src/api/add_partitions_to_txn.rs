@@ -3,7 +3,7 @@
 //!
 //! Clients send versions 0 to 3 with a single transaction. Partition leaders send later versions,
 //! with the transactions of many producers. These are processed concurrently, because a request can
-//! wait until the last transaction of its producer is complete.
+//! block until its producer's previous transaction is complete.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -100,7 +100,7 @@ fn find_partitions<'a>(
     let (mut partitions, mut refused) = (Vec::new(), BTreeMap::new());
     for topic in topics {
         let is_refused = match topic.name.as_str() {
-            // Clients add it with AddOffsetsToTxn.
+            // Clients add this topic with AddOffsetsToTxn instead.
             CONSUMER_OFFSETS_TOPIC => context.version() < SEVERAL_SINCE,
             name => INTERNAL_TOPICS.contains(&name),
         };

@@ -1,5 +1,5 @@
 //! AlterClientQuotas (49), versions 0 to 1: changes the quotas of users, client ids and addresses
-//! (KIP-546, KIP-612). The response is sent when this broker enforces them.
+//! (KIP-546, KIP-612). The response is sent once this broker is enforcing the new quotas.
 //!
 //! A value can have at most three decimal places. Host names are not resolved. `<default>` cannot
 //! be the name of a user or a client id, because it is reserved for the default.
@@ -77,7 +77,8 @@ async fn alter(
         .map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))?
         .metadata_version;
     let known = context.server.image.wait_for(|state| (state.version() >= version).then_some(()));
-    // The change is committed. After a timeout, this broker enforces it a little later.
+    // The change is committed. If the wait times out, this broker just starts enforcing it a little
+    // later.
     let _ = timeout(METADATA_WAIT, known).await;
     Ok(())
 }
@@ -136,7 +137,7 @@ fn parse_changes(
             Some(key) => {
                 changes.insert(key, Some(parse_value(key, value.get())?));
             }
-            // The entity does not have this quota.
+            // Removing a quota that the entity cannot have is a no-op.
             None if *remove => {}
             None => return Err(invalid(format!("this entity cannot have a quota `{name}`"))),
         }

@@ -1,5 +1,6 @@
-//! AlterPartitionReassignments (45), versions 0 and 1: starts and cancels reassignments of replicas
-//! (KIP-455). They may change the number of replicas, unless the request forbids it (KIP-860).
+//! AlterPartitionReassignments (45), versions 0 and 1: starts and cancels partition reassignments
+//! (KIP-455). A reassignment may change the replication factor, unless the request forbids it
+//! (KIP-860).
 
 use std::sync::Arc;
 
@@ -105,7 +106,8 @@ fn parse_reassignment(
     Ok(ReassignmentRequest { topic_name, partition: id, replicas })
 }
 
-/// Returns the number of replicas after the current reassignment, if there is one.
+/// Returns the replica count that the partition will have once any reassignment in progress
+/// completes.
 fn target_replicas(partition: &Partition) -> usize {
     partition.reassignment.as_ref().map_or(partition.replicas.len(), |moving| moving.target.len())
 }

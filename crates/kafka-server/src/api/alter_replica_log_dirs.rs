@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs (34), versions 1 and 2: moves replicas between the directories of a broker
+//! AlterReplicaLogDirs (34), versions 1 and 2: moves replicas between a broker's log directories
 //! (KIP-113).
 //!
 //! The response confirms that the move has started. DescribeLogDirs shows its progress. A move to

@@ -1,5 +1,5 @@
-//! AlterShareGroupOffsets (91), version 0: resets the offsets of a share group without members
-//! (KIP-932). Creates the group if necessary.
+//! AlterShareGroupOffsets (91), version 0: resets the offsets of an empty share group (KIP-932).
+//! Creates the group if necessary.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) async fn handle(
     let AlterShareGroupOffsetsRequest { group_id, topics } = request;
     let known: Vec<_> =
         topics.into_iter().map(|topic| (context.topic_named(&topic.topic_name), topic)).collect();
-    // Update the list first, so that an administrator can delete every state.
+    // Update the group's partition list first, so that an administrator can delete every state.
     let added = known.iter().filter_map(|(topic, request)| shared_topic(topic.as_deref()?, request));
     let added: Vec<SharedTopic> = added.collect();
     if let Err((error_code, error_message)) = context.change_share_states(&group_id, added, Vec::new()).await

@@ -1,4 +1,4 @@
-//! AlterUserScramCredentials (51), version 0: sets and deletes the passwords of users (KIP-554).
+//! AlterUserScramCredentials (51), version 0: sets and deletes user passwords (KIP-554).
 //!
 //! Clients send a salted hash of the password. The keys are derived from it here, so that the hash
 //! does not reach the controllers.
@@ -23,7 +23,7 @@ use metadata_client::api;
 use super::shared::{METADATA_WAIT, Refusal, RequestContext, error_fields, request_items::duplicate_item};
 use crate::errors;
 
-/// A change of one password.
+/// A change to one password.
 enum Change {
     Delete(ScramMechanism),
     Set(ScramCredential),
@@ -59,7 +59,7 @@ pub(super) async fn handle(
     AlterUserScramCredentialsResponse { results, ..AlterUserScramCredentialsResponse::default() }
 }
 
-/// Applies the changes of one user if all of them are valid, and waits until this broker has
+/// Applies the changes for one user if all of them are valid, and waits until this broker has
 /// received them.
 async fn alter(
     context: &RequestContext,
@@ -92,7 +92,8 @@ async fn alter(
             changed.map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))?;
     }
     let known = context.server.image.wait_for(|state| (state.version() >= version).then_some(()));
-    // The change is committed, but after a timeout, this broker may accept the old password.
+    // The change is committed, but if the wait times out, this broker may briefly still accept the
+    // old password.
     let _ = tokio::time::timeout(METADATA_WAIT, known).await;
     Ok(())
 }
@@ -104,7 +105,7 @@ fn mechanism(code: i8) -> Result<ScramMechanism, Refusal> {
     })
 }
 
-/// Derives the keys of a new password.
+/// Derives the keys for a new password.
 fn credential(upsertion: &ScramCredentialUpsertion) -> Result<ScramCredential, Refusal> {
     let mechanism = mechanism(upsertion.mechanism)?;
     let iterations = u32::try_from(upsertion.iterations).unwrap_or(0);

@@ -1,9 +1,9 @@
 //! ApiVersions (18): the APIs and versions that this broker supports. Clients send it first on each
 //! connection.
 //!
-//! The response always has header version 0. For an unsupported version, it has version 0 with
-//! UNSUPPORTED_VERSION and the versions of this API (KIP-511). A newer client then retries with a
-//! version that both support.
+//! The response always has header version 0. A request with an unsupported version gets a version 0
+//! response that contains UNSUPPORTED_VERSION and the supported versions of this API (KIP-511). A
+//! newer client then retries with a version that both sides support.
 
 use std::sync::Arc;
 
@@ -96,7 +96,8 @@ fn supported_versions(feature_level: u16) -> ApiVersionsResponse {
     }
 }
 
-/// Kafka's rule: letters and digits, and also `-` and `.` inside the name.
+/// Checks Kafka's rule for software names: letters and digits, plus `-` and `.` anywhere but at the
+/// start or end.
 fn is_software_name(name: &str) -> bool {
     let (Some(first), Some(last)) = (name.chars().next(), name.chars().next_back()) else { return false };
     first.is_ascii_alphanumeric()

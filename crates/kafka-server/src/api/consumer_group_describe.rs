@@ -1,5 +1,5 @@
-//! ConsumerGroupDescribe (69), versions 0 and 1: returns groups of the consumer protocol. The
-//! response contains epochs, members, and the current and target assignment of each member
+//! ConsumerGroupDescribe (69), versions 0 and 1: describes groups that use the consumer protocol.
+//! The response contains epochs, members, and the current and target assignment of each member
 //! (KIP-848).
 
 use std::sync::Arc;
@@ -85,7 +85,7 @@ fn describe_member(context: &RequestContext, member: ConsumerMemberDescription) 
     }
 }
 
-/// Converts an assignment. It omits deleted topics, because they have no name.
+/// Converts an assignment. Deleted topics are omitted, because their names are unknown.
 fn assignment(context: &RequestContext, topics: Vec<Partitions>) -> Assignment {
     let named = |topic: Partitions| {
         let name = context.server.image.read(|state| {

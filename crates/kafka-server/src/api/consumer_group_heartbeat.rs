@@ -1,7 +1,7 @@
-//! ConsumerGroupHeartbeat (68), versions 0 and 1: members of the consumer protocol join a group,
-//! stay alive and receive their assignments (KIP-848).
+//! ConsumerGroupHeartbeat (68), versions 0 and 1: members that use the consumer protocol join a
+//! group, stay alive and receive their assignments (KIP-848).
 //!
-//! The racks of partitions are ignored.
+//! Assignment is not rack-aware.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ fn check(context: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> R
     }
     let topics = request.subscribed_topic_names.iter().flatten();
     if topics.map(String::len).sum::<usize>() > SUBSCRIPTION_BYTES_MAX {
-        return Err("the names of the subscribed topics are too long");
+        return Err("the subscribed topic names are too long");
     }
     Ok(())
 }

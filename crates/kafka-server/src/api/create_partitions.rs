@@ -1,5 +1,5 @@
-//! CreatePartitions (37), versions 0 to 3: adds partitions to topics. The request or the controller
-//! chooses their brokers.
+//! CreatePartitions (37), versions 0 to 3: adds partitions to topics. Unless the request assigns
+//! the replicas, the controller does.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -4,10 +4,10 @@
 //! With `validate_only`, this broker predicts the controllers' decision from its metadata image.
 //! Counts of -1 select the broker's defaults.
 //!
-//! A client can create `__consumer_offsets` and `__transaction_state` to choose their numbers of
-//! partitions and replicas, but not their settings. As in Kafka, counts of -1 then have the same
-//! defaults as for other topics. `offsets.topic.*` and `transaction.state.log.*` apply only if the
-//! first FindCoordinator request creates the topic.
+//! A client can create `__consumer_offsets` and `__transaction_state` to choose their partition
+//! count and replication factor, but not their settings. As in Kafka, counts of -1 then have the
+//! same defaults as for other topics. `offsets.topic.*` and `transaction.state.log.*` apply only if
+//! the first FindCoordinator request creates the topic.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -133,7 +133,7 @@ fn failed_topic(name: &str, refusal: Refusal) -> CreatableTopicResult {
     }
 }
 
-/// Parses a topic of the request and checks that its fields are consistent.
+/// Parses a topic in the request and checks that its fields are consistent.
 fn parse_topic(topic: &CreatableTopic) -> Result<NewTopic, Refusal> {
     let number = |value: i32| (value != -1).then_some(value);
     let mut configs = BTreeMap::new();
@@ -188,8 +188,8 @@ fn check_internal_topic(new_topic: &NewTopic) -> Result<(), Refusal> {
     }
 }
 
-/// Predicts the controllers' decision from this broker's metadata image. Returns the number of
-/// partitions and replicas.
+/// Predicts the controllers' decision from this broker's metadata image. Returns the partition
+/// count and the replication factor.
 fn validate(server: &Server, new_topic: &NewTopic) -> Result<(i32, i16), Refusal> {
     let topic_name = TopicName::new(&new_topic.name)
         .map_err(|error| Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, error.to_string()))?;
@@ -231,8 +231,8 @@ fn count(length: usize) -> i32 {
     i32::try_from(length).unwrap_or(i32::MAX)
 }
 
-/// Returns the number of partitions and replicas, with the broker's defaults. The default
-/// replication factor is limited to the number of brokers.
+/// Returns the partition count and the replication factor, applying the broker's defaults. The
+/// default replication factor is limited to the number of brokers.
 fn partition_and_replica_count(server: &Server, new_topic: &NewTopic) -> (i32, i16) {
     let default_replicas = || {
         let replicas_max = if server.config.feature_level() < ABSENT_BROKERS_LEVEL {

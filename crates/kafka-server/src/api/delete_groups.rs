@@ -1,7 +1,7 @@
 //! DeleteGroups (42), versions 0 to 2: deletes empty groups and their offsets.
 //!
-//! The states of a share group are deleted before the group, which holds the list of these states.
-//! After a failure, the request can therefore be retried.
+//! A share group's states are deleted before the group itself, because the group holds the list of
+//! these states. After a failure, the request can therefore be retried.
 
 use std::sync::Arc;
 

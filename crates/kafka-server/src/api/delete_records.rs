@@ -1,6 +1,6 @@
 //! DeleteRecords (21), versions 0 to 2: permanently advances log start offsets. The leader responds
-//! with the lowest log start of all online replicas. Followers learn the new start with their next
-//! fetch. Records of internal topics cannot be deleted, as in Kafka.
+//! with the lowest log start offset among all online replicas. Followers learn the new start offset
+//! with their next fetch. Records of internal topics cannot be deleted, as in Kafka.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use tokio::{
 use super::shared::{RequestContext, topics::TopicRef};
 use crate::errors;
 
-/// Interval between checks of the followers, if no other event triggers a check.
+/// How often to check the followers if no event triggers a check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn handle(
@@ -61,7 +61,7 @@ pub(super) async fn handle(
     response
 }
 
-/// Moves the log start, and waits until all available followers have moved theirs.
+/// Advances the log start offset, and waits until all available followers have advanced theirs.
 async fn delete(
     partition: &Arc<Partition>,
     before: Option<Offset>,

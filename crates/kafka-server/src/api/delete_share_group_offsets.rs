@@ -1,5 +1,5 @@
-//! DeleteShareGroupOffsets (92), version 0: deletes the offsets of a share group without members
-//! (KIP-932). The group then starts again at `share.auto.offset.reset`.
+//! DeleteShareGroupOffsets (92), version 0: deletes the offsets of an empty share group (KIP-932).
+//! The group then starts again at `share.auto.offset.reset`.
 
 use std::{slice, sync::Arc};
 
@@ -52,7 +52,8 @@ pub(super) async fn handle(
             error_message: None,
         });
     }
-    // If this fails, the list contains states that do not exist. They can be deleted again.
+    // If this fails, the group still lists states that no longer exist. Deleting them again is
+    // harmless.
     let changed = context.change_share_states(&group_id, Vec::new(), deleted).await;
     let (error_code, error_message) = changed.err().unwrap_or_default();
     DeleteShareGroupOffsetsResponse {

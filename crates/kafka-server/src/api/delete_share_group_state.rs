@@ -1,5 +1,5 @@
 //! DeleteShareGroupState (86), version 0: removes the states of share partitions. Only brokers send
-//! it, also to the leader of the partition.
+//! it, both to the owner of the state and to the partition leader.
 
 use std::sync::Arc;
 

@@ -4,8 +4,8 @@
 //! A broker describes only itself and the settings that apply to all brokers. Clients therefore ask
 //! each broker for its own settings. For a group, they ask any broker, which returns its own
 //! defaults. Synonyms are the values of a setting at its other sources: the topic, the cluster
-//! metadata for this broker and for all brokers, the start options, and the default. Rate limits
-//! that are not set are not listed. No setting is secret.
+//! metadata for this broker and for all brokers, the start options, and the default. Unset rate
+//! limits are omitted. No setting is secret.
 //!
 //! A broker also returns some read-only properties, such as its id, with Kafka's names for them.
 

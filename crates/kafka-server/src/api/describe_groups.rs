@@ -1,7 +1,7 @@
 //! DescribeGroups (15), versions 0 to 6: returns classic groups with their members.
 //!
 //! A group that does not exist has the state `Dead`, without an error before version 6. The same
-//! applies to groups with the consumer protocol. ConsumerGroupDescribe returns those.
+//! applies to groups that use the consumer protocol; use ConsumerGroupDescribe for those.
 
 use std::sync::Arc;
 

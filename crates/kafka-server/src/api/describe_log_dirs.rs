@@ -83,8 +83,8 @@ fn topics_in(
     topics
 }
 
-/// Describes a directory. A client sees which replicas a failed disk affects, because other
-/// directories do not list them.
+/// Describes a directory. A client can infer which replicas are on a failed disk, because no other
+/// directory lists them.
 fn describe(dir: &LogDir, disk: Option<DiskSpace>, topics: Topics) -> DescribeLogDirsResult {
     let or_unknown = |bytes: Option<u64>| bytes.map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
     let topics = topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });

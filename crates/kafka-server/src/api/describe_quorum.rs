@@ -26,7 +26,7 @@ use crate::Server;
 /// The topic name that Kafka's tools use in their requests.
 const TOPIC: &str = "__cluster_metadata";
 
-/// First version that returns nodes and the directories of replicas.
+/// First version that returns nodes and replica directories.
 const NODES_SINCE: i16 = 2;
 
 /// First version that returns the time of the last contact with each replica.
@@ -66,7 +66,7 @@ pub(super) async fn handle(
     }
 }
 
-/// The state of the quorum, from the controller.
+/// The state of the quorum, as reported by the controller.
 struct Quorum {
     version: i16,
     status: RaftStatus,
@@ -76,7 +76,7 @@ struct Quorum {
 impl Quorum {
     async fn fetch(server: &Server, version: i16) -> Result<Self, CallError> {
         let (http, controller) = (server.http(), server.discovery().find().await?);
-        // The order matters: the applied index in the second response is not older than the
+        // The order matters: the applied index in the second response must not be older than the
         // versions in the first.
         let brokers = api::brokers().send(http, &controller.url).await?;
         let status = api::raft_status().send(http, &controller.url).await?;
@@ -87,7 +87,7 @@ impl Quorum {
         let status = &self.status;
         let leader_id = status.leader_id.map_or(-1, |leader| id(leader.0));
         if !status.is_leader {
-            // The controller has just changed. Clients retry.
+            // Another node has just become the controller. Clients retry.
             let error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             return ResponsePartitionData { error_code, leader_id, ..ResponsePartitionData::default() };
         }

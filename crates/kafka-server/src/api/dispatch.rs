@@ -38,8 +38,8 @@ use crate::{
     writer::{PendingOutcome, RequestOutcome},
 };
 
-/// Starts a request. The connection awaits outcomes in request order. An error closes the
-/// connection.
+/// Starts processing a request. The connection awaits outcomes in request order. An error closes
+/// the connection.
 pub(crate) async fn start(
     server: &Arc<Server>,
     client: &Arc<Client>,
@@ -66,8 +66,8 @@ pub(crate) async fn start(
     }
 }
 
-/// Starts the span of a request, if it has one. Requests from other brokers have none, except for
-/// the records that they write for clients of the REST API.
+/// Starts a tracing span for a request. Requests from other brokers get none, unless they write
+/// records on behalf of REST API clients.
 fn request_span(context: &RequestContext) -> Option<Span> {
     if !spans::is_enabled() {
         return None;
@@ -82,7 +82,7 @@ fn request_span(context: &RequestContext) -> Option<Span> {
     Some(span)
 }
 
-/// Like [`start_charged`], and records the request until its response is ready.
+/// Like [`start_charged`], but also keeps the request's span open until the response is ready.
 async fn start_traced(
     context: RequestContext,
     body: Bytes,
@@ -107,7 +107,8 @@ async fn start_traced(
     Ok(outcome.boxed())
 }
 
-/// Like [`start_handler`], and charges the processing time to clients with a quota for it.
+/// Like [`start_handler`], but also charges the processing time to the client if a request quota
+/// applies.
 async fn start_charged(context: RequestContext, body: Bytes) -> Result<PendingOutcome, String> {
     match context.time_charge() {
         Some(charge) => Box::pin(start_timed(context, body, charge)).await,
@@ -115,7 +116,7 @@ async fn start_charged(context: RequestContext, body: Bytes) -> Result<PendingOu
     }
 }
 
-/// Like [`start_handler`], and charges the processing time to the client.
+/// Like [`start_handler`], but also charges the processing time to the client.
 async fn start_timed(
     context: RequestContext,
     body: Bytes,
@@ -131,10 +132,10 @@ async fn start_timed(
     Ok(outcome.boxed())
 }
 
-/// Calls the handler of the API.
+/// Calls the handler for the request's API.
 async fn start_handler(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
     match context.header.key {
-        // Boxed, so that idle connections do not reserve memory for it.
+        // Boxed, so that idle connections do not reserve memory for this future.
         ApiKey::Produce => Box::pin(produce::start(context, body)).await,
         ApiKey::Fetch => fetch::start(context, body),
         ApiKey::ListOffsets => run_in_turn(context, body, list_offsets::handle),
@@ -201,7 +202,7 @@ async fn start_handler(context: RequestContext, body: &Bytes) -> Result<PendingO
     }
 }
 
-/// Calls the handler of an API for share groups.
+/// Calls the handler for a share group API.
 fn start_share_handler(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
     let (key, level) = (context.header.key, context.server.config.feature_level());
     if !features::is_supported(key, level) {
@@ -226,7 +227,7 @@ fn start_share_handler(context: RequestContext, body: &Bytes) -> Result<PendingO
     }
 }
 
-/// Checks the permissions for a request, and runs it after the earlier requests of the connection.
+/// Checks the permissions for a request, and runs it after the earlier requests on the connection.
 fn run_in_turn<R, F>(
     mut context: RequestContext,
     body: &Bytes,
@@ -238,8 +239,8 @@ where
     F: Future<Output = R::Response> + Send,
 {
     let request = R::from_body(body, context.header.version).map_err(|error| error.to_string())?;
-    // These requests often wait for other group members for minutes, and their handlers copy what
-    // they keep.
+    // Release the memory early: these requests can wait minutes for other group members, and their
+    // handlers copy any data that they keep.
     let releases_memory_early = matches!(context.header.key, ApiKey::JoinGroup | ApiKey::SyncGroup);
     let mut memory = std::mem::take(&mut context.memory);
     let context = Arc::new(context);

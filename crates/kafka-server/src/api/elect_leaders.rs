@@ -1,7 +1,7 @@
 //! ElectLeaders (43), versions 0 to 2: moves leadership back to preferred leaders. An unclean
-//! election also elects out-of-sync leaders for partitions without a leader. For a request without
-//! partitions, the response contains those that needed an election, according to this broker's
-//! metadata.
+//! election also elects out-of-sync leaders for partitions without a leader. If the request names
+//! no partitions, the response lists the partitions that needed an election, according to this
+//! broker's metadata.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,7 +68,7 @@ async fn elect_named(
             }
         }
     }
-    // For the controller, an empty list stands for all partitions.
+    // The controller would treat an empty list as all partitions.
     if partitions.is_empty() {
         return (ErrorCode::NONE, results);
     }

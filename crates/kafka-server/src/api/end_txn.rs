@@ -1,6 +1,6 @@
 //! EndTxn (26), versions 0 to 5: commits or aborts a transaction.
 //!
-//! Since version 5, the response contains the identity of the producer for its next transaction
+//! Since version 5, the response contains the producer's identity for its next transaction
 //! (KIP-890).
 
 use std::sync::Arc;

@@ -2,10 +2,11 @@
 //!
 //! - A long poll keeps no records while it waits. It reads, drops the result if it is too small,
 //!   and reads again when one of its partitions changes. The wait ends early after an error, at
-//!   shutdown, and if records were read from disk, because these are far from the end of the log.
+//!   shutdown, and if records were read from disk, because such records are far from the end of the
+//!   log.
 //! - If records are available, the response contains at least one batch, however large it is.
 //!   Further batches respect the limits.
-//! - A consumer that sends its rack is redirected to a replica there if that replica has the
+//! - A consumer that sends its rack is redirected to a replica in that rack if that replica has the
 //!   records. Since version 11, followers return committed records to consumers (KIP-392). For
 //!   everything else, they redirect consumers to the leader.
 //! - In a session (KIP-227), requests contain only changes, and responses only partitions that have
@@ -13,8 +14,8 @@
 //! - If a consumer's quota is exhausted, the response has no records, only the time after which the
 //!   consumer can fetch again (KIP-219).
 //! - Records in memory are sent without copying them. Records on disk are read into memory and
-//!   checked, so that consumers never receive damaged data. Sending them from the page cache was
-//!   measured and is slower, see ADR 0005.
+//!   checked, so that consumers never receive damaged data. Sending them from the page cache proved
+//!   slower in benchmarks; see ADR 0005.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -66,7 +67,7 @@ const LEADERS_SINCE: i16 = 16;
 /// rack.
 const FOLLOWERS_SINCE: i16 = 11;
 
-/// No other replica is preferred.
+/// The sentinel for "no preferred read replica".
 const NO_REPLICA: i32 = -1;
 
 /// Maximum duration of a long poll.
@@ -123,8 +124,8 @@ async fn fetch(context: RequestContext, mut request: FetchRequest) -> crate::wri
     fetch.context.respond(response, records, result.memory)
 }
 
-/// Rejects each partition of the request, or the whole request if it contains none. Nothing else
-/// happens.
+/// Rejects each partition of the request, or the whole request if it contains none. The request has
+/// no other effect.
 fn reject(request: &FetchRequest, error_code: ErrorCode) -> FetchResponse {
     let failed = |requested: &FetchPartition| FetchedPartition::failed(requested.partition, error_code).data;
     let topics = request.topics.iter().map(|topic| FetchableTopicResponse {
@@ -137,8 +138,8 @@ fn reject(request: &FetchRequest, error_code: ErrorCode) -> FetchResponse {
     FetchResponse { error_code, responses, ..FetchResponse::default() }
 }
 
-/// Returns the brokers in a rack that have this listener. Its clients cannot reach other brokers,
-/// so they would never get records there.
+/// Returns the brokers in a rack that have this listener. Clients of the listener cannot reach the
+/// other brokers, so they must not be redirected to them.
 fn brokers_in_rack(state: &State, rack: &str, listener: &ListenerName) -> BTreeSet<BrokerId> {
     let in_rack = state.brokers().filter(|broker| broker.rack.as_deref() == Some(rack));
     in_rack.filter(|broker| broker.has_listener(listener)).map(|broker| broker.broker_id).collect()
@@ -148,11 +149,11 @@ fn brokers_in_rack(state: &State, rack: &str, listener: &ListenerName) -> BTreeS
 struct Fetch {
     context: RequestContext,
     by_id: bool,
-    /// Id and epoch of the follower. `None` for a consumer.
+    /// The follower's broker id and epoch. `None` for a consumer.
     follower: Option<(BrokerId, BrokerEpoch)>,
     isolation: Isolation,
     bytes_max: usize,
-    /// Rack of the consumer. Empty if it did not send one.
+    /// The consumer's rack. Empty if it did not send one.
     rack: String,
     /// The brokers in this rack that the consumer can reach.
     in_rack: BTreeSet<BrokerId>,
@@ -182,7 +183,7 @@ struct FetchResult {
     bytes: usize,
     /// Whether the response must be sent without waiting for more records.
     urgent: bool,
-    /// Memory of records that were read from disk.
+    /// The memory reserved for records that were read from disk.
     memory: MemoryPermit,
 }
 
@@ -267,7 +268,7 @@ impl Fetch {
 
     async fn read_partitions(&self, request: &FetchRequest) -> FetchResult {
         let mut result = FetchResult::default();
-        // Checked in each read, because permissions can change during a long poll.
+        // Checked on each read, because permissions can change during a long poll.
         let readable = self.readable_topics(request);
         for (topic, readable) in request.topics.iter().zip(&readable) {
             for requested in &topic.partitions {
@@ -314,15 +315,16 @@ impl Fetch {
         }
     }
 
-    /// Returns how long this fetch waits for partitions that this broker is about to lead. A
-    /// follower does not wait: it retries soon, and waiting would delay its other partitions.
+    /// Returns the deadline until which this fetch waits for partitions that this broker is about
+    /// to lead. A follower does not wait: it retries soon, and waiting would delay its other
+    /// partitions.
     fn leadership_deadline(&self) -> Instant {
         let wait = if self.follower.is_some() { Duration::ZERO } else { ROLE_WAIT };
         self.context.arrived + wait
     }
 
     /// Returns the response for a partition that cannot be read. If a follower's fetch offset is
-    /// not in the log, the response contains the offset at which it can start again.
+    /// not in the log, the response contains the offset at which it can resume.
     fn failed_partition(&self, partition: i32, error: &PartitionError) -> FetchedPartition {
         let mut failed = FetchedPartition::failed(partition, errors::from_partition_error(error));
         if let (Some(_), PartitionError::OffsetOutOfRange { range, .. }) = (self.follower, error) {
@@ -389,9 +391,9 @@ impl Fetch {
         Ok(FetchedPartition { data, records: read.pieces })
     }
 
-    /// Reads records from memory directly. Reads records from disk on another thread, within the
-    /// memory limit for such reads. If no memory is available and the response already contains
-    /// records from disk, returns no records.
+    /// Reads cached records directly, and on-disk records on another thread, within the memory
+    /// limit for such reads. If no memory is available and the response already contains records
+    /// from disk, returns no records.
     async fn read(
         &self,
         planned: PlannedRead,
@@ -410,7 +412,7 @@ impl Fetch {
             },
         };
         let read = blocking::run(move || planned.read()).await?;
-        // Partitions often have fewer bytes than the client accepts.
+        // Release the unused memory: partitions often have fewer bytes than the client accepts.
         memory.shrink_to(read.size_bytes());
         result.memory.add(memory);
         Ok(read)
@@ -498,7 +500,7 @@ impl FetchedPartition {
         Self { data, records: Vec::new() }
     }
 
-    /// Returns the response of the partition. Records in several buffers are moved to `records`,
+    /// Returns the partition's response. Records that span several buffers are moved to `records`,
     /// and the response gets a placeholder for them.
     fn into_data(mut self, records: &mut Vec<Vec<Bytes>>) -> PartitionData {
         let mut pieces = self.records;

@@ -2,7 +2,7 @@
 //!
 //! The coordinator is the leader of the id's partition of `__consumer_offsets` or
 //! `__transaction_state`. The first request creates this topic and waits for it. Transactions
-//! require the feature level at which all brokers support them.
+//! require a sufficiently high feature level.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use metadata_core::command::TRANSACTIONS_LEVEL;
 
 use super::shared::{RequestContext, topics::Node};
 
-/// First version that contains several ids.
+/// First version that can contain several ids.
 const SEVERAL_SINCE: i16 = 4;
 
 /// `CoordinatorType` of consumer groups.
@@ -34,7 +34,7 @@ pub(super) async fn handle(
             let message = format!(
                 "transactions require feature level {TRANSACTIONS_LEVEL}; see `dmq cluster upgrade status`"
             );
-            // Clients do not retry after this code.
+            // Clients treat this code as fatal and do not retry.
             Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message))
         }
         TRANSACTION => Ok(context.server.transactions.topic()),

@@ -1,8 +1,8 @@
 //! Heartbeat (12), versions 0 to 4: keeps a member of a classic group alive and notifies it of
 //! rebalances.
 //!
-//! While the coordinator is loading, heartbeats succeed, as in Kafka. Every member then starts with
-//! a full session timeout.
+//! While the coordinator is loading, heartbeats succeed, as in Kafka. Once loading is complete,
+//! every member starts with a full session timeout.
 
 use std::sync::Arc;
 

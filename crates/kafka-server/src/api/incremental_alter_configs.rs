@@ -59,7 +59,7 @@ async fn alter(
     context.set_configs(&target, configs, validate_only).await
 }
 
-/// Applies one change. The operations have Kafka's numbers (`AlterConfigOp.OpType`).
+/// Applies one change. Operations use Kafka's codes (`AlterConfigOp.OpType`).
 fn apply(configs: &mut Configs, setting: &Setting, change: &AlterableConfig) -> Result<(), Refusal> {
     let name = change.name.as_str();
     let operation = change.config_operation;

@@ -1,7 +1,8 @@
 //! InitProducerId (22), versions 0 to 5: assigns a producer id and epoch.
 //!
-//! Each request without a transactional id gets a new id with epoch 0. With one, the transaction
-//! coordinator fences earlier producers and aborts their transaction.
+//! Each request without a transactional id gets a new id with epoch 0. For a request with a
+//! transactional id, the transaction coordinator fences earlier producers and aborts their
+//! transaction.
 
 use std::sync::Arc;
 
@@ -55,7 +56,8 @@ async fn init_transactional(
 ) -> Result<ProducerIdentity, ErrorCode> {
     let producer = ProducerIdentity::parse(request.producer_id, request.producer_epoch)
         .map_err(|error| errors::from_transaction_error(&error))?;
-    // Needed for a new transactional id, and when the epochs of the current id are exhausted.
+    // Needed for a new transactional id, and when the epochs of the current producer id are
+    // exhausted.
     let spare_id = context.server.producer_ids.next().await;
     let spare_id = spare_id.map_err(|error| errors::from_producer_id_error(&error))?;
     let init = InitProducerId {

@@ -1,6 +1,6 @@
 //! InitializeShareGroupState (83), version 0: creates or resets the states of share partitions.
 //! Only brokers send it. After a reset, they also send it to the leader of the partition, which
-//! then loads the new state. In the same way, a new leader learns that dead letters are pending.
+//! then loads the new state. The same request notifies a new leader that dead letters are pending.
 
 use std::sync::Arc;
 

@@ -17,7 +17,7 @@ use kafka_wire::{
 use super::shared::RequestContext;
 use crate::errors;
 
-/// First version that contains several members, and static members by their instance ids.
+/// First version that can name several members, and can identify static members by instance id.
 const SEVERAL_SINCE: i16 = 3;
 
 pub(super) async fn handle(context: Arc<RequestContext>, request: LeaveGroupRequest) -> LeaveGroupResponse {

@@ -1,9 +1,9 @@
 //! ListConfigResources (74), versions 0 and 1: lists the resources that have settings (KIP-1000,
 //! KIP-1142).
 //!
-//! Version 0 lists subscriptions to client metrics, which do not exist here. Version 1 lists the
-//! requested types, or all types if the list is empty. It returns only groups that have their own
-//! settings.
+//! Version 0 lists client metrics subscriptions, which this broker does not support. Version 1
+//! lists the requested types, or all types if the list is empty. It returns only groups that have
+//! their own settings.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,11 +19,11 @@ use super::shared::{
     configs::{BROKER, GROUP, TOPIC},
 };
 
-/// Resource types that exist here.
+/// The resource types that this broker supports.
 const EXISTING_TYPES: [i8; 3] = [TOPIC, BROKER, GROUP];
 
-/// `ConfigResource.Type` of broker loggers and client metrics. Kafka knows these types, but they do
-/// not exist here.
+/// `ConfigResource.Type` of broker loggers and client metrics. Kafka defines these types, but this
+/// broker has no such resources.
 const EMPTY_TYPES: [i8; 2] = [8, 16];
 
 /// First version that contains the requested types.

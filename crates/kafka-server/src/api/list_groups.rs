@@ -12,8 +12,8 @@ use crate::errors;
 pub(super) async fn handle(context: Arc<RequestContext>, request: ListGroupsRequest) -> ListGroupsResponse {
     let states: Vec<_> = request.states_filter.iter().filter_map(|name| GroupState::parse(name)).collect();
     let types: Vec<_> = request.types_filter.iter().filter_map(|name| GroupType::parse(name)).collect();
-    // If all names in a filter are unknown, no group matches. An empty filter would match all
-    // groups.
+    // If all names in a filter are unknown, no group matches. Return early, because the resulting
+    // empty filter would match all groups.
     if (states.is_empty() && !request.states_filter.is_empty())
         || (types.is_empty() && !request.types_filter.is_empty())
     {

@@ -6,9 +6,9 @@
 //! | -2 | the first offset |
 //! | -3 | the record with the largest timestamp (KIP-734) |
 //! | -4 | the first offset on the leader's disk |
-//! | -5 | the last offset in object storage, see `docs/tiered-storage.md` |
+//! | -5 | the last offset in object storage; see `docs/tiered-storage.md` |
 //! | -6 | the first offset that is not in object storage |
-//! | >= 0 | the first record with this time or a later one |
+//! | >= 0 | the first record whose timestamp is at or after this time |
 //!
 //! A timestamp that the request version does not support returns UNSUPPORTED_VERSION. Only the
 //! leader responds, with one exception: Kafka's tools compare replicas with replica id -2, for

@@ -15,7 +15,7 @@ use kafka_wire::{
 use super::shared::RequestContext;
 use crate::errors;
 
-/// Kafka transaction states that never occur here. They are still valid in a filter.
+/// Kafka transaction states that this broker never uses. They are still valid in a filter.
 const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 pub(super) async fn handle(

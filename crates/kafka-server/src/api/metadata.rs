@@ -3,12 +3,13 @@
 //! - If `auto.create.topics.enable` is set, a request for a missing topic creates it. The response
 //!   contains the new topic, or UNKNOWN_TOPIC_OR_PARTITION if the creation took too long. Clients
 //!   then retry.
-//! - Every broker names itself as the controller, because it forwards changes. If the list of
-//!   brokers does not contain it, it names another broker from the list.
+//! - Every broker names itself as the controller, because it forwards changes. A broker that is not
+//!   in the returned broker list names a listed broker instead.
 //! - A leader that has lost contact with the controllers may have been replaced. It reports that
 //!   its partitions have no leader, so that clients ask another broker.
 //! - Brokers are listed with their address on the listener that the client is connected to. Brokers
-//!   that are offline or lack this listener are not listed. Their partitions have no leader.
+//!   that are offline or lack this listener are not listed. The partitions that they lead are
+//!   reported as leaderless.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -107,7 +108,7 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: MetadataReques
     response
 }
 
-/// Replaces an error that older clients do not know.
+/// Replaces LISTENER_NOT_FOUND, which older clients do not recognize.
 fn replace_listener_errors(response: &mut MetadataResponse) {
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if partition.error_code == ErrorCode::LISTENER_NOT_FOUND {
@@ -131,7 +132,7 @@ fn remove_offline_replicas(response: &mut MetadataResponse) {
 }
 
 /// If this broker has lost contact with the controllers, removes it as the leader of partitions
-/// that it does not serve. Otherwise, clients would return to it repeatedly.
+/// that it does not serve. Otherwise, clients would keep coming back to it.
 fn remove_isolated_leader(server: &Server, response: &mut MetadataResponse) {
     for topic in &mut response.topics {
         let led = topic.partitions.iter_mut().filter(|it| it.leader_id == server.settings.broker_id.0);

@@ -2,8 +2,8 @@
 //!
 //! A handler gets a decoded request and returns a response. It runs after the earlier requests on
 //! the same connection. Only [`produce`] and [`offset_commit`] start their work as soon as the
-//! request is read. The codec fills fields that a version does not have with defaults. Handlers
-//! therefore check versions only where the meaning differs.
+//! request is read. The codec uses defaults for fields that a version lacks. Handlers therefore
+//! check versions only where the meaning differs.
 
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;

@@ -106,8 +106,8 @@ fn prepare(
     }
     let retention =
         (version <= RETENTION_UNTIL && request.retention_time_ms >= 0).then_some(request.retention_time_ms);
-    // A commit without partitions also checks whether the member may commit. A commit with only
-    // unknown partitions is not sent.
+    // A commit without partitions is still sent, because it checks whether the member may commit. A
+    // commit with only unknown partitions is not sent.
     let is_needed = pending_partitions(&mut responses).next().is_some()
         || responses.iter().all(|topic| topic.partitions.is_empty());
     let commit = is_needed.then(|| OffsetCommit {
@@ -174,7 +174,7 @@ async fn finish(
     context.respond(response, Vec::new(), MemoryPermit::default())
 }
 
-/// Fills in the coordinator's results. Returns an error that applies to all partitions.
+/// Fills in the coordinator's results. Returns the error if one applies to all partitions.
 fn fill_in(
     version: i16,
     topics: &mut [OffsetCommitResponseTopic],

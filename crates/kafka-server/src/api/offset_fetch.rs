@@ -36,7 +36,7 @@ const GROUPS_SINCE: i16 = 8;
 /// First version that identifies topics by id.
 const TOPIC_IDS_SINCE: i16 = 10;
 
-/// Stands for a missing offset.
+/// The sentinel for a missing offset.
 const NO_OFFSET: i64 = -1;
 
 pub(super) async fn handle(context: Arc<RequestContext>, request: OffsetFetchRequest) -> OffsetFetchResponse {
@@ -62,7 +62,7 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: OffsetFetchReq
     OffsetFetchResponse { topics, error_code, ..OffsetFetchResponse::default() }
 }
 
-/// The offsets of one group.
+/// Fetches the offsets of one group.
 async fn fetch(
     context: &RequestContext,
     group: OffsetFetchRequestGroup,
@@ -156,7 +156,7 @@ fn failed(topic: &OffsetFetchRequestTopics, code: ErrorCode) -> OffsetFetchRespo
     OffsetFetchResponseTopics { name: topic.name.clone(), topic_id: topic.topic_id, partitions }
 }
 
-/// Converts a topic from the format of requests with a single group.
+/// Converts a topic from the single-group request format.
 fn from_single_group(topic: OffsetFetchRequestTopic) -> OffsetFetchRequestTopics {
     OffsetFetchRequestTopics {
         name: topic.name,
@@ -165,7 +165,7 @@ fn from_single_group(topic: OffsetFetchRequestTopic) -> OffsetFetchRequestTopics
     }
 }
 
-/// Converts a topic to the format of responses with a single group.
+/// Converts a topic to the single-group response format.
 fn to_single_group(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {
     let partition = |partition: OffsetFetchResponsePartitions| OffsetFetchResponsePartition {
         partition_index: partition.partition_index,

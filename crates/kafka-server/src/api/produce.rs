@@ -6,9 +6,9 @@
 //!
 //! - Requests with acks=0 get no response. An error closes the connection, because the client would
 //!   not notice it otherwise.
-//! - Other threads prepare large batches that must be decompressed, for compacted topics and for
-//!   `compression.type`.
-//! - The first batch of a transaction in a partition waits for the transaction coordinator, see
+//! - Large batches are prepared on other threads if they must be decompressed, as compacted topics
+//!   and `compression.type` require.
+//! - The first batch of a transaction in a partition waits for the transaction coordinator; see
 //!   [`transactional`].
 //! - Batches for internal topics are rejected, as in Kafka: only coordinators write to them.
 //! - A client that contacted the wrong broker gets the current leader (KIP-951).
@@ -58,11 +58,11 @@ const TOPIC_IDS_SINCE: i16 = 13;
 /// First version that returns the current leader (KIP-951).
 const LEADERS_SINCE: i16 = 10;
 
-/// The maximum number of other request bytes that a cached batch may keep alive. Requests from
+/// The maximum number of unrelated request bytes that a cached batch may keep alive. Requests from
 /// typical clients are at most 1 MiB.
 const RETAINED_BYTES_MAX: usize = 2 << 20;
 
-/// A partition whose acknowledgement is pending, with the position of its response.
+/// A partition whose acknowledgement is pending, with its position in the response.
 struct PendingPartition {
     topic_index: usize,
     partition_index: usize,
@@ -100,7 +100,7 @@ async fn append_all(
     let topics = topics.map(|topic| TopicRef::new(by_id, &topic.name, topic.topic_id));
     let topics = check_write_permission(context, transactional_id, topics);
     let mut begun = match transactional_id {
-        // Boxed, so that other requests do not reserve memory for it.
+        // Boxed, so that non-transactional requests do not reserve memory for this future.
         Some(id) => Box::pin(transactional::begin(context, request, id, &topics)).await,
         None => BTreeMap::new(),
     };
@@ -198,7 +198,7 @@ async fn find_partition(
     Ok(partition)
 }
 
-/// Appends the batch of a partition. `begun` applies only to transactional batches.
+/// Appends a batch to a partition. `begun` applies only to transactional batches.
 async fn append(
     context: &RequestContext,
     topic: &AllowedTopic<'_>,
@@ -221,7 +221,8 @@ async fn append(
         return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, None));
     }
     if context.memory.bytes() > batch.len() + RETAINED_BYTES_MAX {
-        // The log keeps its latest batches in memory, and the batch is a slice of the request.
+        // Copy the batch. The log caches its latest batches, and a slice would keep the whole
+        // request in memory.
         batch = Bytes::copy_from_slice(&batch);
     }
     let size_bytes = batch.len() as u64;

@@ -1,7 +1,7 @@
 //! ReadShareGroupState (84), version 0: returns the states of share partitions to their leaders,
 //! and fences former leaders. Only brokers send it.
 //!
-//! A state that is not initialized has the epoch 0 and no start offset.
+//! A state that is not initialized has epoch 0 and no start offset.
 
 use std::sync::Arc;
 

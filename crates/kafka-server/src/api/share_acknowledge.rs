@@ -1,5 +1,5 @@
 //! ShareAcknowledge (79), versions 1 and 2: members of share groups finish, release or keep records
-//! (KIP-932). The response is sent when the new states are stored.
+//! (KIP-932). The response is sent once the new record states are stored.
 
 use std::{collections::BTreeMap, sync::Arc};
 

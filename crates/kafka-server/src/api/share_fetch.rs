@@ -4,7 +4,8 @@
 //!   read. The response waits for both.
 //! - The response contains whole batches, and the ranges of the records that the member has
 //!   acquired.
-//! - A long poll ends when records are available, also because another member has released them.
+//! - A long poll ends when records are available, including records that another member has
+//!   released.
 //! - With `IsRenewAck`, the request only extends locks and fetches nothing.
 //! - With `MaxBytes` 0, the request acquires no records. `MinBytes` has no effect.
 
@@ -52,7 +53,7 @@ const CONCURRENT_LOADS: usize = 32;
 /// `ShareAcquireMode` that makes `MaxRecords` a strict limit.
 const RECORD_LIMIT: i8 = 1;
 
-/// No other broker is known to lead the partition. Clients would interpret 0 as a broker id.
+/// The sentinel for an unknown leader. The default of 0 would look like a broker id to clients.
 const NO_LEADER: LeaderIdAndEpoch = LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 };
 
 pub(super) fn start(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
@@ -165,7 +166,7 @@ fn options(context: &RequestContext, request: &ShareFetchRequest) -> AcquireOpti
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0);
     let bytes_max = bytes_max.min(context.server.limits.fetch_bytes_max).min(context.fetch_quota_bytes());
     AcquireOptions {
-        // A read of 0 bytes finds no batch on disk.
+        // Read at least 1 byte, because a 0-byte read would find no batch on disk.
         bytes_max: if request.max_bytes > 0 { bytes_max.max(1) } else { 0 },
         records_max: request.max_records.max(1).into(),
         is_strict: request.share_acquire_mode == RECORD_LIMIT,
@@ -259,7 +260,8 @@ impl ShareFetch<'_> {
             if is_urgent || result.is_urgent || result.records > 0 || is_over {
                 return result;
             }
-            // Read again in any case: after a notification, a timeout or a shutdown.
+            // Always read again, whether the wait ended because of a notification, a timeout or a
+            // shutdown.
             must_release_memory = tokio::select! {
                 _ = timeout_at(self.deadline, stop.or(waiter.notified())) => false,
                 // The request itself uses memory while it waits.
@@ -268,11 +270,12 @@ impl ShareFetch<'_> {
         }
     }
 
-    /// Loads the states of new partitions at the same time. Otherwise, the last ones would delay
-    /// the records of the first ones, whose locks are already running.
+    /// Loads the states of new partitions concurrently. Otherwise, the last partitions would delay
+    /// the records of the first, whose lock timers are already running.
     ///
-    /// Waits for the owners of the states, because a new group only has its start offset after
-    /// this. With `latest`, it would skip the records that are written until the client retries.
+    /// Waits for the states' owners, because a new group has no start offset until its state is
+    /// loaded. Without this wait, a group that starts at `latest` would skip the records written
+    /// before the client retries.
     async fn load(&self, partitions: &[SessionPartition]) {
         let new = partitions.iter().filter(|partition| partition.reported == Reported::Nothing);
         let new: Vec<PartitionKey> = new.map(|partition| partition.key).collect();
@@ -281,7 +284,7 @@ impl ShareFetch<'_> {
         let load =
             |key| retry_until_owned(deadline, move || find(self.context, &self.key.group_id, key, wait));
         for keys in new.chunks(CONCURRENT_LOADS) {
-            // Errors are ignored here, because the read of the partition reports them.
+            // Errors are ignored here, because reading the partition reports them.
             let _ = self.context.client.stop.or(join_all(keys.iter().copied().map(&load))).await;
         }
     }
@@ -352,8 +355,8 @@ impl ShareFetch<'_> {
     }
 }
 
-/// Returns the code for a partition that cannot be read. `KafkaShareConsumer.poll` fails on any
-/// code that `ShareFetchCollector` does not know, such as a coordinator error.
+/// Returns the error code for a partition that cannot be read. `KafkaShareConsumer.poll` fails on
+/// any code that `ShareFetchCollector` does not recognize, such as a coordinator error.
 fn fetch_error(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -371,8 +374,8 @@ fn fetch_error(code: ErrorCode) -> ErrorCode {
     }
 }
 
-/// Returns the lock duration for a response. Responses without records have it, too, because Java
-/// consumers report the value of the latest one. `known_ms` avoids a lookup of the settings.
+/// Returns the lock duration for a response. Responses without records include it too, because Java
+/// consumers report the value from the latest response. `known_ms` avoids a lookup of the settings.
 pub(super) fn lock_timeout_ms(context: &RequestContext, key: &SessionKey, known_ms: Option<i64>) -> i32 {
     let settings = || ShareGroupSettings::of(&key.group_id, &context.server.config, &context.server.image);
     let duration_ms = known_ms.unwrap_or_else(|| settings().share.record_lock_duration_ms);

@@ -36,7 +36,7 @@ pub(super) async fn handle(
     match context.call_coordinator(&group_id, heartbeat).await {
         Ok(Ok(update)) => match start_added_partitions(&context, &group_id, &update).await {
             Ok(()) => respond(update),
-            // The member sends the heartbeat again, with an epoch that is still valid.
+            // The member retries the heartbeat, and its epoch is still valid.
             Err(_) => reject(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, None),
         },
         Ok(Err(error)) => reject(errors::from_group_error(&error), Some(error.to_string())),
@@ -44,9 +44,9 @@ pub(super) async fn handle(
     }
 }
 
-/// Starts the group at the first records of partitions that were added to its topics. With
-/// `share.auto.offset.reset=latest`, it would miss the records that are written before the first
-/// fetch (KAFKA-20742).
+/// Starts the group at the beginning of any partitions that were added to its topics. Otherwise,
+/// with `share.auto.offset.reset=latest`, it would miss the records written before the first fetch
+/// (KAFKA-20742).
 async fn start_added_partitions(
     context: &RequestContext,
     group_id: &str,

@@ -12,7 +12,7 @@ use kafka_wire::{
 use super::shared::{RequestContext, groups::copy_from_request};
 use crate::errors;
 
-/// First version that contains the protocol of the generation (KIP-559).
+/// First version that contains the protocol type and name (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
 /// Maximum total size of all assignments in bytes. They become one record.

@@ -1,4 +1,4 @@
-//! TxnOffsetCommit (28), versions 0 to 5: stores offsets of a group that become visible when a
+//! TxnOffsetCommit (28), versions 0 to 5: stores a group's offsets, which become visible when a
 //! transaction commits.
 //!
 //! The group's partition of `__consumer_offsets` must belong to the transaction. Clients add it
@@ -77,8 +77,8 @@ pub(super) async fn handle(
     response(responses)
 }
 
-/// Returns the response for a topic with errors for unknown partitions, and the offsets of the
-/// others.
+/// Returns the topic's response, with errors for unknown partitions, and the offsets to commit for
+/// the other partitions.
 fn prepare(
     context: &RequestContext,
     topic: TxnOffsetCommitRequestTopic,
@@ -157,8 +157,8 @@ async fn commit_offsets(
     }
 }
 
-/// Returns the code for a transaction that is not confirmed. Errors of the transaction coordinator
-/// must not make the client search for the group coordinator.
+/// Returns the error code for a transaction that could not be verified. Errors from the transaction
+/// coordinator must not make the client search for the group coordinator.
 fn check_error(version: i16, code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::CONCURRENT_TRANSACTIONS if version >= ADDS_OFFSETS_SINCE => code,
@@ -168,7 +168,7 @@ fn check_error(version: i16, code: ErrorCode) -> ErrorCode {
     }
 }
 
-/// Returns the code for an error of the group coordinator. Clients treat unexpected codes as fatal.
+/// Returns the error code for a group coordinator error. Clients treat unexpected codes as fatal.
 fn group_error(error: &GroupError) -> ErrorCode {
     match error {
         GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch { .. } => ErrorCode::ILLEGAL_GENERATION,

@@ -1,6 +1,6 @@
-//! UpdateFeatures (57), versions 0 to 2: raises the feature level. It can never be lowered, because
-//! the metadata may already contain changes that need it. `group.version` and `transaction.version`
-//! have only one level and cannot be changed.
+//! UpdateFeatures (57), versions 0 to 2: raises the feature level. The level can never be lowered,
+//! because the metadata may already contain changes that need it. `group.version` and
+//! `transaction.version` have only one level and cannot be changed.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! WriteShareGroupState (85), versions 0 and 1: stores the states of share partitions. Only brokers
 //! send it.
 //!
-//! `DeliveryCompleteCount` is ignored. The number of finished records follows from the state.
+//! `DeliveryCompleteCount` is ignored. The number of finished records is derived from the state.
 
 use std::sync::Arc;
 

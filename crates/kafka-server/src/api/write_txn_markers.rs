@@ -2,8 +2,8 @@
 //! Transaction coordinators and `kafka-transactions.sh abort` send it.
 //!
 //! Coordinators prove that they are brokers, with a certificate or the key of their registration.
-//! Clients can only abort the transaction that is open in a partition, with the epoch of its
-//! producer. They cannot fence a producer or a coordinator.
+//! Clients can only abort the transaction that is open in a partition, using its producer's current
+//! epoch. They cannot fence a producer or a coordinator.
 //!
 //! The response is sent when all markers are replicated. Markers for `__consumer_offsets` are
 //! complete when the offsets of the transaction are visible (KAFKA-17507). Writing a marker that is

@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::session::{ActiveSession, FetchContext, Session, SessionOwner};
 
-/// Epochs of a request that creates a session, and of a request that only ends one.
+/// The epochs that a request sends to create a session, and to end one without creating another.
 const FIRST_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 
@@ -34,7 +34,7 @@ const PARTITIONS_MAX: usize = 500_000;
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
     slots: usize,
-    /// Minimum time before another session can evict a session
+    /// How long a session is protected from eviction by other sessions
     /// (`min.incremental.fetch.session.eviction.ms`).
     eviction: Duration,
     table: Mutex<SessionTable>,
@@ -61,7 +61,7 @@ struct CachedSession {
     owner: SessionOwner,
     created_at: Instant,
     last_used: Instant,
-    /// Number of partitions at the last request.
+    /// Number of partitions as of the last request.
     len: usize,
 }
 
@@ -146,7 +146,7 @@ impl FetchSessions {
         id
     }
 
-    /// Registers the metrics for `/metrics`, with the names of Kafka's JMX exporters.
+    /// Registers the metrics for `/metrics`, under the names that Kafka's JMX exporters use.
     pub(crate) fn register(&self, registry: &mut Registry) {
         let metrics = [
             ("numincrementalfetchsessions", "Fetch sessions", &self.metrics.sessions),
@@ -233,7 +233,7 @@ impl SessionTable {
     }
 
     /// Returns an unused id. Ids are random, so a client that reconnects after a restart of this
-    /// broker cannot find the session of another client under its old id.
+    /// broker cannot find another client's session under its old id.
     fn free_id(&self) -> i32 {
         loop {
             let [a, b, c, d, ..] = *Uuid::new_v4().as_bytes();

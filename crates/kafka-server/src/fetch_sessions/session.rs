@@ -57,8 +57,9 @@ struct SessionPartition {
     last_sent: Option<[i64; 3]>,
 }
 
-/// The client that can continue and end a session. A follower's session reveals how many records it
-/// has replicated, and a consumer's session reveals which topics its user reads.
+/// The client that can continue and end a session. Ownership is checked because a follower's
+/// session reveals how many records it has replicated, and a consumer's session reveals which
+/// topics its user reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SessionOwner {
     /// A follower.
@@ -228,7 +229,7 @@ impl FetchContext {
         FetchResponse { session_id, ..FetchResponse::default() }
     }
 
-    /// Completes a full response: removes unchanged partitions and sets the session id.
+    /// Finalizes the response: removes unchanged partitions and sets the session id.
     pub(crate) fn finish(
         self,
         sessions: &FetchSessions,
@@ -244,7 +245,7 @@ impl FetchContext {
             Self::Incremental(ActiveSession { session, epoch }) => {
                 let mut state = session.lock();
                 if state.epoch != epoch {
-                    // Another request of the same session was processed in the meantime. Correct
+                    // Another request in the same session was processed in the meantime. Correct
                     // clients never do this.
                     *response = FetchResponse {
                         error_code: ErrorCode::INVALID_FETCH_SESSION_EPOCH,

@@ -1,4 +1,4 @@
-//! APIs for the whole cluster, and APIs with a single error code in the response.
+//! Cluster-wide APIs, and APIs whose response has a single error code.
 
 use std::collections::BTreeSet;
 
@@ -103,7 +103,7 @@ impl Guarded for ElectLeadersRequest {
             partition_result: topic.partitions.into_iter().map(failed).collect(),
         });
         Verdict::Refused(ElectLeadersResponse {
-            // Version 0 has only the error codes of the partitions.
+            // Version 0 has only per-partition error codes.
             error_code: if guard.version() == 0 { ErrorCode::NONE } else { DENIED },
             replica_election_results: results.collect(),
             ..ElectLeadersResponse::default()

@@ -11,7 +11,8 @@ use kafka_wire::{
 
 use super::{Guard, Guarded, Verdict};
 
-/// Kafka's numbers for the types of resources with settings. All others belong to the cluster.
+/// Kafka's codes for topic and group config resources. All other types use the cluster's
+/// permissions.
 const TOPIC: i8 = 2;
 const GROUP: i8 = 32;
 

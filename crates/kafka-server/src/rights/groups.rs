@@ -25,7 +25,7 @@ use super::{Guard, Guarded, Verdict, allowed};
 const DENIED: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
 const TOPIC_DENIED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
-/// The offset of a partition without a committed offset.
+/// The offset returned for a partition that has no committed offset.
 const NO_OFFSET: i64 = -1;
 
 /// First version of OffsetFetch that contains several groups.
@@ -34,7 +34,7 @@ const GROUPS_SINCE: i16 = 8;
 /// `CoordinatorType` of transactions.
 const TRANSACTION: i8 = 1;
 
-/// `CoordinatorType` of the states of share groups, which only brokers use.
+/// `CoordinatorType` of share group state, which only brokers use.
 const SHARE_STATE: i8 = 2;
 
 /// First version of FindCoordinator that contains several keys.
@@ -230,7 +230,7 @@ fn refuse_topics(
     denied.into_iter().map(refuse).collect()
 }
 
-/// Whether a response with all topics of a group may contain this one.
+/// Whether a response that lists all of a group's topics may include this topic.
 fn is_visible(guard: &Guard<'_>, topic: &OffsetFetchResponseTopics) -> bool {
     if topic.topic_id.is_nil() {
         return guard.sees_topic(&topic.name);
@@ -238,7 +238,7 @@ fn is_visible(guard: &Guard<'_>, topic: &OffsetFetchResponseTopics) -> bool {
     guard.topic_name(topic.topic_id).is_some_and(|name| guard.sees_topic(&name))
 }
 
-/// Checks OffsetFetch before [`GROUPS_SINCE`].
+/// Checks OffsetFetch versions below [`GROUPS_SINCE`].
 fn guard_single_group(mut request: OffsetFetchRequest, guard: &Guard<'_>) -> Verdict<OffsetFetchRequest> {
     if !guard.group(Operation::Describe, &request.group_id) {
         return Verdict::Refused(OffsetFetchResponse {
@@ -292,7 +292,7 @@ impl Guarded for OffsetFetchRequest {
         Verdict::Allowed(
             self,
             Box::new(|response, guard| {
-                // The response has the groups in the order of the request.
+                // The response lists the groups in request order.
                 for (group, refused) in response.groups.iter_mut().zip(refused) {
                     match refused {
                         Some(refused) => group.topics.extend(refused),

@@ -27,7 +27,7 @@ fn refuse(
 ) -> Option<MetadataResponseTopic> {
     let by_id = guard.topic_name(topic.topic_id);
     let is_by_id = !topic.topic_id.is_nil();
-    // An unknown id has its own error.
+    // An unknown id gets its own error from the handler.
     let name = if is_by_id { by_id.as_deref()? } else { topic.name.as_deref()? };
     let is_allowed = guard.topic(Operation::Describe, name)
         && (is_by_id
@@ -84,7 +84,8 @@ impl Guarded for DescribeTopicPartitionsRequest {
     fn guard(mut self, guard: &Guard<'_>) -> Verdict<Self> {
         let mut refused = Vec::new();
         if self.topics.is_empty() {
-            // The cursor of the response must not name a hidden topic, so the handler gets a list.
+            // The response's cursor must not name a hidden topic, so pass the handler an explicit
+            // list of visible topics.
             let state = guard.state();
             let names = state.topics().map(|topic| topic.topic_name.as_str());
             let visible = names.filter(|name| guard.sees_topic(name));
@@ -104,7 +105,7 @@ impl Guarded for DescribeTopicPartitionsRequest {
             });
         }
         if self.topics.is_empty() {
-            // An empty list would mean all topics.
+            // Respond here, because the handler would treat an empty list as all topics.
             let topics = refused;
             return Verdict::Refused(DescribeTopicPartitionsResponse {
                 topics,

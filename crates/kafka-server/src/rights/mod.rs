@@ -1,9 +1,10 @@
-//! The permissions that clients need. [`Guarded`] removes all resources from a request for which
-//! the sender lacks the permission, before the handler of the API runs.
+//! The permissions that clients need. Before a request's handler runs, [`Guarded`] removes the
+//! resources that the sender may not access.
 //!
-//! - The dispatcher accepts only requests that implement [`Guarded`]. An API without permissions
-//!   therefore does not compile.
-//! - Permissions are checked before the existence of a resource, so that errors do not reveal it.
+//! - The dispatcher accepts only requests that implement [`Guarded`]. An API without a permission
+//!   check therefore does not compile.
+//! - Permissions are checked before existence, so that errors do not reveal whether a resource
+//!   exists.
 //! - Fetch and OffsetCommit call [`RequestContext::check_topics`] themselves, and Produce calls
 //!   [`check_write_permission`], because they process their partitions one by one.
 //! - The permissions and error codes are those of Kafka.
@@ -40,8 +41,8 @@ pub(crate) trait Guarded: Request {
 pub(crate) enum Verdict<R: Request> {
     /// The whole request is refused with this response.
     Refused(R::Response),
-    /// The handler processes the remaining request. Then this function adds the errors for the
-    /// refused parts to the response.
+    /// The handler processes the remaining request. The [`Finish`] callback then adds the errors
+    /// for the refused parts to the response.
     Allowed(R, Finish<R::Response>),
 }
 
@@ -101,7 +102,7 @@ impl Guard<'_> {
         self.permissions().may_change_access()
     }
 
-    /// Whether a list may contain a topic.
+    /// Whether the client may see this topic in listings.
     fn sees_topic(&self, name: &str) -> bool {
         self.permissions().sees(ResourceType::Topic, name)
     }
@@ -116,7 +117,7 @@ impl Guard<'_> {
         self.context.server.image.read(Clone::clone)
     }
 
-    /// Limits a set of authorized operations (KIP-430) to those of the client.
+    /// Limits a set of authorized operations (KIP-430) to those that the client may perform.
     fn limit(&self, operations: &mut i32, resource_type: ResourceType, name: &str) {
         if *operations != crate::api::OPERATIONS_NOT_REQUESTED {
             *operations = self.permissions().operations(resource_type, name, *operations);

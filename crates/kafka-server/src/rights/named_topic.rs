@@ -10,7 +10,7 @@ use crate::api::{RequestContext, TopicRef};
 /// A topic in a request, with the name to which ACLs apply.
 #[derive(Debug, Clone)]
 pub(crate) struct NamedTopic<'a> {
-    /// The topic, as the request names it.
+    /// The topic, as identified in the request.
     pub(crate) topic: TopicRef<'a>,
     /// The name of a topic that the request identifies by id. `None` if no ACL applies to the
     /// client.

@@ -1,5 +1,5 @@
-//! APIs of share groups. The handlers of ShareFetch and ShareAcknowledge check the permission for
-//! each topic.
+//! Share group APIs. The handlers of ShareFetch and ShareAcknowledge check the permission for each
+//! topic.
 
 use access::{Operation, ResourceType};
 use kafka_wire::{
@@ -94,8 +94,8 @@ impl Guarded for ShareGroupDescribeRequest {
     }
 }
 
-/// Removes the topics whose offsets the client may not see. Returns the errors for them. Without
-/// names, the request is for all topics, and hidden ones are omitted from the response.
+/// Removes the topics whose offsets the client may not see. Returns the errors for them. A request
+/// that names no topics is for all topics, and hidden ones are omitted from the response.
 fn refuse_named_topics(
     guard: &Guard<'_>,
     topics: Option<&mut Vec<DescribeShareGroupOffsetsRequestTopic>>,

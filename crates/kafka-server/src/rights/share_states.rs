@@ -1,4 +1,4 @@
-//! APIs with which brokers store the states of share groups.
+//! APIs that brokers use to store share group state.
 
 use access::Operation;
 use kafka_wire::{

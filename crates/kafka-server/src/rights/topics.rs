@@ -46,7 +46,8 @@ impl Guarded for ListOffsetsRequest {
 
 impl Guarded for OffsetForLeaderEpochRequest {
     fn guard(mut self, guard: &Guard<'_>) -> Verdict<Self> {
-        // Most clients lack this permission and do not need it, so that is not a denial.
+        // Most clients lack this permission and do not need it, so its absence is not reported as a
+        // denial.
         if guard
             .permissions()
             .with_gate(|gate| gate.sees(Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME))
@@ -157,7 +158,7 @@ impl Guarded for DeleteTopicsRequest {
         let mut is_allowed = |topic: &DeleteTopicState| {
             let found = match &topic.name {
                 Some(name) => Some(name.clone()),
-                // An unknown id has its own error.
+                // An unknown id gets its own error from the handler.
                 None => guard.topic_name(topic.topic_id),
             };
             let Some(name) = found else { return true };

@@ -32,7 +32,7 @@ const CLUSTER_DENIED: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 /// First version of AddPartitionsToTxn that only brokers send.
 const BROKERS_SINCE: i16 = 4;
 
-/// Returns the error for offsets of a group in a transaction.
+/// Returns the error if the client may not commit a group's offsets in this transaction.
 fn refuse_offsets(guard: &Guard<'_>, transactional_id: &str, group_id: &str) -> Option<ErrorCode> {
     if !guard.transactional_id(Operation::Write, transactional_id) {
         return Some(DENIED);
@@ -131,7 +131,8 @@ impl Guarded for EndTxnRequest {
 
 impl Guarded for WriteTxnMarkersRequest {
     fn guard(self, guard: &Guard<'_>) -> Verdict<Self> {
-        // Alter is for administrators. Only a missing ClusterAction is reported, as in Kafka.
+        // Administrators use the Alter permission. As in Kafka, only a missing ClusterAction is
+        // reported as a denial.
         let is_allowed = guard.permissions().with_gate(|gate| {
             gate.sees(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME)
                 || gate.permits(Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME)

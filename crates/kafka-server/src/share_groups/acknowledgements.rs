@@ -7,7 +7,8 @@ use tokio::sync::oneshot;
 
 use super::{GroupPartition, group_partition::StoreResult};
 
-/// An acknowledgement batch of a request: the first and the last offset, and the kinds.
+/// An acknowledgement batch in a request: the first offset, the last offset, and the
+/// acknowledgement types.
 pub(crate) type RequestedBatch = (i64, i64, Vec<i8>);
 
 /// The result of acknowledgements for a partition.
@@ -58,8 +59,8 @@ impl PendingAcknowledgement {
     }
 }
 
-/// Checks that the request (`IsRenewAck`) and the group allow renewals, if there are any. The error
-/// codes are those of Kafka's `KafkaApis` and `SharePartition`.
+/// If there are renewals, checks that both the request (`IsRenewAck`) and the group allow them. The
+/// error codes are those of Kafka's `KafkaApis` and `SharePartition`.
 fn check_renewals(
     ranges: &[AcknowledgedRange],
     is_renewal: bool,
@@ -74,7 +75,7 @@ fn check_renewals(
     if group_allows() { Ok(()) } else { Err(ErrorCode::INVALID_RECORD_STATE) }
 }
 
-/// Returns the ranges with the same kind. `None` if a batch is malformed.
+/// Converts batches to ranges that each have a single kind. Returns `None` if a batch is malformed.
 fn ranges(batches: Vec<RequestedBatch>) -> Option<Vec<AcknowledgedRange>> {
     let mut ranges: Vec<AcknowledgedRange> = Vec::with_capacity(batches.len());
     for (first, last, kinds) in batches {

@@ -31,7 +31,7 @@ use super::{dead_letters::DeadLetterTopics, settings::ShareGroupSettings, waitin
 /// The back-off after failed writes.
 pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(2));
 
-/// How long to repeat a request while another broker becomes the owner of the state.
+/// How long to retry a request while ownership of the state moves to another broker.
 pub(crate) const OWNER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long an idle state stays in memory. The next request loads it again.
@@ -43,7 +43,7 @@ pub(super) const REJECTED: &str = "rejected by a consumer";
 /// The result of a write.
 pub(crate) type StoreResult = Result<(), ErrorCode>;
 
-/// A partition of a share group. It ends with the leader epoch.
+/// A partition as one share group sees it. It is valid for one leader epoch.
 #[derive(Debug)]
 pub(crate) struct GroupPartition {
     pub(super) key: StateKey,
@@ -52,9 +52,9 @@ pub(crate) struct GroupPartition {
     pub(super) state_epoch: i32,
     pub(super) services: Arc<ShareServices>,
     state: Mutex<State>,
-    /// The settings of the group, with the change count of the metadata that contains them.
+    /// The group's cached settings, with the metadata change count at which they were read.
     settings: Mutex<Option<(u64, ShareGroupSettings)>>,
-    /// Held by the only fetch that reads the log for this group.
+    /// Held while a fetch reads the log, so that only one fetch per group reads at a time.
     pub(super) reading: tokio::sync::Mutex<()>,
     /// Notified when a state must be stored, or when the next deadline changes.
     changed: Notify,
@@ -64,7 +64,7 @@ pub(crate) struct GroupPartition {
     pub(super) letters_written: Notify,
 }
 
-/// Ends a state with its task, also after a panic. The next request then loads the state again.
+/// Ends a state when its task ends, even after a panic. The next request then reloads the state.
 #[derive(Debug)]
 pub(super) struct RunningPartition(pub(super) Arc<GroupPartition>);
 
@@ -74,7 +74,7 @@ impl Drop for RunningPartition {
     }
 }
 
-/// The parts of the broker that all partitions of share groups use.
+/// The broker services that all share partitions use.
 #[derive(Debug)]
 pub(crate) struct ShareServices {
     pub(super) config: LiveConfig,
@@ -92,7 +92,7 @@ pub(super) struct State {
     pub(super) records: SharePartition,
     /// The requests that wait for a write.
     stores: BTreeMap<WriteId, Vec<oneshot::Sender<StoreResult>>>,
-    /// The reasons for rejected records whose dead letters have not been written yet, by offset.
+    /// The rejection reasons for records whose dead letters have not been written yet, by offset.
     pub(super) reasons: BTreeMap<i64, Arc<str>>,
     pub(super) fetches: WaitingFetches,
     used_ms: i64,
@@ -110,7 +110,7 @@ impl State {
         self.has_ended
     }
 
-    /// Notes why records were rejected. Without a reason, an earlier one remains.
+    /// Stores why records were rejected. If no reason is given, any earlier reason is kept.
     pub(super) fn note_rejection(&mut self, range: OffsetRange, reason: Option<&str>) {
         let Self { records, reasons, .. } = self;
         let text: Arc<str> = reason.unwrap_or(REJECTED).into();
@@ -193,11 +193,11 @@ impl GroupPartition {
         abort_if_poisoned(self.state.lock())
     }
 
-    /// Returns the current settings of the group. Reads them again only after a change of the
-    /// metadata.
+    /// Returns the group's current settings. They are cached until the metadata changes.
     pub(crate) fn settings(&self) -> ShareGroupSettings {
         let ShareServices { config, image, .. } = &*self.services;
-        // Read first. If the metadata changes in between, the next call reads the settings again.
+        // Read the change count first. If the metadata changes in between, the next call reads the
+        // settings again.
         let change = image.change_count();
         let mut known = abort_if_poisoned(self.settings.lock());
         match *known {
@@ -215,7 +215,7 @@ impl GroupPartition {
         self.partition.leader_epoch() == Some((self.leader_epoch, true))
     }
 
-    /// Applies acknowledgements of a consumer. The receiver gets the result when they are stored.
+    /// Applies a consumer's acknowledgements. The receiver gets the result when they are stored.
     ///
     /// # Errors
     /// Returns [`AcknowledgeError`].
@@ -239,7 +239,7 @@ impl GroupPartition {
         Ok(Some(stored))
     }
 
-    /// Releases all records of a consumer.
+    /// Releases all records that a consumer holds.
     pub(crate) fn release(&self, owner: &Owner) {
         let config = self.settings().share;
         self.lock().records.release_owner(owner, &config);
@@ -252,7 +252,7 @@ impl GroupPartition {
         self.after_acquisition();
     }
 
-    /// Ends the state, because an administrator has changed the stored one.
+    /// Ends the state, because an administrator has changed the stored state.
     pub(super) fn stop(&self) {
         self.lock().has_ended = true;
         self.changed.notify_one();
@@ -263,7 +263,8 @@ impl GroupPartition {
         self.changed.notify_one();
     }
 
-    /// Lets the task consider another deadline, and wakes the next fetch if there are more records.
+    /// Wakes the task to recompute its deadline, and wakes the next fetch if there are more
+    /// records.
     pub(super) fn after_acquisition(&self) {
         self.wake_fetch();
         self.changed.notify_one();
@@ -278,7 +279,7 @@ impl GroupPartition {
         let [committed, stable] = [Isolation::ReadUncommitted, Isolation::ReadCommitted]
             .map(|isolation| self.readable_end(isolation));
         let mut state = self.lock();
-        // Records after the window count, because an acknowledgement can make room for them.
+        // Records beyond the window count too, because an acknowledgement can make room for them.
         let Some(next) = state.records.next_read(&config) else { return };
         state.fetches.wake_one(|isolation| {
             let end = match isolation {
@@ -289,8 +290,7 @@ impl GroupPartition {
         });
     }
 
-    /// Returns the end of the records that a consumer can read. `None` if this leader does not know
-    /// it.
+    /// Returns the offset up to which a consumer can read. `None` if this leader does not know it.
     pub(super) fn readable_end(&self, isolation: Isolation) -> Option<Offset> {
         match self.partition.offset(OffsetSpec::Latest, isolation, None) {
             Ok(OffsetLookup::Known(end, _)) => Some(end),
@@ -307,13 +307,14 @@ impl GroupPartition {
             if self.leads() {
                 self.wake_fetch();
             } else {
-                // They look for the next leader.
+                // The woken fetches then look for the new leader.
                 self.lock().fetches.wake_all();
             }
         }
     }
 
-    /// Stores decisions until another broker leads the partition, or until the state is not used.
+    /// Stores decisions until another broker leads the partition, or until the state has been idle
+    /// for too long.
     pub(super) async fn run(&self) {
         let mut failures = 0;
         while self.is_current() {
@@ -326,7 +327,7 @@ impl GroupPartition {
                 let deadline_ms = state.records.next_deadline();
                 let is_idle = deadline_ms.is_none() && idle_ms <= now_ms && state.records.count_dead() == 0;
                 if write.is_none() && is_idle {
-                    // Under the same lock, so that no request uses the state afterwards.
+                    // End the state under the same lock, so that no request uses it afterwards.
                     state.has_ended = true;
                     break;
                 }
@@ -385,7 +386,7 @@ impl GroupPartition {
             let mut state = self.lock();
             let State { records, stores, reasons, .. } = &mut *state;
             records.finish_write(result.is_ok(), &config, now_ms);
-            // After a failure, consumers can accept records that they have rejected before.
+            // After a failed write, consumers can accept records that they previously rejected.
             reasons.retain(|offset, _| records.is_archiving(Offset(*offset)));
             if records.count_dead() > 0 {
                 self.has_dead_records.notify_one();
@@ -399,8 +400,8 @@ impl GroupPartition {
         result
     }
 
-    /// Sends a write to the owner of the state. Repeats it while the owner changes, because not all
-    /// consumers send their acknowledgements again.
+    /// Sends a write to the owner of the state. Retries while ownership is changing, because not
+    /// all consumers send their acknowledgements again.
     async fn write_until_owned(&self, request: WriteState) -> StoreResult {
         let (deadline, mut failures) = (Instant::now() + OWNER_TIMEOUT, 0);
         loop {

@@ -24,7 +24,7 @@ use crate::errors;
 /// The minimum number of slots before ended slots are swept.
 const SWEEP_LEN_MIN: usize = 64;
 
-/// The share partitions of the partitions that this broker leads.
+/// The share group states for the partitions that this broker leads.
 #[derive(Debug)]
 pub(crate) struct GroupPartitions {
     pub(super) tasks: Tasks,
@@ -48,8 +48,8 @@ struct Slot {
 }
 
 impl Slots {
-    /// Adds a slot. Removes the slots that have ended whenever their number may have doubled, so
-    /// that the cost of an addition does not depend on the number of slots.
+    /// Adds a slot. Ended slots are swept whenever the total number of slots has doubled, so the
+    /// amortized cost is constant.
     fn insert(&mut self, key: StateKey, slot: Slot) {
         if self.by_key.len() >= self.sweep_len {
             self.by_key.retain(|_, slot| slot.is_in_use());
@@ -82,7 +82,7 @@ impl Slot {
 pub enum MissingStart {
     /// Start at `share.auto.offset.reset`, or at the first dead letter.
     Determine,
-    /// Return GROUP_ID_NOT_FOUND, because the coordinator of the group determines the offset.
+    /// Return GROUP_ID_NOT_FOUND, because the group coordinator determines the offset.
     Refuse,
 }
 
@@ -94,8 +94,8 @@ impl GroupPartitions {
     /// Returns the state of a partition for a group. Loads it if necessary.
     ///
     /// # Errors
-    /// Returns NOT_LEADER_OR_FOLLOWER if this broker does not lead the partition, or the error of
-    /// the owner of the state.
+    /// Returns NOT_LEADER_OR_FOLLOWER if this broker does not lead the partition, or the error from
+    /// the state's owner.
     pub(crate) async fn get(
         &self,
         group_id: &str,
@@ -160,8 +160,8 @@ impl GroupPartitions {
         }
     }
 
-    /// Forgets a state, because an administrator has reset the stored one to `state_epoch`, or has
-    /// deleted it (`None`). Has no effect if a request is repeated.
+    /// Forgets a state, because an administrator has reset the stored state to `state_epoch`, or
+    /// has deleted it (`None`). Has no effect if a request is repeated.
     pub(crate) fn forget(&self, key: &StateKey, state_epoch: Option<i32>) {
         let mut slots = self.lock();
         let loaded = slots.by_key.get(key).and_then(|slot| slot.loaded.get().cloned());
@@ -176,8 +176,8 @@ impl GroupPartitions {
         }
     }
 
-    /// Returns the number of records that members hold or whose dead letters are pending, and
-    /// the number of the latter.
+    /// Returns two counts: the records in progress (held by members or awaiting a dead letter), and
+    /// those awaiting a dead letter.
     pub(crate) fn count_records(&self) -> (i64, i64) {
         let loaded: Vec<_> =
             self.lock().by_key.values().filter_map(|slot| slot.loaded.get().cloned()).collect();
@@ -217,8 +217,8 @@ impl GroupPartitions {
         Ok(GroupPartition::new(key.clone(), Arc::clone(partition), epoch, state_epoch, records, services))
     }
 
-    /// Reads a state, and initializes it if the group coordinator has not done so. Records can be
-    /// fetched without an assignment.
+    /// Reads a state, and initializes it if the group coordinator has not done so. This can happen
+    /// because records can be fetched without an assignment.
     async fn read_state(&self, key: &StateKey, epoch: LeaderEpoch) -> Result<ShareState, ErrorCode> {
         self.initialize(InitializeState { key: key.clone(), state_epoch: 0, start: None }).await?;
         let stored = self.services.states.read(ReadState { key: key.clone(), leader_epoch: Some(epoch) });
@@ -266,8 +266,10 @@ impl GroupPartitions {
     }
 }
 
-/// Returns a reset if the group has finished records after the end of the log, which an unclean
-/// election has removed. Otherwise, the group would skip new records with the same offsets. It may
+/// Returns a reset request if the group has finished records beyond the log end, which happens when
+/// an unclean election truncates the log.
+///
+/// Without a reset, the group would skip new records at the same offsets. After it, the group may
 /// receive earlier records again.
 fn reset_after_loss(
     key: &StateKey,
@@ -302,7 +304,8 @@ async fn first_offset(
         OffsetReset::Latest => return find(partition, OffsetSpec::Latest, epoch),
         OffsetReset::ByDuration(age) => clock::as_signed_ms(age),
     };
-    // The group must not skip records that are written during the search.
+    // Read the latest offset first, so that the group does not skip records written during the
+    // search.
     let latest = find(partition, OffsetSpec::Latest, epoch)?;
     let since_ms = partition.services().wall_clock().now().ms.saturating_sub(age).max(0);
     let found = partition.find_since(since_ms, Isolation::ReadUncommitted, Some(epoch)).await?;

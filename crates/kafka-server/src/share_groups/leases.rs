@@ -36,12 +36,12 @@ pub struct LeasedRecords {
     pub batches: Vec<Bytes>,
     /// The leased records, in ascending order.
     pub ranges: Vec<AcquiredRange>,
-    /// Memory of the batches.
+    /// The memory reserved for the batches.
     _memory: MemoryPermit,
 }
 
 impl Server {
-    /// Whether the cluster supports share groups. Nodes of earlier releases cannot read their
+    /// Whether the cluster supports share groups. Nodes from earlier releases cannot read their
     /// records.
     pub fn supports_share_groups(&self) -> bool {
         self.config.feature_level() >= SHARE_GROUPS_LEVEL
@@ -50,8 +50,8 @@ impl Server {
     /// Returns a partition that this broker leads, as a share group sees it.
     ///
     /// # Errors
-    /// Returns NOT_LEADER_OR_FOLLOWER if another broker leads the partition. GROUP_ID_NOT_FOUND if
-    /// the group has no start offset and `missing_start` is [`MissingStart::Refuse`].
+    /// Returns NOT_LEADER_OR_FOLLOWER if another broker leads the partition, and GROUP_ID_NOT_FOUND
+    /// if the group has no start offset and `missing_start` is [`MissingStart::Refuse`].
     pub async fn shared_partition(
         &self,
         group_id: &str,
@@ -81,7 +81,8 @@ impl SharedPartition {
         self.state.lock().records.start()
     }
 
-    /// Leases records of committed transactions. Returns none if no record is available.
+    /// Leases records with `read_committed` isolation. The result is empty if no record is
+    /// available.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -111,23 +112,25 @@ impl SharedPartition {
         self.state.give_back(owner, ranges);
     }
 
-    /// Finishes offsets without a record. Does not wait until this is stored.
+    /// Marks offsets that hold no record as finished. Does not wait for the change to be stored.
     pub fn settle(&self, owner: &Owner, ranges: &[AcknowledgedRange]) {
         // The lock may have expired. The records are then delivered again.
         let _ = self.state.acknowledge(owner, ranges);
     }
 
-    /// Rejects records that cannot be returned to the reader. Does not wait until this is stored.
+    /// Rejects records that cannot be returned to the reader. Does not wait for the change to be
+    /// stored.
     pub fn reject(&self, owner: &Owner, ranges: &[OffsetRange], reason: &str) {
         self.state.acknowledge_lease(owner, ranges, LeaseReply::Reject, Some(reason));
     }
 
-    /// Applies the reply of a reader, and waits until it is stored. `reason` explains a rejection,
-    /// which also waits a short time for the dead letters.
+    /// Applies a reader's reply, and waits until it is stored. `reason` explains a rejection. A
+    /// rejection also waits briefly for its dead letters.
     ///
     /// # Errors
-    /// Returns the reason why the reply is not stored. The call can be retried.
-    /// OFFSET_NOT_AVAILABLE if this leader does not know yet that the records are committed.
+    /// Returns the reason why the reply was not stored. The call can be retried.
+    /// OFFSET_NOT_AVAILABLE means that this leader does not know yet that the records are
+    /// committed.
     pub async fn acknowledge(
         &self,
         owner: &Owner,
@@ -153,7 +156,7 @@ impl SharedPartition {
         self.state.lock().records.count_held(owner, ranges)
     }
 
-    /// Releases all records of a reader.
+    /// Releases all records that a reader holds.
     pub fn release(&self, owner: &Owner) {
         self.state.release(owner);
     }

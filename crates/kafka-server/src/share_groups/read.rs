@@ -15,22 +15,22 @@ use share::{AcquiredRange, Acquisition, Owner, ReadBatch};
 use super::GroupPartition;
 use crate::limits::{MemoryBudget, MemoryPermit};
 
-/// The maximum number of reads in one call. Each one can contain only batches that consumers do not
-/// see.
+/// The maximum number of reads in one call. Several can be needed, because a read may return only
+/// batches that are invisible to consumers.
 const READS_MAX: usize = 8;
 
 /// After a read without visible records, the next read covers a range that is larger by this
 /// factor.
 const READ_GROWTH: i64 = 16;
 
-/// The limits of a fetch, and settings that replace those of the group.
+/// The limits of a fetch, and settings that override the group's.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AcquireOptions {
     pub(crate) bytes_max: usize,
     pub(crate) records_max: i64,
-    /// Whether `records_max` can end in the middle of a batch.
+    /// Whether `records_max` is enforced even in the middle of a batch.
     pub(crate) is_strict: bool,
-    /// Split acquired ranges at the next batch after this number of records.
+    /// Split acquired ranges at the first batch boundary after this number of records.
     pub(crate) range_records_max: i64,
     pub(crate) lock_duration_ms: Option<i64>,
     pub(crate) isolation: Option<Isolation>,
@@ -45,19 +45,19 @@ pub(crate) struct AcquiredRecords {
     /// The batches, in buffers that are sent one after the other.
     pub(crate) pieces: Vec<Bytes>,
     pub(crate) ranges: Vec<AcquiredRange>,
-    /// The memory of records that were read from disk.
+    /// The memory reserved for records that were read from disk.
     pub(crate) memory: MemoryPermit,
 }
 
-/// A batch with the position of its end in the records that were read.
+/// A batch, with the byte position at which it ends in the data that was read.
 struct ParsedBatch {
     batch: ReadBatch,
     end: usize,
 }
 
 impl GroupPartition {
-    /// Acquires records for a consumer. Returns none if no record is available, or if it would have
-    /// to wait for them.
+    /// Acquires records for a consumer. The result is empty if no record is available, or if the
+    /// call would have to wait and is not allowed to.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -103,7 +103,7 @@ impl GroupPartition {
                 let now_ms = self.services.now_ms();
                 let mut state = self.lock();
                 if state.has_ended() {
-                    // The client fetches again, from the next state.
+                    // The client retries the fetch, which then uses the new state.
                     return Err(PartitionError::NotLeader);
                 }
                 state.touch(now_ms);
@@ -121,7 +121,8 @@ impl GroupPartition {
             let ranges = split(join(ranges), &log_batches, options.range_records_max);
             return Ok(AcquiredRecords { pieces, ranges, memory: permit });
         }
-        // No new record would wake the fetches that wait for the records after these batches.
+        // Wake the next fetch now. It may be waiting for records after these batches, and no append
+        // would wake it.
         self.after_acquisition();
         Ok(AcquiredRecords::default())
     }
@@ -150,8 +151,8 @@ impl GroupPartition {
     }
 }
 
-/// Reads records from memory directly, and from disk on another thread. Returns none if it would
-/// have to wait for memory and must not.
+/// Reads cached records directly, and on-disk records on another thread. Returns no records if no
+/// memory is available and waiting is not allowed.
 async fn read(
     planned: PlannedRead,
     options: AcquireOptions,
@@ -195,7 +196,8 @@ fn is_aborted(header: &BatchHeader, aborted: Option<&[AbortedTransaction]>) -> b
     header.attributes.is_transactional() && aborted.unwrap_or_default().iter().any(contains)
 }
 
-/// Joins adjacent ranges with the same delivery count. Otherwise, each batch would have its own.
+/// Joins adjacent ranges with the same delivery count. Otherwise, each batch would have its own
+/// range.
 fn join(mut ranges: Vec<AcquiredRange>) -> Vec<AcquiredRange> {
     ranges.dedup_by(|next, range| {
         let continues = next.first - range.last == 1 && next.delivery_count == range.delivery_count;

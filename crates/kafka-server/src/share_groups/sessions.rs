@@ -1,7 +1,7 @@
 //! Share sessions: the partitions that a member of a share group fetches from this broker.
 //!
-//! A session belongs to one connection. Requests contain only changes of its partitions, and both
-//! ShareFetch and ShareAcknowledge raise its epoch.
+//! A session belongs to one connection. Requests contain only changes to the session's partitions,
+//! and both ShareFetch and ShareAcknowledge increment its epoch.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +12,7 @@ use kafka_wire::ErrorCode;
 use runtime::lock::abort_if_poisoned;
 use uuid::Uuid;
 
-/// The epoch of a request that opens a session, and of one that closes it.
+/// The epochs that a request sends to open a session and to close one.
 pub(crate) const OPEN: i32 = 0;
 pub(crate) const CLOSE: i32 = -1;
 
@@ -26,7 +26,7 @@ pub(crate) struct SessionKey {
     pub(crate) member_id: String,
 }
 
-/// The topic id and the number of a partition.
+/// A topic id and a partition number.
 pub(crate) type PartitionKey = (Uuid, i32);
 
 /// A partition of a session.
@@ -36,13 +36,13 @@ pub(crate) struct SessionPartition {
     pub(crate) reported: Reported,
 }
 
-/// The content of the last response for a partition. After the first two, the next response
-/// contains the partition in any case.
+/// The result last reported for a partition. After `Nothing` or `Error`, the next response
+/// always includes the partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reported {
-    /// There was no response yet.
+    /// There has been no response yet.
     Nothing,
-    /// An error. The same error again does not end a long poll, so that clients do not repeat
+    /// An error. A repeat of the same error does not end a long poll, so that clients do not repeat
     /// requests in a busy loop.
     Error,
     /// No error.
@@ -53,10 +53,12 @@ pub(crate) enum Reported {
 struct ShareSession {
     /// The epoch that the next request must have.
     epoch: i32,
-    /// The connection that opened the session. Other connections closing do not affect the session.
+    /// The connection that opened the session. Closing other connections does not affect the
+    /// session.
     connection: u64,
     partitions: BTreeMap<PartitionKey, Reported>,
-    /// The number of fetches. Partitions take turns at the start of a response.
+    /// The number of fetches. It determines which partition comes first in a response, so that they
+    /// take turns.
     fetches: usize,
 }
 
@@ -67,7 +69,7 @@ pub(crate) struct ShareSessions {
 }
 
 impl ShareSessions {
-    /// Opens a session. It replaces an earlier session of the member.
+    /// Opens a session. It replaces the member's previous session.
     ///
     /// # Errors
     /// SHARE_SESSION_LIMIT_REACHED: there are already `sessions_max` other sessions.
@@ -92,7 +94,7 @@ impl ShareSessions {
     ///
     /// # Errors
     /// - SHARE_SESSION_NOT_FOUND: the session does not exist, or belongs to another connection.
-    /// - INVALID_SHARE_SESSION_EPOCH: the request is not the next one of the session.
+    /// - INVALID_SHARE_SESSION_EPOCH: the request does not carry the session's next epoch.
     pub(crate) fn begin(&self, key: &SessionKey, epoch: i32, connection: u64) -> Result<(), ErrorCode> {
         let mut sessions = self.lock();
         let session = sessions.get_mut(key).filter(|session| session.connection == connection);
@@ -146,7 +148,7 @@ impl ShareSessions {
         Ok(partitions)
     }
 
-    /// Notes the content of a response for a partition.
+    /// Records what a response reported for a partition.
     pub(crate) fn set_reported(&self, key: &SessionKey, partition: PartitionKey, reported: Reported) {
         if let Some(known) =
             self.lock().get_mut(key).and_then(|session| session.partitions.get_mut(&partition))

@@ -12,9 +12,9 @@ pub(crate) struct ShareGroupSettings {
     pub(crate) isolation: Isolation,
     /// Where a new group starts.
     pub(crate) offset_reset: OffsetReset,
-    /// Whether members can extend the lease of their records.
+    /// Whether members can extend the locks on their records.
     pub(crate) allows_renewal: bool,
-    /// Whether dead letters contain the record.
+    /// Whether dead letters contain a copy of the original record.
     pub(crate) copies_dead_records: bool,
 }
 

@@ -40,7 +40,7 @@ impl ShareGroups {
         ShareConnection { groups: Arc::clone(self), id }
     }
 
-    /// Starts to load the state of a partition, unless it is already loaded.
+    /// Starts loading the state of a partition, unless it is already loaded.
     pub(crate) fn load(self: &Arc<Self>, group_id: &Arc<str>, partition: Arc<Partition>) {
         let (groups, group_id) = (Arc::clone(self), Arc::clone(group_id));
         self.partitions.tasks.spawn(TaskKind::Background, "share.load", move |_| async move {
@@ -50,7 +50,7 @@ impl ShareGroups {
     }
 
     /// Ends a session and releases its records, unless another connection has opened a new session
-    /// of the member.
+    /// for the member.
     pub(crate) fn close(&self, key: &SessionKey, connection: u64) {
         let release = || self.partitions.release(&key.group_id, &Owner::from(key.member_id.as_str()));
         self.sessions.close(key, connection, release);

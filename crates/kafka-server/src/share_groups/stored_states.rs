@@ -47,17 +47,17 @@ where
 }
 
 impl Server {
-    /// Returns the topic for the dead letters of a share group, whether it exists or not. `None` if
-    /// the group has no dead letters.
+    /// Returns a share group's dead letter topic, whether or not it exists. `None` if the group has
+    /// no dead letters.
     pub fn dead_letter_topic(&self, group_id: &str) -> Option<String> {
         dead_letters::topic_name(group_id, &self.config, &self.image)
     }
 
-    /// Returns the progress of a share group in a partition. `None` if it has no state there. Until
-    /// `deadline`, waits for the owner of the state.
+    /// Returns the progress of a share group in a partition. `None` if it has no state there. Waits
+    /// until `deadline` for the state to have an owner.
     ///
     /// # Errors
-    /// The error code of the broker that stores the state.
+    /// Returns the error code from the broker that stores the state.
     pub async fn share_progress(
         &self,
         group_id: &str,
@@ -72,8 +72,8 @@ impl Server {
         retry_until_owned(deadline, || self.share_client.summary(key.clone())).await
     }
 
-    /// Returns the state of a share group in a partition. `None` if it has none. Until `deadline`,
-    /// waits for the owner of the state.
+    /// Returns the state of a share group in a partition. `None` if it has none. Waits until
+    /// `deadline` for the state to have an owner.
     ///
     /// # Errors
     /// Returns the same errors as [`share_progress`](Self::share_progress).
@@ -92,7 +92,7 @@ impl Server {
         retry_until_owned(deadline, read).await
     }
 
-    /// Lets a share group start at an offset, unless it has already started in the partition. Of
+    /// Starts a share group at an offset, unless it has already started in the partition. Of
     /// several concurrent requests, only the first takes effect.
     ///
     /// # Errors
@@ -108,7 +108,7 @@ impl Server {
         if progress.is_some_and(|progress| progress.start.is_some()) {
             return Ok(());
         }
-        // All of them use the same epoch.
+        // Concurrent requests all use the same epoch, so only the first takes effect.
         let state_epoch = progress.map_or(0, |progress| progress.state_epoch).saturating_add(1);
         let key = StateKey::new(group_id, topic_id, partition.0);
         match self.share_client.initialize(InitializeState { key, state_epoch, start: Some(start) }).await {
@@ -117,8 +117,8 @@ impl Server {
         }
     }
 
-    /// Replaces the state of a share group in a partition with one with a higher epoch, which
-    /// fences its former users. Until `deadline`, waits for an owner of the state.
+    /// Resets a share group's state in a partition. The new state has a higher epoch, which fences
+    /// users of the old one. Waits until `deadline` for the state to have an owner.
     ///
     /// # Errors
     /// Returns the same errors as [`share_progress`](Self::share_progress).
@@ -131,7 +131,7 @@ impl Server {
         deadline: Instant,
     ) -> Result<(), ErrorCode> {
         let (states, key) = (&self.share_client, StateKey::new(group_id, topic_id, partition.0));
-        // The first request also creates the topic of the states.
+        // The first request also creates `__share_group_state`.
         let first = InitializeState { key: key.clone(), state_epoch: 0, start: None };
         match retry_until_owned(deadline, || states.initialize(first.clone())).await {
             Ok(()) | Err(ErrorCode::FENCED_STATE_EPOCH) => {}
@@ -144,16 +144,17 @@ impl Server {
         let data = initialize::PartitionData { partition: key.partition, state_epoch, start_offset: start.0 };
         let topics = vec![initialize::InitializeStateData { topic_id: topic_id.0, partitions: vec![data] }];
         let request = InitializeShareGroupStateRequest { group_id: group_id.to_owned(), topics };
-        // A leader that does not receive it notices the change when it stores the state.
+        // A leader that misses this notification detects the change when it next stores the state.
         let _ = self.notify_leader(&key, Some(state_epoch), &request).await;
         Ok(())
     }
 
-    /// Deletes the states of a share group in these topics. Until `deadline`, waits for their
-    /// owners.
+    /// Deletes the states of a share group in these topics. Waits until `deadline` for the states
+    /// to have owners.
     ///
     /// # Errors
-    /// Returns the first error. Some of the states may be deleted, and the request can be repeated.
+    /// Returns the first error. Some of the states may already have been deleted, and the request
+    /// can be retried.
     pub async fn delete_share_states(
         &self,
         group_id: &str,
@@ -177,7 +178,7 @@ impl Server {
         self.notify_leader(&key, None, &request).await
     }
 
-    /// Sends a change to the leader of the partition, which forgets its copy of the state.
+    /// Sends a change to the leader of the partition, which discards its copy of the state.
     /// `state_epoch` is the epoch of the new state.
     async fn notify_leader<R: kafka_wire::Request>(
         &self,
@@ -203,7 +204,7 @@ impl Server {
         })
     }
 
-    /// Starts to load a state if this broker leads the partition. Its dead letters are then
+    /// Starts loading a state if this broker leads the partition. Its dead letters are then
     /// written.
     pub(crate) fn load_share_state(&self, key: &StateKey) {
         if let Ok(partition) = self.partition(TopicRef::Id(key.topic_id.0), key.partition) {
@@ -211,7 +212,7 @@ impl Server {
         }
     }
 
-    /// Forgets the copy of a state that was reset to an epoch or deleted.
+    /// Discards the in-memory copy of a state that was reset or deleted.
     pub(crate) fn forget_share_state(&self, key: &StateKey, state_epoch: Option<i32>) {
         self.share_groups.partitions.forget(key, state_epoch);
     }

@@ -1,5 +1,5 @@
-//! Fetches that wait for records of share partitions. A new record wakes only one of them, which
-//! usually takes all records (KAFKA-20425).
+//! Fetches that are waiting for records from share partitions. A new record wakes only one of them,
+//! which usually takes all records (KAFKA-20425).
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -41,7 +41,8 @@ impl WaitingFetches {
         self.fetches.retain(|known| !known.is(news));
     }
 
-    /// Notifies the first fetch that can read the next record. It has to wait again afterwards.
+    /// Notifies the first fetch that can read the next record. To be notified again, the fetch must
+    /// re-register.
     pub(super) fn wake_one(&mut self, can_read: impl Fn(Isolation) -> bool) {
         while let Some(index) = self.fetches.iter().position(|fetch| can_read(fetch.isolation)) {
             let fetch = self.fetches.remove(index).and_then(|fetch| fetch.news.upgrade());
@@ -67,7 +68,7 @@ impl WaitingFetch {
     }
 }
 
-/// A fetch that waits for records of several partitions. When it ends, for example because its
+/// A fetch that waits for records from several partitions. When it ends, for example because its
 /// client disconnects, the next fetch of each partition can continue.
 #[derive(Debug, Default)]
 pub struct RecordWaiter {
@@ -76,8 +77,8 @@ pub struct RecordWaiter {
 }
 
 impl RecordWaiter {
-    /// Waits for one notification of a partition. Call it before each read, so that no record is
-    /// missed.
+    /// Registers for one notification from a partition. Call it before each read, so that no record
+    /// is missed.
     pub(crate) fn add(&mut self, partition: &Arc<GroupPartition>, isolation: Isolation) {
         {
             let mut state = partition.lock();
@@ -88,7 +89,7 @@ impl RecordWaiter {
             }
         }
         let key = (partition.key.topic_id, partition.key.partition);
-        // After a reset, this replaces the former state, which no longer notifies.
+        // After a reset, this replaces the former state, which no longer sends notifications.
         self.partitions.insert(key, Arc::clone(partition));
     }
 

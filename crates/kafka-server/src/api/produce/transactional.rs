@@ -30,8 +30,8 @@ const ADDS_PARTITIONS_SINCE: i16 = 12;
 /// the meantime. After this time, the client sends the batch again.
 const BEGIN_WAIT: Duration = Duration::from_secs(3);
 
-/// The partition of a transactional batch, and the guard of the batch. `None`: the transaction is
-/// already open in the partition.
+/// The partition for a transactional batch, and the batch's guard. The guard is `None` if the
+/// transaction is already open in the partition.
 pub(super) type BeginResult = Result<(Arc<Partition>, Option<TransactionGuard>), AppendError>;
 
 /// A transactional batch in a request.
@@ -42,9 +42,9 @@ struct TransactionalBatch<'a> {
     producer: ProducerStamp,
 }
 
-/// Begins the transaction in each partition of the request that the client may write to and in
-/// which it is not open yet. `topics` contains the request's topics. Returns the results for the
-/// transactional batches, keyed by topic position and partition position.
+/// Begins the transaction in each writable partition of the request where it is not already open.
+/// `topics` contains the request's topics. Returns the results for the transactional batches, keyed
+/// by topic position and partition position.
 pub(super) async fn begin(
     context: &RequestContext,
     request: &ProduceRequest,
@@ -115,7 +115,7 @@ async fn begin_in_partition(
     }
 }
 
-/// Returns the code for a transaction that cannot begin. If older clients received the
+/// Returns the error code for a transaction that cannot begin. If older clients received the
 /// coordinator's retriable codes, they would search for another partition leader or fail.
 fn begin_error(version: i16, code: ErrorCode) -> ErrorCode {
     match code {

@@ -1,4 +1,4 @@
-//! Conversion between ACLs and the fields of Kafka's requests, and changes of ACLs.
+//! Converts ACLs to and from Kafka's request fields, and applies ACL changes.
 
 use access::{
     AclBinding, AclFilter, AclPrincipal, Operation, PatternFilter, PatternType, Permission, ResourceType,
@@ -11,11 +11,11 @@ use settings::services_json::AuthorizationMode;
 use super::{METADATA_WAIT, Refusal, RequestContext};
 use crate::{Server, errors};
 
-/// The number that matches all values of a field.
+/// The filter code that matches any value of a field.
 const ANY: i8 = 1;
 
-/// Rejects requests about ACLs if permissions are not checked and the cluster has no users. Tools
-/// such as MirrorMaker then continue without ACLs.
+/// Rejects ACL requests if permissions are not checked and the cluster has no users. Tools such as
+/// MirrorMaker then continue without ACLs.
 pub(crate) fn check_enabled(server: &Server) -> Result<(), Refusal> {
     let is_checked = server.authorizer().mode() != AuthorizationMode::Off;
     if !is_checked && server.image.read(|state| state.access().users().is_empty()) {
@@ -25,7 +25,8 @@ pub(crate) fn check_enabled(server: &Server) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The fields of an ACL in a request. The types of all requests have the same fields.
+/// The fields of an ACL in a request. Each request has its own type for them, but the fields are
+/// the same.
 pub(crate) struct AclFields<'a> {
     pub(crate) resource_type: i8,
     pub(crate) resource_name: &'a str,
@@ -65,8 +66,8 @@ pub(crate) struct FilterFields<'a> {
 }
 
 impl FilterFields<'_> {
-    /// Returns the filter if it is valid. `None`: it matches nothing, because no ACL can have its
-    /// principal. As in Kafka, this is not an error.
+    /// Returns the filter if it is valid. Returns `None` if the filter cannot match because no ACL
+    /// can have its principal. As in Kafka, this is not an error.
     pub(crate) fn filter(&self) -> Result<Option<AclFilter>, Refusal> {
         let filter = AclFilter {
             resource_type: known_or_any("resource type", self.resource_type, ResourceType::from_code)?,
@@ -101,7 +102,7 @@ fn principal(text: &str) -> Result<AclPrincipal, Refusal> {
 }
 
 fn known<T>(field: &str, code: i8, from_code: fn(i8) -> Option<T>) -> Result<T, Refusal> {
-    from_code(code).ok_or_else(|| invalid(format!("the {field} of the ACL has the unknown value {code}")))
+    from_code(code).ok_or_else(|| invalid(format!("unrecognized ACL {field}: {code}")))
 }
 
 fn known_or_any<T>(field: &str, code: i8, from_code: fn(i8) -> Option<T>) -> Result<Option<T>, Refusal> {

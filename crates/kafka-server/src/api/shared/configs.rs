@@ -1,4 +1,5 @@
-//! Settings of topics, brokers and groups: resources, sources of values, and changes.
+//! Topic, broker and group settings: identifying resources, tracing values to their sources, and
+//! applying changes.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -43,7 +44,8 @@ pub(crate) const GROUP: i8 = 32;
 pub(crate) enum ConfigResource {
     /// A topic.
     Topic(Arc<Topic>),
-    /// One broker, or all brokers with `None`. Only settings in the cluster metadata count.
+    /// One broker, or all brokers if `None`. This covers only the settings stored in the cluster
+    /// metadata.
     Brokers(Option<BrokerId>),
     /// A consumer group, which need not exist.
     Group(String),
@@ -94,8 +96,8 @@ pub(crate) fn type_code(kind: ValueKind) -> i8 {
 /// A value of a setting, and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ConfigValue {
-    /// Name of the setting at this source. The default of a topic setting has the name of the
-    /// broker setting.
+    /// Name of the setting at this source. A topic setting that is inherited from the broker has
+    /// the broker setting's name.
     pub(crate) name: &'static str,
     pub(crate) value: String,
     pub(crate) source: ValueSource,
@@ -123,7 +125,7 @@ impl From<InvalidGroupConfig> for Refusal {
 }
 
 impl ConfigResource {
-    /// Returns the definition of a setting of this resource.
+    /// Returns the definition of one of this resource's settings.
     pub(crate) fn setting(&self, name: &str) -> Result<&'static Setting, Refusal> {
         match self {
             Self::Topic(_) => topic_config::setting(name).ok_or_else(|| {
@@ -213,7 +215,7 @@ impl Server {
         self.resource(resource_type, name)
     }
 
-    /// Returns the settings of the resource itself, without defaults.
+    /// Returns the settings set on the resource itself, excluding defaults.
     pub(crate) fn own_configs(&self, resource: &ConfigResource) -> Configs {
         match resource {
             ConfigResource::Topic(topic) => topic.configs.clone(),
@@ -244,7 +246,7 @@ impl Server {
         values
     }
 
-    /// Returns the values that a topic setting has on this broker for topics that do not set it.
+    /// Returns the values that topics on this broker inherit if they do not set this setting.
     fn default_values(&self, setting: &'static Setting) -> Vec<ConfigValue> {
         let (name, source) = (setting.name, ValueSource::DEFAULT);
         match broker_config::for_topic_setting(setting.name) {
@@ -321,7 +323,8 @@ impl RequestContext {
         let altered = self.call_controller(api::alter_topic(topic.topic_name.as_str(), &request)).await;
         let info =
             altered.map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))?;
-        // Wait until this broker knows the change, so that the client's next request sees it.
+        // Wait until this broker has received the change, so that the client's next request sees
+        // it.
         let is_known = |topic: &Topic| topic.configs == info.configs;
         let known = self.server.image.wait_for(|state| match state.topic_by_id(info.topic_id) {
             Some(topic) if !is_known(topic) => None,
@@ -362,16 +365,16 @@ impl RequestContext {
     }
 }
 
-/// Returns the settings of a group in the cluster metadata.
+/// Returns a group's settings from the cluster metadata.
 fn group_configs<'a>(state: &'a State, id: &str) -> &'a Configs {
     static NONE: Configs = Configs::new();
     state.group_configs().get(id).unwrap_or(&NONE)
 }
 
-/// The default of this setting depends on the replication factor of the topic.
+/// The default of this setting depends on the topic's replication factor.
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// Returns the settings of a broker, or of all brokers, in the cluster metadata.
+/// Returns the settings of a broker, or of all brokers, from the cluster metadata.
 fn broker_configs(state: &State, id: Option<BrokerId>) -> &Configs {
     static NONE: Configs = Configs::new();
     let configs = state.broker_configs();

@@ -26,30 +26,30 @@ use crate::{
     writer::{EncodedResponse, RequestOutcome},
 };
 
-/// How long a response waits until this broker knows a change that the controllers have already
-/// made.
+/// How long a response waits for this broker to receive a change that the controllers have already
+/// committed.
 pub(crate) const METADATA_WAIT: Duration = Duration::from_secs(5);
 
 /// The client of a connection.
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     pub(crate) session: Arc<ClientSession>,
-    /// The node that the certificate of the connection names.
+    /// The node named by the connection's certificate.
     pub(crate) name: Option<Arc<NodeName>>,
     pub(crate) permissions: Permissions,
-    /// The identity with the client id of the first batch.
+    /// The writer identity, cached with the client id of the connection's first batch.
     pub(crate) writer: OnceLock<Arc<ClientIdentity>>,
-    /// The entry in the list of connections.
+    /// This connection's entry in the list of open connections.
     pub(crate) connection: Arc<ConnectionInfo>,
-    /// Its share sessions end with the connection.
+    /// Ends the client's share sessions when the connection closes.
     pub(crate) share: Arc<ShareConnection>,
     /// Ends long polls when the broker shuts down.
     pub(crate) stop: StopSignal,
 }
 
 impl Client {
-    /// Returns the client as the writer of a batch. The batches of a connection share the value,
-    /// unless the client changes its client id.
+    /// Returns the identity to record as the writer of a batch. All batches on a connection share
+    /// one value, unless the client changes its client id.
     pub(crate) fn writer(&self, client_id: &str) -> Arc<ClientIdentity> {
         let new = || Arc::new(ClientIdentity::new(&self.session, client_id));
         let first = self.writer.get_or_init(new);
@@ -63,8 +63,8 @@ pub(crate) struct RequestContext {
     pub(crate) server: Arc<Server>,
     pub(crate) client: Arc<Client>,
     pub(crate) header: RequestHeader,
-    /// Memory of the request. It is released with the response, or earlier by handlers that do not
-    /// need it anymore.
+    /// The memory reserved for the request. It is released with the response, or earlier by
+    /// handlers that no longer need it.
     pub(crate) memory: MemoryPermit,
     pub(crate) arrived: Instant,
     pub(crate) quota: RequestQuota,
@@ -86,10 +86,11 @@ impl RequestContext {
         finish_response(frame, records, memory)
     }
 
-    /// Updates the metrics at the end of the request. Returns the throttle time of the client.
+    /// Updates the metrics at the end of the request. Returns the client's throttle time.
     fn measure_request(&self) -> i32 {
         self.server.metrics.request(self.header.key.name(), self.arrived.elapsed());
-        // Includes only earlier requests. The time for this request is not known yet.
+        // This accounts only for earlier requests, because the processing time of this one is not
+        // known yet.
         self.charge(QuotaKey::RequestPercentage, 0.0);
         let throttle_time_ms = self.quota.throttle_time_ms();
         if throttle_time_ms > 0 {
@@ -104,7 +105,7 @@ impl RequestContext {
         self.client.session.listener()
     }
 
-    /// Sends a call to the metadata nodes for the client's user.
+    /// Sends a call to the metadata nodes on behalf of the client's user.
     pub(crate) async fn call_controller<T: DeserializeOwned>(&self, call: Call<T>) -> Result<T, CallError> {
         self.server.call_controller(&self.client.session, call).await
     }

@@ -11,14 +11,14 @@ const GROUP_VERSION: (&str, i16) = ("group.version", 1);
 /// it (KIP-890).
 const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 
-/// Returns the features with a single level, and this level. They depend on the feature level of
-/// the cluster, and clients cannot change them.
+/// Returns the features that have only one level, each with that level. They depend on the feature
+/// level of the cluster, and clients cannot change them.
 pub(crate) fn fixed_features(feature_level: u16) -> impl Iterator<Item = (&'static str, i16)> {
     let transactions = (feature_level >= TRANSACTIONS_LEVEL).then_some(TRANSACTION_VERSION);
     [GROUP_VERSION].into_iter().chain(transactions)
 }
 
-/// Whether the cluster supports an API. Earlier releases cannot read the records of share groups.
+/// Whether the cluster supports an API. Earlier releases cannot read share group records.
 pub(crate) fn is_supported(key: ApiKey, feature_level: u16) -> bool {
     feature_level >= SHARE_GROUPS_LEVEL || !is_for_share_groups(key)
 }

@@ -1,4 +1,4 @@
-//! Decoding of fields that several APIs have.
+//! Decodes fields that are common to several APIs.
 
 use common::LeaderEpoch;
 use replica::Isolation;

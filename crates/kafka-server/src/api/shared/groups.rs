@@ -1,8 +1,8 @@
-//! Access to the group coordinator for the APIs of consumer groups.
+//! Access to the group coordinator for the consumer group APIs.
 //!
-//! The handlers only convert between Kafka's message versions and the requests of the crate
-//! `coordinator`, which contains the rules for groups. `coordinator_runtime` finds the coordinator
-//! of a group and delays each response until its records are committed.
+//! The handlers only convert between Kafka's message versions and the request types of the
+//! `coordinator` crate, which implements the rules for groups. `coordinator_runtime` finds the
+//! coordinator of a group and delays each response until its records are committed.
 
 use bytes::Bytes;
 use coordinator::api::Call;
@@ -14,8 +14,8 @@ use super::RequestContext;
 /// limit, and longer names might not fit.
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
 
-/// Copies a part of a request for a group to keep. The original bytes would keep the whole request
-/// in memory.
+/// Copies part of a request so that a group can keep it. A slice would keep the whole request in
+/// memory.
 pub(crate) fn copy_from_request(bytes: &Bytes) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }
@@ -32,7 +32,7 @@ impl RequestContext {
         reply.unwrap_or(Err(CoordinatorError::NotCoordinator))
     }
 
-    /// Returns the client id of the request, cut to its maximum length.
+    /// Returns the request's client id, truncated to the maximum length.
     pub(crate) fn client_id(&self) -> &str {
         let name = self.header.client_id.as_deref().unwrap_or_default();
         name.get(..name.floor_char_boundary(NAME_BYTES_MAX)).unwrap_or_default()

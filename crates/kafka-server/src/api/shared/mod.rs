@@ -1,4 +1,4 @@
-//! Code that several APIs need.
+//! Code shared by several APIs.
 
 pub(crate) mod acls;
 pub(crate) mod configs;

@@ -1,4 +1,4 @@
-//! The entities of quotas with Kafka's names.
+//! Quota entities, as Kafka names them.
 
 use std::net::IpAddr;
 
@@ -8,7 +8,7 @@ pub(crate) const USER: &str = "user";
 pub(crate) const CLIENT_ID: &str = "client-id";
 pub(crate) const IP: &str = "ip";
 
-/// Returns the target with this name. Each address has only one name.
+/// Returns the target with this name. IP addresses are normalized, so that each has only one name.
 pub(crate) fn named_target(entity_type: &str, name: &str) -> QuotaTarget {
     let address = name.parse::<IpAddr>().ok().filter(|_| entity_type == IP);
     let address = address.map(|address| address.to_canonical().to_string());

@@ -1,4 +1,4 @@
-//! Subtracts what requests use from the quotas of their clients. See [`crate::quotas`].
+//! Charges requests against their clients' quotas. See [`crate::quotas`].
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,8 +12,8 @@ use crate::quotas::TimeCharge;
 const MUTATIONS: QuotaKey = QuotaKey::ControllerMutationRate;
 
 impl RequestContext {
-    /// Subtracts units that the client has used. If its quota is exhausted, the client must pause
-    /// after this request for the returned time.
+    /// Charges the client for units that it has used. If its quota is exhausted, the client must
+    /// pause for the returned duration after this request.
     pub(crate) fn charge(&self, key: QuotaKey, units: f64) -> Duration {
         let wait = self.charge_silently(key, units);
         self.quota.throttle(wait);
@@ -28,7 +28,7 @@ impl RequestContext {
         self.server.quotas().charge(key, &self.client.session, self.client_id(), units)
     }
 
-    /// Returns the maximum number of bytes that a fetch of this client may return.
+    /// Returns the maximum number of bytes that a fetch by this client may return.
     pub(crate) fn fetch_quota_bytes(&self) -> usize {
         if !self.quota.is_limited(QuotaKey::ConsumerByteRate) {
             return usize::MAX;
@@ -37,11 +37,11 @@ impl RequestContext {
         max.unwrap_or(usize::MAX)
     }
 
-    /// Subtracts partitions that the client is about to create or delete.
+    /// Charges the quota for partitions that the client is about to create or delete.
     ///
     /// # Errors
-    /// Returns THROTTLING_QUOTA_EXCEEDED if the quota is exhausted. Old versions do not have this
-    /// error. Their requests are executed, and the client must pause afterwards.
+    /// Returns THROTTLING_QUOTA_EXCEEDED if the quota is exhausted. Old request versions do not
+    /// support this error, so such requests are executed, and the client must pause afterwards.
     pub(crate) fn charge_partitions(&self, partitions: usize) -> Result<(), Refusal> {
         if !self.quota.is_limited(MUTATIONS) {
             return Ok(());
@@ -58,7 +58,7 @@ impl RequestContext {
         })
     }
 
-    /// Returns the units of partitions that were not created or deleted to the quota.
+    /// Refunds the quota charged for partitions that were not created or deleted after all.
     pub(crate) fn refund_partitions(&self, partitions: usize) {
         self.charge_silently(MUTATIONS, -(partitions as f64));
     }
@@ -73,7 +73,8 @@ impl RequestContext {
         }
     }
 
-    /// Returns the object that charges the processing time of this request, if it is limited.
+    /// Returns the object that charges the processing time of this request, if a request quota
+    /// applies.
     pub(crate) fn time_charge(&self) -> Option<TimeCharge> {
         let pause = self.quota.timed_pause()?;
         let (server, session) = (Arc::clone(&self.server), Arc::clone(&self.client.session));

@@ -15,7 +15,7 @@ impl Refusal {
     }
 }
 
-/// Returns the error code and the error message that a response contains for a result.
+/// Converts a result to the error code and error message fields of a response.
 pub(crate) fn error_fields(result: Result<(), Refusal>) -> (ErrorCode, Option<String>) {
     match result {
         Ok(()) => (ErrorCode::NONE, None),

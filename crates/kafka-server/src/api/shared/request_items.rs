@@ -8,9 +8,9 @@ use kafka_wire::ErrorCode;
 
 use super::Refusal;
 
-/// Maximum number of items of one request that are processed at the same time. The controller
-/// stores concurrent changes in one step, so a hundred topics do not need a hundred round trips.
-/// The limit leaves capacity for other requests.
+/// Maximum number of items per request that are processed concurrently. The controller stores
+/// concurrent changes in one step, so a hundred topics do not need a hundred round trips. The limit
+/// leaves capacity for other requests.
 const CONCURRENCY_MAX: usize = 16;
 
 /// Processes the items of a request concurrently. The results have the same order as the items.
@@ -26,7 +26,7 @@ pub(crate) fn find_duplicates<K: Ord + Clone>(keys: impl IntoIterator<Item = K>)
 
 /// Returns Kafka's error for an item that a request contains more than once.
 pub(crate) fn duplicate_item() -> Refusal {
-    Refusal::new(ErrorCode::INVALID_REQUEST, "the request contains it more than once")
+    Refusal::new(ErrorCode::INVALID_REQUEST, "the request contains this item more than once")
 }
 
 #[cfg(test)]

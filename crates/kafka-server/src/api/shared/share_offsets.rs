@@ -28,7 +28,7 @@ const CONSUMER: i32 = -1;
 /// An error code with a message.
 pub(crate) type Failure = (ErrorCode, Option<String>);
 
-/// Adds the text of an error to its code.
+/// Converts an error to its code and message.
 fn failure(error: &GroupError) -> Failure {
     (errors::from_group_error(error), Some(error.to_string()))
 }
@@ -37,7 +37,7 @@ impl RequestContext {
     /// Returns a share group.
     ///
     /// # Errors
-    /// Returns GROUP_ID_NOT_FOUND if no share group has this id, or the error of the coordinator.
+    /// Returns GROUP_ID_NOT_FOUND if no share group has this id, or the coordinator's error.
     pub(crate) async fn share_group(&self, group_id: &str) -> Result<ShareGroupDescription, Failure> {
         let describe = ShareGroupDescribe { group_id: group_id.into() };
         match self.call_coordinator(group_id, describe).await {
@@ -47,7 +47,7 @@ impl RequestContext {
         }
     }
 
-    /// Returns a share group without members.
+    /// Returns a share group, which must have no members.
     ///
     /// # Errors
     /// Returns the same errors as [`share_group`](Self::share_group), and NON_EMPTY_GROUP.
@@ -56,10 +56,10 @@ impl RequestContext {
         if group.state == GroupState::Empty { Ok(group) } else { Err(failure(&GroupError::NonEmptyGroup)) }
     }
 
-    /// Changes the list of partitions that can have a state.
+    /// Changes the list of partitions that may have state.
     ///
     /// # Errors
-    /// The error of the coordinator.
+    /// Returns the coordinator's error.
     pub(crate) async fn change_share_states(
         &self,
         group_id: &str,

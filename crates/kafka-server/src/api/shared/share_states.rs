@@ -1,4 +1,4 @@
-//! Helpers for the APIs with which brokers store the states of share groups.
+//! Helpers for the APIs that brokers use to store share group state.
 
 use common::{LeaderEpoch, Offset};
 use coordinator_runtime::CoordinatorError;

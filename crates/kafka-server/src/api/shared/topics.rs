@@ -15,7 +15,7 @@ use crate::{Server, errors};
 /// How long a request waits for a partition to take the role that the metadata assigns to it.
 pub(crate) const ROLE_WAIT: Duration = Duration::from_secs(1);
 
-/// How long a response that lists brokers waits for the first broker.
+/// How long a response that lists brokers waits for at least one broker to be available.
 const BROKERS_WAIT: Duration = Duration::from_secs(5);
 
 /// Controller id in a response without brokers.
@@ -35,7 +35,7 @@ pub(crate) struct LeaderHint {
     pub(crate) leader_epoch: i32,
 }
 
-/// A broker as the clients of a listener see it.
+/// A broker, as advertised to the clients of one listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) id: i32,
@@ -54,7 +54,7 @@ impl Node {
     }
 }
 
-/// Whether the list of brokers for the clients of a listener contains this broker.
+/// Whether this broker is advertised to the clients of a listener.
 pub(crate) fn is_listed(state: &State, id: BrokerId, listener: &ListenerName) -> bool {
     state.broker(id).is_some_and(|broker| is_available(broker, listener))
 }
@@ -63,9 +63,9 @@ fn is_available(broker: &Broker, listener: &ListenerName) -> bool {
     broker.status != BrokerStatus::Offline && broker.has_listener(listener)
 }
 
-/// Waits for a short time until the metadata lists a broker. All brokers can be offline for a
-/// moment, for example after the machine was suspended. Some clients do not retry after a response
-/// without brokers.
+/// Waits briefly until the metadata lists a broker. All brokers can be offline for a moment, for
+/// example after the machine was suspended. Some clients do not retry after a response without
+/// brokers.
 pub(crate) async fn wait_for_brokers(context: &RequestContext) {
     let is_any =
         |state: &State| state.brokers().any(|broker| is_available(broker, context.listener())).then_some(());
@@ -73,7 +73,7 @@ pub(crate) async fn wait_for_brokers(context: &RequestContext) {
     let _ = tokio::time::timeout(BROKERS_WAIT, context.server.image.wait_for(is_any)).await;
 }
 
-/// Chooses the controller id of a response: this broker if it is in the list, otherwise another
+/// Chooses the controller id for a response: this broker if it is in the list, otherwise another
 /// broker in the list. Every broker forwards changes to the controllers. If the controller is not
 /// in the list, librdkafka waits for its next metadata refresh, which takes 5 minutes.
 pub(crate) fn choose_controller(broker_id: BrokerId, listed: impl Iterator<Item = i32>) -> i32 {
@@ -104,7 +104,7 @@ impl TopicRef<'_> {
 }
 
 impl Server {
-    /// Returns the replica of a partition on this broker.
+    /// Returns this broker's replica of a partition.
     pub(crate) fn partition(&self, topic: TopicRef<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let id = PartitionId(index);
         let found = match topic {
@@ -122,9 +122,8 @@ impl Server {
         }
     }
 
-    /// Like [`Server::partition`], but waits for a short time if this broker is about to become the
-    /// leader. Clients of a new topic, or after an election, therefore do not have to search for
-    /// the leader.
+    /// Like [`Server::partition`], but waits briefly if this broker is about to become the leader.
+    /// This spares clients a leader lookup after a topic is created or a leader is elected.
     pub(crate) async fn leader_partition(
         &self,
         topic: TopicRef<'_>,
@@ -178,8 +177,8 @@ impl Server {
 }
 
 impl RequestContext {
-    /// Returns the leader of a partition if it is another broker that the client can reach. It is
-    /// for clients that contacted the wrong broker (KIP-951).
+    /// Returns the leader of a partition if it is another broker that the client can reach. This is
+    /// a hint for clients that contacted the wrong broker (KIP-951).
     pub(crate) fn other_leader(&self, topic: TopicRef<'_>, index: i32) -> Option<(LeaderHint, Node)> {
         let hint = self.server.leader_hint(topic, index)?;
         let leader = BrokerId(hint.leader_id);

@@ -1,7 +1,7 @@
-//! Access to the transaction coordinator for the APIs of transactions.
+//! Access to the transaction coordinator for the transaction APIs.
 //!
 //! The handlers only convert between Kafka's message versions and the requests of
-//! `coordinator::transactions`, which has the rules for transactions.
+//! `coordinator::transactions`, which implements the rules for transactions.
 
 use coordinator::transactions::{Call, TransactionError};
 use kafka_wire::{ApiKey, ErrorCode};
@@ -14,7 +14,7 @@ impl RequestContext {
     /// shutting down.
     ///
     /// # Errors
-    /// The error code for the version of the request.
+    /// Returns an error code that the request's version supports.
     pub(crate) async fn call_transaction_coordinator<C, T>(
         &self,
         transactional_id: &str,
@@ -36,13 +36,13 @@ impl RequestContext {
         Err(self.code_for_version(code))
     }
 
-    /// Replaces error codes that the version of this request does not have.
+    /// Replaces error codes that this request's version does not support.
     pub(crate) fn code_for_version(&self, code: ErrorCode) -> ErrorCode {
         code_for_version(self.header.key, self.version(), code)
     }
 }
 
-/// Replaces error codes of transactions that a request version does not have. Clients treat unknown
+/// Replaces transaction error codes that a request version does not support. Clients treat unknown
 /// codes as fatal.
 fn code_for_version(api: ApiKey, version: i16, code: ErrorCode) -> ErrorCode {
     let (fenced_since, abortable_since) = match api {

@@ -18,7 +18,7 @@ const MESSAGE: &str = "__dlq.errors.message";
 /// The maximum size of a compressed batch after decompression.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
-/// The size of a record for which the first attempt reserves memory. Few records are larger.
+/// The record size for which the first attempt reserves memory. Few records are larger.
 pub(super) const RECORD_BYTES: usize = 16 << 20;
 
 /// The result of [`build`].
@@ -33,11 +33,11 @@ pub(super) enum BuiltLetter {
 /// The origin of a dead letter, as stored in its headers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadLetterOrigin {
-    /// The topic of the record.
+    /// The original record's topic.
     pub topic: String,
-    /// The partition of the record.
+    /// The original record's partition.
     pub partition: i32,
-    /// The offset of the record.
+    /// The original record's offset.
     pub offset: Offset,
     /// The share group.
     pub group_id: String,
@@ -48,13 +48,14 @@ pub struct DeadLetterOrigin {
 }
 
 impl DeadLetterOrigin {
-    /// Whether a header with this name belongs to a dead letter and not to the record.
+    /// Whether a header with this name was added by the dead letter, rather than copied from the
+    /// original record.
     pub fn is_header(name: &str) -> bool {
         [TOPIC, PARTITION, OFFSET, GROUP, DELIVERY_COUNT, MESSAGE].contains(&name)
     }
 
     /// Reads the headers of a dead letter. Returns `None` for other records. If a name is repeated,
-    /// the last header is used, because a record can become a dead letter again.
+    /// the last header is used, because a record can become a dead letter more than once.
     pub fn from_headers(headers: &[(&str, &str)]) -> Option<Self> {
         let value = |name: &str| {
             let found = headers.iter().rev().find(|(known, _)| *known == name);
@@ -81,9 +82,9 @@ impl DeadLetterOrigin {
         ]
     }
 
-    /// Returns the producer of the dead letter. Each producer writes only one batch, so the leader
-    /// recognizes a duplicate. After a reset, which raises the state epoch, a record can get
-    /// another dead letter.
+    /// Returns the producer identity under which the dead letter is written. Each producer writes
+    /// only one batch, so the leader recognizes a duplicate. After a reset, which raises the state
+    /// epoch, a record can get another dead letter.
     pub(super) fn producer(&self, topic_id: TopicId, state_epoch: i32) -> ProducerStamp {
         let hash = Fnv1a::default()
             .bytes(topic_id.0.as_bytes())
@@ -104,8 +105,9 @@ pub(super) fn memory_bytes(batches: &[Bytes], record_bytes: usize) -> usize {
     }
 }
 
-/// Builds the dead letter of a record as a batch. `batches` contain the record. If they do not, the
-/// dead letter has no key and no value. Memory is reserved for a record of `record_bytes`.
+/// Builds a batch that contains a record's dead letter. The record is looked up in `batches`; if it
+/// is not there, the dead letter has no key and no value. The caller has reserved memory for a
+/// record of `record_bytes`.
 pub(super) fn build(
     batches: &[Bytes],
     record_bytes: usize,
@@ -157,7 +159,8 @@ impl DeadLetterOrigin {
         Self { message, ..self.clone() }
     }
 
-    /// The headers of the record come first, because clients read the last header of a name.
+    /// The original record's headers come first, because clients use the last header with a given
+    /// name.
     fn encode(
         &self,
         record: Option<&Record<'_>>,

@@ -1,7 +1,7 @@
 //! Dead letters (KIP-1191): records that a share group does not deliver again are copied to a topic
 //! before they are archived.
 //!
-//! - [`topics`]: the topic of a group, which the broker can create.
+//! - [`topics`]: a group's dead letter topic, which the broker can create.
 //! - [`letter`]: the content of a dead letter.
 //! - [`writer`]: writes the dead letters of a partition until all of them are committed.
 //! - [`recovery`]: lets the next leader continue, even if no consumer fetches.

@@ -1,7 +1,7 @@
 //! Resumes writing dead letters after a failover (KAFKA-20672).
 //!
-//! The leader of a partition loads the state of a group when a consumer fetches. Without consumers,
-//! dead letters would stay pending. The owners of the states therefore search for them.
+//! A partition leader loads a group's state only when a consumer fetches. Without consumers, dead
+//! letters would stay pending. The owners of the states therefore search for pending dead letters.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::Server;
 
-/// The time between two searches.
+/// The interval between searches.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts searching for pending dead letters in the states on this broker.
@@ -47,7 +47,7 @@ impl Server {
             PartitionData { partition: key.partition, state_epoch: state.state_epoch, start_offset: start.0 };
         let topics = vec![InitializeStateData { topic_id: key.topic_id.0, partitions: vec![data] }];
         let request = InitializeShareGroupStateRequest { group_id: key.group_id.to_string(), topics };
-        // The next search repeats a request that fails.
+        // If the request fails, the next search retries it.
         let _ = self.share_client.call(leader, &request).await;
     }
 }

@@ -1,4 +1,5 @@
-//! The topics for dead letters. A group names one, or the broker uses a prefix and the group id.
+//! Dead letter topics. A group can name its own. Otherwise, the broker derives the name from a
+//! prefix and the group id.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -10,7 +11,7 @@ use settings::{broker_config, group_config};
 use sha2::{Digest as _, Sha256};
 use tokio::{sync::Mutex, time::timeout};
 
-/// How long to wait until this broker knows a new topic.
+/// How long to wait for a new topic to appear in this broker's metadata.
 const CREATE_WAIT: Duration = Duration::from_secs(5);
 
 /// Precedes the hash in the name of a topic. Ids that contain it get a hash, too, so that no group
@@ -33,18 +34,18 @@ pub(crate) struct DeadLetterTopics {
     metadata: MetadataClient,
     proof: BrokerProof,
     configured_brokers: usize,
-    /// Held while a topic is created, so that partitions share the request.
+    /// Held while a topic is being created, so that partitions share the request.
     creating: Mutex<()>,
 }
 
-/// Returns the topic that a group has chosen.
+/// Returns the dead letter topic that the group has configured.
 fn own_topic(group_id: &str, image: &SharedImage) -> Option<String> {
     let key = group_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME;
     let own = image.read(|state| state.group_configs().get(group_id)?.get(key.name()).cloned())?;
     Some(own.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
-/// Returns the topic for the dead letters of a group. `None`: its records are archived without dead
+/// Returns a group's dead letter topic. `None` means that its records are archived without dead
 /// letters.
 pub(crate) fn topic_name(group_id: &str, config: &LiveConfig, image: &SharedImage) -> Option<String> {
     if let Some(own) = own_topic(group_id, image) {
@@ -55,8 +56,8 @@ pub(crate) fn topic_name(group_id: &str, config: &LiveConfig, image: &SharedImag
     is_automatic.then(|| automatic_name(&prefix, group_id))
 }
 
-/// Returns the topic of a group that has not chosen one. Each group has its own, because all
-/// readers of the topic see its records.
+/// Returns the topic name for a group that has not configured one. Each group has its own, because
+/// all readers of the topic see its records.
 ///
 /// Group ids can contain any character. `_` is replaced as well, because topic names must differ in
 /// more than `.` and `_`. A name that is changed or shortened ends with a hash of the id.
@@ -85,8 +86,8 @@ impl DeadLetterTopics {
         Self { config, image, metadata, proof, configured_brokers, creating: Mutex::default() }
     }
 
-    /// Returns the topic for the dead letters of a group, and creates it if necessary. Returns
-    /// `None` if the group has none.
+    /// Returns a group's dead letter topic, and creates it if necessary. Returns `None` if the
+    /// group has none.
     ///
     /// # Errors
     /// Returns the reason why no dead letter can be written. It may be temporary.

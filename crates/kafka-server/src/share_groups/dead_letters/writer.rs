@@ -34,13 +34,13 @@ const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::fro
 /// How long a rejection waits for its dead letter.
 const LETTER_WAIT: Duration = Duration::from_secs(2);
 
-/// How long a new leader waits for repeated rejections, which contain the reasons.
+/// How long a new leader waits for readers to resend their rejections, which carry the reasons.
 const REASON_WAIT: Duration = Duration::from_secs(1);
 
 /// All in-sync replicas must acknowledge a dead letter.
 const ACKS_ALL: i16 = -1;
 
-/// The maximum size of a request without its batch.
+/// The maximum size of a request excluding its batch.
 const REQUEST_FIELDS_BYTES: usize = 1 << 10;
 
 /// How long the leader may wait for its followers.
@@ -70,7 +70,7 @@ impl GroupPartition {
                 Err(reason) => {
                     failures += 1;
                     let (key, pause) = (&self.key, BACK_OFF.pause(failures));
-                    // The metric shows that the problem continues.
+                    // Log only the first failure. The metric shows whether the problem persists.
                     if failures == 1 {
                         tracing::warn!(
                             event = "share.dead_letters", %key,
@@ -105,7 +105,7 @@ impl GroupPartition {
 
     /// Waits until the dead letters of these records are written, or until the timeout expires.
     /// Only this leader knows the reasons. If it fails while a reader waits, the reader's broker
-    /// repeats the request at the next leader.
+    /// resends the request to the next leader.
     ///
     /// # Errors
     /// Returns NOT_LEADER_OR_FOLLOWER if the state ends first.
@@ -173,7 +173,7 @@ impl GroupPartition {
         }
     }
 
-    /// Reads the batch of a record. Returns none if the log no longer contains it.
+    /// Reads the batch that contains a record. Returns no batches if the log no longer contains it.
     async fn read_batches(&self, offset: Offset) -> Result<Vec<Bytes>, String> {
         let reader = Reader::Consumer {
             isolation: Isolation::ReadUncommitted,
@@ -191,7 +191,7 @@ impl GroupPartition {
         Ok(read.take_batches())
     }
 
-    /// Writes a dead letter. Returns the code of the response.
+    /// Writes a dead letter. Returns the response's error code.
     async fn send(
         &self,
         topic: &Topic,
@@ -212,8 +212,8 @@ impl GroupPartition {
             let (built, mut memory) = built.map_err(|busy| busy.to_string())?;
             match built.map_err(|error| format!("cannot build a dead letter: {error}"))? {
                 BuiltLetter::Batch(batch) => {
-                    // The leader can be slow to respond, and other reads need the memory for
-                    // decompression.
+                    // Release the surplus now: the leader can be slow to respond, and other reads
+                    // need the memory for decompression.
                     memory.shrink_to(batch.len());
                     break (batch, memory);
                 }
