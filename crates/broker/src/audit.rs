@@ -11,7 +11,7 @@ use runtime::{TaskKind, Tasks, audit::deliver};
 
 use crate::{data_plane::DataPlane, settings::Settings};
 
-/// Sends the entries of this broker to the leader of the audit log.
+/// Sends this broker's audit entries to the leader of the audit log.
 #[derive(Debug, Clone)]
 struct AuditSender {
     broker_id: BrokerId,
@@ -21,7 +21,7 @@ struct AuditSender {
 }
 
 impl AuditSender {
-    /// Returns whether the entries are in the log.
+    /// Returns whether the entries were appended to the log.
     async fn send(self, entries: Vec<AuditEntry>) -> bool {
         let leader = self.image.read(|state| state.topic(AUDIT_TOPIC)?.partitions.first()?.leader);
         let Some(leader) = leader else { return false };
@@ -37,7 +37,7 @@ impl AuditSender {
     }
 }
 
-/// Starts the writer and the delivery of events, if permissions are checked.
+/// Starts the audit writer and event delivery if the audit log is enabled.
 pub(crate) fn start(
     settings: &Settings,
     tasks: &Tasks,

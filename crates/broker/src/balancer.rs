@@ -3,7 +3,7 @@
 //!
 //! The ONLINE broker with the lowest id plans the moves. If two brokers assume this role for a
 //! moment, both plan the same moves. A few partitions move at a time, and only while all replicas
-//! of the cluster are in sync, so a partition never has fewer replicas than before.
+//! in the cluster are in sync, so a partition never has fewer replicas than before.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use runtime::{TaskKind, Tasks};
 use settings::broker_config;
 use tokio::time::Instant;
 
-/// The time between two steps.
+/// The interval between balancing steps.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The maximum age of the disk usage data. After this time it is read again, even if no replica was
@@ -133,7 +133,7 @@ impl Balancer {
     }
 }
 
-/// Whether `me` plans the moves, and the cluster tolerates them: all brokers are ONLINE, all
+/// Whether `me` is the planner and the cluster is ready for moves: all brokers are ONLINE, all
 /// replicas are in sync, and none is being moved.
 fn can_move(state: &State, me: BrokerId) -> bool {
     let mut brokers = state.brokers();

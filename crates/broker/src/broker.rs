@@ -1,4 +1,4 @@
-//! Start and controlled shutdown of one broker.
+//! Broker startup and controlled shutdown.
 //!
 //! [`Broker::start`] locks the data directory, opens the ports, connects the parts and starts the
 //! link to the controller. [`Broker::serve`] runs until shutdown, and then hands over the
@@ -70,7 +70,8 @@ fn link_error(end: &LinkEnd) -> StartError {
 
 /// Runs a broker until SIGTERM or SIGINT, until the controller fences it, or until it fails.
 ///
-/// The future is boxed, so that the broker is compiled in this crate and not in the program.
+/// The future is boxed, so that the broker is compiled in this crate rather than in the binary
+/// crate.
 pub fn run(options: Options) -> BoxFuture<'static, Result<(), StartError>> {
     Box::pin(run_broker(options))
 }
@@ -101,8 +102,8 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Starts all parts. When this returns, the REST API responds and the broker searches for the
-    /// controller.
+    /// Starts all components. When this returns, the REST API is serving and the broker is
+    /// searching for the controller.
     pub async fn start(settings: Settings, tasks: &Tasks) -> Result<Self, StartError> {
         let data_dirs = open_data_dirs(&settings, tasks).await?;
         let data_dir = data_dirs.first();
@@ -186,8 +187,8 @@ impl Broker {
         &self.link
     }
 
-    /// Waits for a shutdown, leaves the cluster, and ends all tasks. The controller elects other
-    /// leaders for the partitions of this broker before it leaves.
+    /// Waits for a shutdown request, leaves the cluster, and stops all tasks. Before the broker
+    /// leaves, the controller elects new leaders for its partitions.
     pub async fn serve(mut self, tasks: &Tasks) -> Result<(), StartError> {
         tasks.shutdown().requested().await;
         self.link.leave();
@@ -289,8 +290,8 @@ fn livez(broker_id: BrokerId, incarnation_id: IncarnationId, public_key: BrokerP
     }
 }
 
-/// Starts the task of the link to the controller. The returned channel receives the reason why the
-/// task ended. Any reason other than leaving the cluster ends the process.
+/// Starts the controller link task. The returned channel receives the reason why the task ended.
+/// Any reason other than leaving the cluster terminates the process.
 fn start_link(task: ControllerLinkTask, tasks: &Tasks) -> watch::Receiver<Option<LinkEnd>> {
     let (sender, ended) = watch::channel(None);
     tasks.spawn(TaskKind::Coordinator, "controller.link", move |stop| async move {
@@ -305,7 +306,7 @@ fn start_link(task: ControllerLinkTask, tasks: &Tasks) -> watch::Receiver<Option
     ended
 }
 
-/// The seed for the random delays of the link, so that brokers do not retry at the same time.
+/// The seed for the link's jitter, so that brokers do not all retry at the same time.
 fn seed(incarnation: IncarnationId) -> u64 {
     let (high, low) = incarnation.0.as_u64_pair();
     high ^ low

@@ -134,7 +134,7 @@ impl DataPlane {
         self.listeners.iter().map(BoundListener::port).collect()
     }
 
-    /// Accepts Kafka clients as soon as the metadata contains this broker.
+    /// Starts accepting Kafka clients as soon as this broker appears in the metadata.
     pub(crate) fn serve(&mut self, tasks: &Tasks) {
         self.server.authorizer().start(tasks);
         kafka_server::serve(tasks, std::mem::take(&mut self.listeners), &self.server);
@@ -186,7 +186,7 @@ fn start_tier(
     tier.start(tasks, &url, cache_bytes).map_err(|error| StartError::Configuration(error.to_string()))
 }
 
-/// Starts to serve job queues.
+/// Starts serving job queues.
 fn start_jobs(
     settings: &Settings,
     tasks: &Tasks,
@@ -200,7 +200,7 @@ fn start_jobs(
     JobQueues::start(tasks, partitions.services().config().clone(), image, partitions, topic)
 }
 
-/// Starts the coordinators of groups and transactions.
+/// Starts the group and transaction coordinators.
 fn start_coordinators(
     settings: &Settings,
     tasks: &Tasks,

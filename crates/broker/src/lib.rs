@@ -1,4 +1,4 @@
-//! One broker: the wiring of its parts, start and shutdown.
+//! A single broker: component wiring, startup and shutdown.
 //!
 //! A request passes through these crates from left to right:
 //!
@@ -9,9 +9,9 @@
 //!
 //! - [`broker`]: start, wiring and controlled shutdown; `data_plane`: the parts that handle
 //!   records; `audit`: the audit log.
-//! - [`options`] and [`settings`]: the command line, and the settings that follow from it.
+//! - [`options`] and [`settings`]: the command line, and the settings derived from it.
 //! - [`listeners`]: the Kafka listeners, from `services.json` and the command line.
-//! - [`metrics`]: metrics of the whole broker.
+//! - [`metrics`]: broker-wide metrics.
 //! - `mirrors`: copies other clusters; `balancer`: balances the brokers automatically.
 
 mod audit;

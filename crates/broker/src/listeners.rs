@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use crate::{options::Options, settings::is_any_address};
 
-/// The reason why the options for listeners are invalid.
+/// The reason why the listener options are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidListeners {
     /// `--advertised-listeners` contains a listener that the broker does not have.
@@ -29,13 +29,13 @@ pub enum InvalidListeners {
     Protocol {
         /// The name of the listener.
         name: ListenerName,
-        /// Its protocol.
+        /// The listener's protocol.
         protocol: SecurityProtocol,
     },
 }
 
-/// Returns the listeners of `broker`. They use the host of its REST API after all options are
-/// applied.
+/// Returns the Kafka listeners of `broker`. They use the REST API's host as it stands after all
+/// options are applied.
 pub(crate) fn kafka_listeners(
     broker: &BrokerEntry,
     options: &Options,
@@ -85,14 +85,15 @@ fn configured(broker: &BrokerEntry, listen_host: &str, advertised_host: &str) ->
     listeners
 }
 
-/// Returns the advertised port of a configured listener that listens on `port` instead. If clients
-/// use a port other than the configured one, it belongs to a proxy and remains valid.
+/// Returns the port to advertise when a configured listener is overridden to listen on `port`. If
+/// the configured advertised port differs from the configured listening port, it belongs to a proxy
+/// and remains valid.
 fn advertised_port(configured: &ListenerEntry, port: u16) -> u16 {
     if configured.advertised_port == configured.port { port } else { configured.advertised_port }
 }
 
-/// Returns the listeners in `--listeners`. They have the advertised addresses and the protocols of
-/// the configured listeners with the same names.
+/// Returns the listeners in `--listeners`. Each inherits its advertised address and protocol from
+/// the configured listener of the same name.
 fn replaced(options: &Options, configured: &[ListenerEntry], advertised_host: &str) -> Vec<ListenerEntry> {
     let replace = |listener: &Listener| {
         let known = configured.iter().find(|known| known.name == listener.name);

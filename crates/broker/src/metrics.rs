@@ -114,9 +114,9 @@ fn encode_clock(state: ClockState, encoder: &mut DescriptorEncoder<'_>) -> fmt::
     Ok(())
 }
 
-/// Encodes metrics of the whole cluster, with the names of kafka_exporter. So that each series
-/// exists once, every broker reports its own address, and a topic is reported by one broker: the
-/// leader of its first partition that has a leader.
+/// Encodes cluster-wide metrics under kafka_exporter's names. To avoid duplicate series, each
+/// broker reports only its own address, and each topic is reported by one broker: the leader of its
+/// first partition that has a leader.
 fn encode_cluster(image: &SharedImage, broker: BrokerId, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let address = image.read(|state| {
         let own = state.broker(broker)?;
@@ -161,8 +161,8 @@ struct LedPartition {
 /// Computes the value of a metric for a partition.
 type PartitionValue = fn(&LedPartition) -> i64;
 
-/// Encodes the metrics of led partitions with the names of kafka_exporter, so that its dashboards
-/// work.
+/// Encodes metrics for the partitions that this broker leads. They use kafka_exporter's names, so
+/// that its dashboards work.
 fn encode_led_partitions(led: &[LedPartition], mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
     if led.len() > SERIES_MAX {
         return Ok(());

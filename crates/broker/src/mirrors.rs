@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::settings::Settings;
 
-/// The interval between searches for mirrors.
+/// The interval between checks for mirrors to run.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts mirrors on this broker.
@@ -29,7 +29,7 @@ struct MirrorHost {
     running: BTreeMap<String, TaskHandle>,
 }
 
-/// Starts the search for mirrors.
+/// Starts the task that looks for mirrors to run.
 pub(crate) fn start(settings: &Settings, tasks: &Tasks, http: HttpClient) {
     let nodes = settings.metadata_nodes.clone();
     let options = http.options().clone();

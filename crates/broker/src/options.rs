@@ -10,7 +10,7 @@ use runtime::http::HostPattern;
 /// precedence over `services.json`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// Id of this broker, as in `services.json`.
+    /// ID of this broker, as listed in `services.json`.
     #[arg(long, env = "DMQ_BROKER_ID")]
     pub id: BrokerId,
     /// Cluster configuration file [default: services.json]
@@ -56,7 +56,7 @@ pub struct Options {
     /// `file.delete.delay.ms`).
     #[arg(long, env = "DMQ_FILE_DELETE_DELAY_MS", default_value_t = 60_000)]
     pub file_delete_delay_ms: u64,
-    /// Report a disk as almost full when its free space is below both this size and 5 %.
+    /// Report a disk as almost full when free space is below both this size and 5% of capacity.
     #[arg(long, env = "DMQ_MIN_FREE_BYTES", default_value_t = MIN_FREE_BYTES_DEFAULT)]
     pub min_free_bytes: u64,
     /// Maximum time to wait for partition leadership to be transferred during shutdown, in

@@ -44,9 +44,9 @@ const THREADS_MAX: usize = 64;
 /// The settings of one broker.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Id of the broker.
+    /// The broker's id.
     pub broker_id: BrokerId,
-    /// Id of its cluster.
+    /// The id of the broker's cluster.
     pub cluster_id: ClusterId,
     /// Host name or address to listen on.
     pub listen_host: String,
@@ -56,7 +56,7 @@ pub struct Settings {
     pub listen_port: u16,
     /// Host name that clients and other brokers use.
     pub advertised_host: String,
-    /// Port of the REST API that clients and other brokers use; 0 means the listener's port.
+    /// REST API port advertised to clients and other brokers; 0 means the listener's port.
     pub advertised_port: u16,
     /// The Kafka listeners. The first one is for other brokers. Port 0 means any free port, and
     /// advertised port 0 means the port of the listener.
@@ -65,7 +65,7 @@ pub struct Settings {
     pub rack: Option<String>,
     /// The first data directory, which also holds the broker's own files.
     pub data_dir: PathBuf,
-    /// The disk of the logs. A simulation replaces it.
+    /// The disk that stores the logs. Simulations substitute their own.
     pub log_disk: Arc<dyn Disk>,
     /// The other data directories.
     pub more_data_dirs: Vec<PathBuf>,
@@ -75,7 +75,7 @@ pub struct Settings {
     pub heartbeat_interval: Duration,
     /// The controller considers the broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
-    /// Timeout of a heartbeat.
+    /// Timeout for a heartbeat request.
     pub request_timeout: Duration,
     /// Interval at which the broker pulls metadata, even if it knows of no change.
     pub metadata_refresh: Duration,
@@ -88,7 +88,7 @@ pub struct Settings {
     pub min_free_bytes: u64,
     /// Number of brokers in `services.json`.
     pub brokers: usize,
-    /// The broker settings with Kafka's names.
+    /// The broker settings, under their Kafka names.
     pub config: BrokerConfig,
     /// Limits for open files and connections.
     pub file_shares: FileShares,
@@ -151,8 +151,8 @@ impl Settings {
         // `services_json::load` has already checked the URL.
         let url =
             Endpoint::parse_url(&broker.url).unwrap_or_else(|| Endpoint::new(&broker.host, broker.port));
-        // The URL in the file may be that of a proxy or another name of this host, so it normally
-        // remains valid. But if it is just the address that the broker listens on, then a flag that
+        // The URL in the file may point to a proxy or use another name for this host, so it
+        // normally remains valid. But if it is simply the broker's listen address, a flag that
         // changes this address also changes the URL.
         let follows_host = url.host() == plain_host(&broker.host) && !is_any_address(&listen_host);
         let advertised_host = if follows_host { listen_host.clone() } else { url.host().to_owned() };
@@ -251,8 +251,8 @@ impl Settings {
         }
     }
 
-    /// The object store of tiered topics, and the memory for reads from it, in bytes. `None` if no
-    /// object store is set.
+    /// The object store URL for tiered topics, and the size of its read cache in bytes. `None` if
+    /// no object store is configured.
     pub fn tier_storage(&self) -> Option<(String, usize)> {
         let url = self.config.get(broker_config::REMOTE_STORAGE_URL);
         (!url.is_empty()).then(|| (url, self.config.get(broker_config::REMOTE_STORAGE_CACHE_BYTES)))
@@ -326,7 +326,7 @@ fn data_dirs(broker: &BrokerEntry, options: &Options) -> (PathBuf, Vec<PathBuf>)
     (dirs.next().unwrap_or_else(|| PathBuf::from(&broker.data_dir)), dirs.collect())
 }
 
-/// Returns the directories of a list. A path that is not UTF-8 text is left unchanged.
+/// Splits a list into its directories. A path that is not valid UTF-8 is left unchanged.
 fn split_dirs(list: &Path) -> Vec<PathBuf> {
     match list.to_str() {
         Some(list) => split_paths(list).into_iter().map(PathBuf::from).collect(),
