@@ -23,9 +23,9 @@ use runtime::{
 use thiserror::Error;
 use uuid::Uuid;
 
-/// The file with the identity of the directory.
+/// The file that stores the directory's identity.
 pub const META_PROPERTIES: &str = "meta.properties";
-/// The file that the running process has locked.
+/// The file that the running process locks.
 pub const LOCK_FILE: &str = ".lock";
 /// The file that [`check_disk`] writes and removes.
 const CHECK_FILE: &str = "disk-check";
@@ -43,7 +43,7 @@ pub struct DirectoryIdentity {
     pub cluster_id: ClusterId,
     /// The broker that the data belongs to.
     pub broker_id: BrokerId,
-    /// The id of the directory, created with it.
+    /// The directory's id, generated when the directory is created.
     pub directory_id: DirectoryId,
 }
 
@@ -57,7 +57,7 @@ pub enum DataDirError {
         path: PathBuf,
         /// The operation that failed.
         action: &'static str,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// Another process uses the directory.
@@ -73,12 +73,12 @@ pub enum DataDirError {
         path: PathBuf,
         /// The id that differs: `cluster.id` or `node.id`.
         name: &'static str,
-        /// The id in the directory.
+        /// The id stored in the directory.
         found: String,
         /// The id of this broker.
         expected: String,
     },
-    /// The directory has replicas, but no identity.
+    /// The directory contains replicas but no identity file.
     #[error(
         "data directory {path} holds `{entry}` but no {META_PROPERTIES}, so its owner is unknown. \
          Restore the file or move the data away"
@@ -101,7 +101,7 @@ pub enum DataDirError {
         first: PathBuf,
     },
     /// [`META_PROPERTIES`] cannot be read.
-    #[error("data directory: {0}")]
+    #[error("cannot use the data directory: {0}")]
     Unreadable(#[from] ReadError),
     /// [`META_PROPERTIES`] is incomplete.
     #[error("{path}: `{name}` is missing or invalid")]
@@ -112,12 +112,12 @@ pub enum DataDirError {
         name: &'static str,
     },
     /// [`META_PROPERTIES`] cannot be written.
-    #[error("data directory: {0}")]
+    #[error("cannot use the data directory: {0}")]
     Unwritable(#[from] WriteError),
 }
 
 impl DataDirError {
-    /// Whether the disk may have failed. Otherwise, the configuration is wrong.
+    /// Whether the error may indicate a failed disk rather than a configuration mistake.
     pub fn is_disk_failure(&self) -> bool {
         match self {
             // A later release wrote the file.
@@ -130,8 +130,8 @@ impl DataDirError {
         }
     }
 
-    /// Whether the operating system lacked disk space, memory or file descriptors. The directory
-    /// can be opened later.
+    /// Whether the operating system ran out of disk space, memory or file descriptors. Opening the
+    /// directory may succeed later.
     pub fn is_shortage(&self) -> bool {
         let source = match self {
             Self::Io { source, .. }
@@ -147,8 +147,7 @@ impl DataDirError {
 /// By default, a disk with this much free space is never almost full, regardless of its size.
 pub const MIN_FREE_BYTES_DEFAULT: u64 = 10_000_000_000;
 
-/// The divisor for the fraction of free space at which a disk never counts as almost full: 1/20 is
-/// 5 %.
+/// A disk with at least 1/20 (5%) of its space free never counts as almost full.
 const MIN_FREE_FRACTION: u64 = 20;
 
 /// The space on the file system of a data directory.
@@ -285,7 +284,8 @@ fn read_identity(file: &Path) -> Result<Option<Vec<u8>>, ReadError> {
     }
 }
 
-/// Makes releases that support a single data directory refuse `first`, or accept it again.
+/// Sets the format version of `first`, so that releases that support only one data directory reject
+/// it if `has_others` is set and accept it otherwise.
 pub(crate) fn set_has_others(first: &Path, has_others: bool) -> Result<(), DataDirError> {
     let file = first.join(META_PROPERTIES);
     let (before, after) = if has_others {
@@ -300,8 +300,8 @@ pub(crate) fn set_has_others(first: &Path, has_others: bool) -> Result<(), DataD
     }
 }
 
-/// Checks the disk of a data directory that is in use: its identity can be read, and with `writes`,
-/// a file can be stored durably. Blocks.
+/// Checks the disk of an active data directory by reading its identity and, if `writes` is set,
+/// durably writing a file. Blocks.
 pub(crate) fn check_disk(path: &Path, writes: bool) -> Result<(), DataDirError> {
     let file = path.join(META_PROPERTIES);
     if read_identity(&file)?.is_none() {

@@ -1,14 +1,14 @@
-//! All data directories of a broker (`log.dirs` in Kafka), usually one for each disk.
+//! The data directories of a broker (`log.dirs` in Kafka), usually one per disk.
 //!
 //! The first directory also holds the broker's own files, so it must be available at startup. The
-//! broker starts without the others if their disks have failed. It must then not replace their
-//! replicas with empty ones, because the controllers may rely on the records. The file
+//! broker starts without the others if their disks have failed. In that case, it must not replace
+//! their replicas with empty ones, because the controllers may rely on the records. The file
 //! `data-directories` in the first directory therefore lists the ids of the others.
 //!
 //! If the first directory fails while the broker runs, or is full when another one fails, the
 //! broker writes this file to the other directories with a higher revision. The next start then
 //! knows which directories may have outdated replicas. The broker also registers a new directory
-//! stamp, which is stored only in the new files. If they are missing at the next start, the
+//! stamp, which is stored only in the new files. If those files are missing at the next start, the
 //! controllers treat the first directory as an older copy.
 
 use std::{
@@ -40,16 +40,16 @@ const STAMP: &str = "stamp";
 /// supersede the new file.
 const REVISIONS_PER_START: u64 = 1 << 32;
 
-/// The state of a data directory at the last start or failure. Of two copies of a replica, the one
-/// in the directory with the lower state is current.
+/// The state of a data directory as of the last startup or failure. If a replica exists in two
+/// directories, the copy in the directory whose state sorts first is current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Presence {
-    /// It was available, and its replicas are current.
+    /// The directory was available, and its replicas are current.
     Present,
-    /// It is new, or it was missing before. It may have outdated copies of replicas that were
-    /// created again in other directories.
+    /// The directory is new or was previously missing. It may hold outdated copies of replicas that
+    /// have since been recreated in other directories.
     Returned,
-    /// It was missing or has failed.
+    /// The directory was missing or has failed.
     Missing,
 }
 
@@ -64,7 +64,7 @@ impl Presence {
         }
     }
 
-    /// Parses a word. Releases that know only `present` treat all other words as `missing`.
+    /// Parses a stored state. Releases that know only `present` treat any other value as `missing`.
     fn parse(word: &str) -> Self {
         Self::ALL.into_iter().find(|state| state.as_str() == word).unwrap_or(Self::Missing)
     }
@@ -75,7 +75,7 @@ impl Presence {
 pub struct DataDirs {
     first: DataDir,
     others: Vec<DataDir>,
-    /// The position of the first directory in the order in which replicas are searched.
+    /// The position of the first directory in the search order for replicas.
     first_position: usize,
     /// The directories that cannot be used, each with the reason.
     offline: Vec<(PathBuf, String)>,
@@ -87,7 +87,8 @@ impl DataDirs {
     ///
     /// # Errors
     /// Returns an error if the first directory cannot be used, or if another one belongs to another
-    /// broker, is in use or was the first one. Other problems only make that directory unavailable.
+    /// broker, is in use, or used to be the first. Other problems only make that directory
+    /// unavailable.
     pub fn open(
         first: &Path,
         others: &[PathBuf],
@@ -156,8 +157,8 @@ impl DataDirs {
         &self.first
     }
 
-    /// Returns the paths of all available directories. Those that may have outdated replicas are
-    /// the last ones.
+    /// Returns the paths of all available directories. Those that may hold outdated replicas come
+    /// last.
     pub fn available(&self) -> Vec<PathBuf> {
         let mut dirs: Vec<&DataDir> = self.others.iter().collect();
         dirs.insert(self.first_position, &self.first);
@@ -175,7 +176,7 @@ impl DataDirs {
     }
 }
 
-/// Writes the file with the ids to some of the directories.
+/// Writes the `data-directories` file to some of the directories.
 type FileWriter = fn(&mut KnownDirs) -> Result<(), DataDirError>;
 
 /// The ids of the data directories that a broker has used, and their states.
@@ -185,15 +186,16 @@ pub struct KnownDirs {
     first: PathBuf,
     first_id: DirectoryId,
     first_state: Presence,
-    /// Whether the file has the id of the first directory.
+    /// Whether the file lists the first directory's id.
     names_first: bool,
     /// The other directories.
     states: BTreeMap<DirectoryId, Presence>,
-    /// The other directories that were available at the start.
+    /// The other directories that were available at startup.
     ids: BTreeMap<PathBuf, DirectoryId>,
     /// Incremented with each change to the file.
     revision: u64,
-    /// The directory stamp since the last failure that was not recorded in the first directory.
+    /// The directory stamp generated at the last failure that was not recorded in the first
+    /// directory.
     stamp: Option<DirectoryStamp>,
 }
 
@@ -238,8 +240,9 @@ impl KnownDirs {
         self.states.get(&id).copied().unwrap_or(Presence::Missing)
     }
 
-    /// Records which directories are available now. No data is stored in a new directory before
-    /// this. `is_changed` means that the file in the first directory has different content.
+    /// Records which directories are available now. This must happen before any data is stored in a
+    /// new directory. `is_changed` means that the file in the first directory has different
+    /// content.
     fn update(&mut self, available: &[DataDir], is_changed: bool) -> Result<(), DataDirError> {
         self.ids = available.iter().map(|dir| (dir.path().to_owned(), dir.identity().directory_id)).collect();
         let mut next: BTreeMap<_, _> = self.states.keys().map(|id| (*id, Presence::Missing)).collect();
@@ -253,7 +256,7 @@ impl KnownDirs {
         self.write()
     }
 
-    /// Records that no available directory has outdated replicas any more. Blocks.
+    /// Records that the available directories no longer hold outdated replicas. Blocks.
     pub(crate) fn confirm_available(&mut self) -> Result<(), DataDirError> {
         let mut confirmed = self.clone();
         let states = confirmed.states.values_mut().chain([&mut confirmed.first_state]);
@@ -272,8 +275,8 @@ impl KnownDirs {
         Ok(())
     }
 
-    /// Records that directories have failed since the start. Their replicas can be created in other
-    /// directories afterwards: if they return, their copies are outdated. Blocks.
+    /// Records that directories have failed since startup. Their replicas can then be recreated
+    /// elsewhere, and the old copies count as outdated if the directories return. Blocks.
     pub(crate) fn record_failures(&mut self, paths: &[PathBuf]) -> Result<(), DataDirError> {
         self.record_failures_with(paths, Self::write_to_first)
     }
@@ -284,8 +287,8 @@ impl KnownDirs {
         paths: &[PathBuf],
         write_to_first: FileWriter,
     ) -> Result<(), DataDirError> {
-        // If the write fails, the directories must remain known, but `forget_missing` would remove
-        // them.
+        // Work on a copy: if the write fails, the directories must remain known, and
+        // `forget_missing` would remove them once they are marked as missing.
         let mut failed = self.clone();
         for path in paths {
             if *path == self.first {
@@ -308,7 +311,7 @@ impl KnownDirs {
     }
 
     /// Returns the directory stamp that the controllers must know before replicas of failed
-    /// directories are created again.
+    /// directories are recreated.
     pub(crate) fn stamp(&self) -> Option<DirectoryStamp> {
         self.stamp
     }
@@ -355,8 +358,8 @@ impl KnownDirs {
         Ok(())
     }
 
-    /// Writes the file to each other directory that works, because some of them can be missing at
-    /// the next start.
+    /// Writes the file to every other working directory, because some of them may be missing at the
+    /// next startup.
     fn write_to_others(&mut self) -> Result<(), DataDirError> {
         let content = self.next_content();
         let working = self.ids.iter().filter(|(_, id)| self.state(**id) != Presence::Missing);
@@ -380,9 +383,9 @@ impl KnownDirs {
     }
 }
 
-/// Returns `Ok` if one of the writes succeeded and the others only lacked space. The controllers
-/// know the stamp in the new file, so they do not rely on a directory that has an older one. `None`
-/// means that there were no writes.
+/// Returns `Ok` if one of the writes succeeded and the others failed only for lack of space. The
+/// controllers know the stamp in the new file, so they do not rely on a directory that has an older
+/// one. `None` means that there were no writes.
 fn require_one(writes: impl Iterator<Item = Result<(), DataDirError>>) -> Option<Result<(), DataDirError>> {
     let mut result = None;
     for write in writes {

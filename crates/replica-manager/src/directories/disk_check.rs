@@ -1,4 +1,4 @@
-//! Finds data directories whose disk fails while the broker runs.
+//! Detects data directories whose disk fails while the broker is running.
 //!
 //! A disk that hangs does not count as failed. Threads that use it can hold the locks of its
 //! partitions, so their logs cannot be closed, and its writes can still succeed later.
@@ -20,7 +20,7 @@ use crate::{
     partition::Partitions,
 };
 
-/// The time between two checks.
+/// The interval between checks.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// A disk that does not respond within this time is considered hung.
@@ -52,7 +52,7 @@ enum DiskState<E> {
     Hangs,
 }
 
-/// The number of failed checks of each directory since the last successful one.
+/// The number of consecutive failed checks per directory.
 #[derive(Debug, Default)]
 struct FailureCounts(BTreeMap<PathBuf, u32>);
 
@@ -117,8 +117,8 @@ impl DiskCheck {
 }
 
 impl<E: Send + 'static> RunningChecks<E> {
-    /// Runs `check` for all directories in parallel, except for those whose previous check has not
-    /// ended. Waits at most `timeout`.
+    /// Runs `check` for all directories in parallel, except for those whose previous check is still
+    /// running. Waits at most `timeout`.
     async fn run(
         &mut self,
         paths: Vec<PathBuf>,
@@ -151,8 +151,8 @@ impl<E: Send + 'static> RunningChecks<E> {
 impl FailureCounts {
     /// Adds the results of all directories. Returns those that have failed, with their errors.
     ///
-    /// If no directory works, none counts as failed: the replicas cannot be created again, and the
-    /// disks may recover from a shared fault.
+    /// If all directories fail their checks, none is marked as failed: the replicas cannot be
+    /// recreated anywhere, and the disks may recover from a shared fault.
     fn add<E>(&mut self, checked: Vec<(PathBuf, Option<E>)>) -> Vec<(PathBuf, E)> {
         let has_working = checked.iter().any(|(_, error)| error.is_none());
         let mut failed = Vec::new();

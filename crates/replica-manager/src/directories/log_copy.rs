@@ -1,7 +1,7 @@
 //! Copies the files of a log to another data directory.
 //!
-//! The log stays in use while most of it is copied. When it is closed, [`LogCopy::complete`] copies
-//! the files that have changed since.
+//! The log stays in use while most of it is copied. Once the log is closed, [`LogCopy::complete`]
+//! copies the files that have changed since.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +20,7 @@ const PIECE_BYTES: usize = 4 << 20;
 /// A file modified more recently than this could change again without a new modification time.
 const SETTLED_AFTER_MS: i64 = 2_000;
 
-/// A copy of the directory of a log.
+/// A copy of a log's directory.
 #[derive(Debug)]
 pub(super) struct LogCopy {
     from: PathBuf,
@@ -100,7 +100,7 @@ impl LogCopy {
         Ok(outdated)
     }
 
-    /// Records a file that was copied to its end.
+    /// Records that a file was copied completely.
     pub(super) fn add(&mut self, file: FileCopy) {
         if file.is_settled {
             self.copied.insert(file.name, file.stamp);
@@ -123,8 +123,8 @@ impl LogCopy {
 }
 
 impl FileCopy {
-    /// Copies the next piece. Returns its size, which is 0 at the end of the file. The file is then
-    /// durable.
+    /// Copies the next piece and returns its size. Returns 0 at the end of the file, at which point
+    /// the copy is durable.
     pub(super) fn copy_piece(&mut self) -> io::Result<usize> {
         let source = match File::open(&self.from) {
             Ok(source) => source,

@@ -20,7 +20,7 @@ pub type ReplicaId = (TopicId, PartitionId);
 pub struct LogDir {
     /// The absolute path.
     pub path: PathBuf,
-    /// The reason why the directory cannot be used, if that is the case.
+    /// Why the directory cannot be used, or `None` if it is usable.
     pub error: Option<String>,
 }
 
@@ -29,9 +29,9 @@ pub struct LogDir {
 pub struct ReplicaMove {
     /// The replica.
     pub replica: ReplicaId,
-    /// The data directory to which it moves.
+    /// The destination data directory.
     pub target: PathBuf,
-    /// The number of bytes that were copied.
+    /// The number of bytes copied so far.
     pub copied_bytes: u64,
 }
 
@@ -119,7 +119,7 @@ impl LogDirs {
         self.lock().moves.remove(&replica);
     }
 
-    /// Waits for a replica that has to be copied. Returns it with the target.
+    /// Waits for a replica that needs to be copied, and returns it with its target directory.
     pub(super) async fn next_move(&self) -> (ReplicaId, PathBuf) {
         loop {
             let next = {
@@ -144,8 +144,8 @@ impl LogDirs {
         true
     }
 
-    /// Hands a copy over to the reconciler of the directories. Returns it if the move was canceled
-    /// or replaced.
+    /// Hands a finished copy to the directory reconciler. Returns the copy instead if the move was
+    /// canceled or replaced.
     pub(super) fn finish_copy(&self, replica: ReplicaId, copy: LogCopy) -> Option<LogCopy> {
         let mut state = self.lock();
         let is_current = |state: &&mut MoveState| copy.dir().parent() == Some(state.target.as_path());

@@ -17,8 +17,8 @@
 //! clients, which can move replicas between them (`mover`).
 //!
 //! # Failed disks
-//! A data directory can be missing at the start, or fail later (`disk_check`). In both cases, its
-//! replicas leave the ISR, and `reconciler` creates them again in another directory as soon as the
+//! A data directory can be missing at startup or fail later (`disk_check`). In both cases, its
+//! replicas leave the ISR, and `reconciler` recreates them in another directory as soon as the
 //! controllers and leaders no longer rely on them.
 //!
 //! # When data is removed
@@ -32,12 +32,12 @@
 //!   later.
 //!
 //! Removal is a rename to `-delete`. The data is deleted after `file.delete.delay.ms`, but not
-//! while the topic can be restored. If it is restored, the directory gets the name of the topic
-//! again.
+//! while the topic can be restored. If it is restored, the directory is renamed back.
 //!
 //! # Recovery of the metadata
-//! `stored_logs` lists all logs, even without metadata. The controllers then assign every replica
-//! with a log to its broker, so that a copy of the metadata that lacks a move deletes nothing.
+//! `stored_logs` lists all logs, even without metadata. The controllers then assign each replica to
+//! the broker that has its log, so that recovering from metadata that predates a move deletes
+//! nothing.
 //!
 //! # Crashes
 //! A directory has no data before its `partition.metadata` is complete. A directory without this

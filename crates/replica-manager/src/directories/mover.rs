@@ -1,5 +1,5 @@
 //! Copies replicas to other data directories (AlterReplicaLogDirs, KIP-113), one at a time. The
-//! replicas stay in use. Their reconciler then switches to the copies.
+//! replicas stay in use. The directory reconciler then switches to the copies.
 
 use std::{
     fs, io,
@@ -33,7 +33,7 @@ impl ReplicaMover {
         let log_dirs = partitions.services().log_dirs().clone();
         let mover = Self { partitions: partitions.clone(), log_dirs };
         tasks.spawn(TaskKind::Background, "replica-mover", move |stop| async move {
-            // `None` means that the process is ending. The next start removes the copy.
+            // `None` means that the process is shutting down. The next startup removes the copy.
             let _ = mover.run(&stop).await;
         });
     }
@@ -126,7 +126,7 @@ impl ReplicaMover {
     }
 }
 
-/// Refuses a copy that would fill the disk, because the other logs on it would accept no more
+/// Refuses a copy that would fill the disk, because the other logs on it would stop accepting
 /// records. A tenth of the free space is reserved for them.
 fn check_space(free_bytes: u64, replica_bytes: u64) -> io::Result<()> {
     if replica_bytes <= free_bytes / 10 * 9 {

@@ -1,4 +1,4 @@
-//! Names and small files in the data directory. They are the same as in Kafka.
+//! Names of directories and small files in the data directory. They match Kafka's.
 
 use common::{PartitionId, TopicId, TopicName};
 use uuid::Uuid;
@@ -23,13 +23,13 @@ pub(super) enum DirKind {
     Stray,
     /// An incomplete copy of a replica from another data directory.
     Copying,
-    /// A complete copy, which takes the place of the replica.
+    /// A complete copy that is ready to replace the replica.
     Copied,
-    /// Not a directory of the broker.
+    /// A directory that the broker does not manage.
     Other,
 }
 
-/// The reason why a directory does not have the name of its replica.
+/// The reason why a replica's directory was renamed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RenameReason {
     Deleted,
@@ -88,7 +88,7 @@ pub(super) fn dir_kind(name: &str) -> DirKind {
         Some((TopicName::new(topic).ok()?, partition))
     });
     match parsed {
-        // The broker does not write `orders-007`.
+        // The broker never creates names such as `orders-007`.
         Some((topic, partition)) if replica_dir_name(&topic, partition) == name => {
             DirKind::Replica(topic, partition)
         }

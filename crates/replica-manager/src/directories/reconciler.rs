@@ -31,11 +31,11 @@ use crate::{data_dir::DiskSpace, data_dirs::KnownDirs, partition::Partitions};
 /// The back-off after disk errors.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));
 
-/// The interval between two checks of the free disk space while there are deleted topics.
+/// The interval between free-space checks while deleted topics remain on disk.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The interval between two attempts to replace replicas on missing data directories. Their logs
-/// can be busy, and can receive new metadata later than this task.
+/// The interval between attempts to replace replicas on missing data directories. Their logs may be
+/// busy, or may receive new metadata later than this task does.
 const MISSING_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The longest pause after a failed request for the history of a topic.
@@ -48,9 +48,9 @@ pub struct DirectoryOptions {
     pub broker_id: BrokerId,
     /// The incarnation of this broker. Metadata that contains it is newer than all directories.
     pub incarnation_id: IncarnationId,
-    /// The time until the data of a deleted topic is removed (`file.delete.delay.ms`).
+    /// How long a deleted topic's data is kept before it is removed (`file.delete.delay.ms`).
     pub delete_delay: Duration,
-    /// The time between two checks of topics that are on disk but not in the metadata.
+    /// The interval between checks for topics that are on disk but not in the metadata.
     pub stray_check_interval: Duration,
 }
 
@@ -59,11 +59,12 @@ pub struct DirectoryOptions {
 pub struct DirectoryStatus {
     /// The number of replicas on disk.
     pub replicas: usize,
-    /// The number of directories that wait for their removal.
+    /// The number of directories awaiting removal.
     pub deleted: usize,
-    /// The number of replicas that the metadata does not know, and of displaced directories.
+    /// The number of replicas that are not in the metadata, plus the number of displaced
+    /// directories.
     pub strays: usize,
-    /// The last disk error, until the disk works again.
+    /// The last disk error. Cleared when the disk works again.
     pub error: Option<String>,
     /// Whether the directories have matched the metadata at least once.
     pub is_reconciled: bool,
@@ -118,11 +119,11 @@ pub struct DirectoryReconciler {
     /// The time at which each renamed directory is removed, in order.
     removals: Vec<(Instant, PathBuf)>,
     check_strays_at: Option<Instant>,
-    /// The time of the next check of the free disk space, while there are deleted topics.
+    /// When to check the free disk space next. Set only while deleted topics remain on disk.
     check_space_at: Option<Instant>,
     /// Topics that were renamed, but whose directories could not be renamed.
     misnamed_topics: BTreeSet<TopicId>,
-    /// The number of topics on disk that the metadata did not have at the last check, and whose
+    /// The number of topics on disk that were absent from the metadata at the last check and whose
     /// deletion is not confirmed.
     unknown_topics: usize,
     /// Whether the last check found work that is due immediately.
@@ -171,7 +172,7 @@ impl DirectoryReconciler {
         reconciler
     }
 
-    /// Runs until the process ends.
+    /// Runs until the process shuts down.
     pub async fn run(mut self, stop: StopSignal) {
         while let Some(later) = stop.or(self.wait()).await {
             self.has_due_work = false;
@@ -271,14 +272,14 @@ impl DirectoryReconciler {
         }
     }
 
-    /// Returns the directory stamp that the controllers do not know yet. Until they do, they could
-    /// rely on outdated replicas if the broker restarts with only the failed directory.
+    /// Returns the directory stamp if the controllers have not stored it yet. Until they do, they
+    /// could rely on outdated replicas if the broker restarts with only the failed directory.
     fn unregistered_stamp(&self) -> Option<DirectoryStamp> {
         self.known.stamp().filter(|stamp| self.registered_stamp != Some(*stamp))
     }
 
-    /// Stops using data directories that have failed since the start. Their replicas are then
-    /// treated like those of a directory that was missing at the start.
+    /// Stops using data directories that have failed since startup. Their replicas are then treated
+    /// like those of a directory that was missing at startup.
     fn forget_failed_dirs(&mut self, last_error: &mut Option<String>) {
         // An older image may not show that the cluster relies on the replica.
         if !self.image.read(|state| self.is_registered(state)) {
@@ -313,7 +314,7 @@ impl DirectoryReconciler {
         }
     }
 
-    /// Finds the replicas on data directories that are missing at the start. Forgets those on which
+    /// Finds the replicas on data directories that were missing at startup. Forgets those on which
     /// the cluster no longer relies, and returns their topics, so that [`create`](Self::create)
     /// replaces them.
     fn update_missing(&mut self, is_first_image: bool) -> BTreeSet<TopicName> {
@@ -337,8 +338,8 @@ impl DirectoryReconciler {
         released
     }
 
-    /// Returns the replicas on whose records the cluster relies, but which have no directory. Their
-    /// topics may be deleted, but can still be restored.
+    /// Returns the replicas that have no directory although the cluster relies on their records.
+    /// This includes replicas of deleted topics that can still be restored.
     fn replicas_without_dir(&self, state: &State) -> BTreeSet<ReplicaId> {
         let me = self.options.broker_id;
         let deleted = state.deleted_topics().iter().map(|deleted| &deleted.topic);
@@ -356,8 +357,8 @@ impl DirectoryReconciler {
         state.topics().chain(deleted).flat_map(of_topic).collect()
     }
 
-    /// Whether a replica on a missing data directory can be created again, because another replica
-    /// or the object store has its records. If so, its log is closed.
+    /// Whether a replica on a missing data directory can be recreated, because another replica or
+    /// the object store has its records. If so, its log is closed.
     fn is_replaceable(&self, (topic_id, id): ReplicaId) -> bool {
         let me = self.options.broker_id;
         let (topic, can_be_restored) = self.image.read(|state| {
@@ -405,8 +406,8 @@ impl DirectoryReconciler {
         }
     }
 
-    /// Renames the directories of topics that were deleted and restored with another name while
-    /// this broker did not follow the metadata. [`create`](Self::create) then uses them again.
+    /// Renames the directories of topics that were deleted and restored under another name while
+    /// this broker was not following the metadata. [`create`](Self::create) then uses them again.
     fn retire_former_names(&mut self, last_error: &mut Option<String>) {
         self.misnamed_topics.clear();
         for (topic, topic_id) in self.image.read(|state| self.dirs.renamed_topics(state)) {
@@ -446,9 +447,9 @@ impl DirectoryReconciler {
         }
     }
 
-    /// Returns the replicas that moved to other brokers. The metadata must say that others hold the
-    /// partition, either in a change that removed the replica or in a full image that is newer than
-    /// all directories. This must still be true now.
+    /// Returns the replicas that have moved to other brokers. The move must appear either in a
+    /// change that removed the replica or in a full image that is newer than all directories, and
+    /// the current metadata must still confirm it.
     fn moved_away(&self, changes: &Changes) -> BTreeSet<(TopicId, PartitionId)> {
         let me = self.options.broker_id;
         self.image.read(|state| {
@@ -463,7 +464,7 @@ impl DirectoryReconciler {
         })
     }
 
-    /// Whether the metadata contains the registration of this process. It is then newer than all
+    /// Whether the metadata contains this process's registration, which makes it newer than all
     /// directories.
     fn is_registered(&self, state: &State) -> bool {
         let broker = state.broker(self.options.broker_id);
@@ -557,8 +558,8 @@ impl DirectoryReconciler {
         self.check_space_at = self.dirs.has_restorable().then_some(next_check);
     }
 
-    /// If a disk is almost full, purges the topic with data on it that was deleted first. If this
-    /// does not suffice, purges another one after the data has been removed.
+    /// If a disk is almost full, purges the earliest-deleted topic that has data on it. If that is
+    /// not enough, purges another topic once the data has been removed.
     async fn free_space(&mut self) {
         let mut full = Vec::new();
         for root in self.dirs.roots() {
@@ -586,7 +587,7 @@ impl DirectoryReconciler {
         }
     }
 
-    /// Requests the history of topics that the metadata does not have. If their deletion was
+    /// Requests the history of topics that are absent from the metadata. If their deletion was
     /// committed, their data is removed. Otherwise it stays in place, or is renamed if another
     /// topic needs the name.
     async fn check_strays(&mut self) {
@@ -629,7 +630,7 @@ impl DirectoryReconciler {
         }
     }
 
-    /// Whether the history has the committed deletion of exactly this topic.
+    /// Whether the history contains a committed deletion of this exact topic id.
     async fn was_deleted(&self, topic: &TopicName, topic_id: TopicId) -> Result<bool, CallError> {
         has_event(&self.metadata, topic, topic_id, |entry| entry.kind == "TOPIC_DELETED").await
     }

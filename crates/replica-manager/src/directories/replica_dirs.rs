@@ -29,7 +29,7 @@ pub struct ReplicaDirs {
     replicas: BTreeMap<(TopicName, PartitionId), ReplicaDir>,
     /// The directories that will be deleted, with the replicas that they contain, if known.
     deleted: BTreeMap<PathBuf, Option<ReplicaId>>,
-    /// The last renamed directory of each replica. If the topic is restored, it is used again.
+    /// The most recently renamed directory of each replica. It is reused if the topic is restored.
     restorable: BTreeMap<ReplicaId, PathBuf>,
     /// Directories of replicas that are also in an earlier data directory.
     duplicates: Vec<PathBuf>,
@@ -142,7 +142,8 @@ impl ReplicaDirs {
             }
             Entry::Occupied(mut entry) => {
                 let known = entry.get().root.join(&name);
-                // A new directory on a disk that then failed has no records.
+                // A directory created just before its disk failed has no records, so prefer the one
+                // with data.
                 let is_better = !holds_data(&known).unwrap_or(true) && holds_data(&dir).unwrap_or(false);
                 if is_better {
                     self.roots.remove_replica(&entry.get().root);
@@ -224,8 +225,7 @@ impl ReplicaDirs {
         self.strays
     }
 
-    /// Returns the directories that will be deleted, unless the metadata says that their topic can
-    /// be restored, or was restored.
+    /// Returns the directories to delete, excluding those whose topic can be or has been restored.
     pub(super) fn to_delete(&self, state: &State, broker: BrokerId) -> Vec<&Path> {
         let is_kept = |(topic_id, partition): ReplicaId| {
             let Some(topic) = state.topic_by_id(topic_id) else {
@@ -240,8 +240,8 @@ impl ReplicaDirs {
         deleted.map(|(dir, _)| dir.as_path()).collect()
     }
 
-    /// Returns the topics whose replicas have directories with a name that the topic no longer has,
-    /// because it was deleted and restored with another name.
+    /// Returns the topics whose replica directories still use a former name, because the topic was
+    /// deleted and restored under another name.
     pub(super) fn renamed_topics(&self, state: &State) -> BTreeSet<(TopicName, TopicId)> {
         let is_renamed = |topic: &TopicName, id: TopicId| {
             state.topic_by_id(id).is_some_and(|current| current.topic_name != *topic)
@@ -255,7 +255,7 @@ impl ReplicaDirs {
         !self.restorable.is_empty()
     }
 
-    /// Whether a renamed directory has the records of a replica.
+    /// Whether a renamed directory still holds the replica's records.
     pub(super) fn can_restore(&self, replica: ReplicaId) -> bool {
         self.restorable.contains_key(&replica)
     }
@@ -281,8 +281,8 @@ impl ReplicaDirs {
     }
 
     /// Creates the directories of all partitions of `topic` that `broker` holds, unless another
-    /// topic of the same name uses them. Skips replicas in `missing`. An error with one directory
-    /// does not stop the others.
+    /// topic of the same name occupies them. Skips replicas in `missing`. An error with one
+    /// directory does not stop the others.
     pub fn ensure(&mut self, topic: &Topic, broker: BrokerId, missing: &BTreeSet<ReplicaId>) -> EnsureResult {
         let mut result = EnsureResult::default();
         let held = topic.partitions.iter().filter(|partition| partition.replicas.contains(&broker));
@@ -334,7 +334,7 @@ impl ReplicaDirs {
         Ok(Found::New)
     }
 
-    /// Finds a directory that was not read at the start.
+    /// Finds a directory that was not read at startup.
     fn find_unknown(&self, name: &str) -> io::Result<Option<ReplicaDir>> {
         for root in self.roots.paths() {
             let dir = root.join(name);
@@ -350,13 +350,13 @@ impl ReplicaDirs {
         Ok(None)
     }
 
-    /// Returns the error of a data directory if it is the only one.
+    /// Returns `error` if `root` is the only data directory, and `Ok` otherwise.
     fn check_alternative(&self, root: &Path, error: io::Error) -> io::Result<()> {
         if self.roots.paths().any(|other| **other != *root) { Ok(()) } else { Err(error) }
     }
 
-    /// Uses the renamed directory of a replica again, because its topic was restored. Returns its
-    /// data directory, if there is one.
+    /// Reuses a replica's renamed directory after its topic was restored. Returns the data
+    /// directory that contains it, or `None` if there is nothing to restore.
     fn restore(&mut self, name: &str, replica: ReplicaId) -> io::Result<Option<Arc<Path>>> {
         let Some(deleted) = self.restorable.get(&replica).cloned() else { return Ok(None) };
         let Some(root) = self.root_of(&deleted) else { return Ok(None) };
@@ -457,8 +457,8 @@ impl ReplicaDirs {
         Ok(())
     }
 
-    /// Replaces the directory `dir` of a replica by a copy in another data directory. The log must
-    /// be closed. Returns the directory that has the log afterwards.
+    /// Replaces `dir`, a replica's directory, with a copy in another data directory. The log must
+    /// be closed. Returns the directory that holds the log afterwards.
     ///
     /// After a crash, [`open`](Self::open) finds either the old directory, or the complete copy.
     pub(super) fn replace(
@@ -468,7 +468,7 @@ impl ReplicaDirs {
         copy: &LogCopy,
     ) -> (PathBuf, io::Result<()>) {
         if copy.source() != dir {
-            // The replica was created again while its previous log was being copied.
+            // The replica was recreated while its previous log was being copied.
             return (
                 dir.to_owned(),
                 Err(io::Error::other("the replica was recreated while its log was being copied")),
@@ -544,8 +544,8 @@ impl ReplicaDirs {
         replicas.map(|((topic, _), dir)| (topic.clone(), dir.topic_id)).collect()
     }
 
-    /// Creates the directory of a replica. If a disk fails, uses another one. Returns the data
-    /// directory.
+    /// Creates a replica's directory, falling back to another disk if one fails. Returns the data
+    /// directory that was used.
     fn create(&mut self, name: &str, topic_id: TopicId) -> io::Result<Arc<Path>> {
         let mut last_error = io::Error::other("there is no data directory");
         for root in self.roots.for_new_replica() {
@@ -560,7 +560,7 @@ impl ReplicaDirs {
         Err(last_error)
     }
 
-    /// Creates a directory with the id of its topic.
+    /// Creates a directory and writes the topic id to it.
     fn create_in(&mut self, root: &Path, name: &str, topic_id: TopicId) -> io::Result<()> {
         let dir = root.join(name);
         self.vacate(&dir)?;
@@ -569,8 +569,8 @@ impl ReplicaDirs {
         fs::write(&file, partition_metadata(topic_id)).map_err(|error| with_path(error, &file))
     }
 
-    /// Makes the name of a directory available. An existing directory without data is incomplete
-    /// and is removed. One with data is renamed, because the owner of the data is unknown.
+    /// Frees up a directory name. An existing directory without data is incomplete and is removed.
+    /// One with data is renamed, because the owner of the data is unknown.
     fn vacate(&mut self, dir: &Path) -> io::Result<()> {
         match holds_data(dir) {
             Ok(true) => self.rename_dir(dir, None, RenameReason::Stray),
@@ -581,7 +581,7 @@ impl ReplicaDirs {
     }
 
     /// Renames a directory that will not be used again, unless its topic is
-    /// [restored](Self::restore). This requires the topic id.
+    /// [restored](Self::restore). Restoring it requires the topic id.
     fn rename_dir(&mut self, dir: &Path, topic_id: Option<TopicId>, reason: RenameReason) -> io::Result<()> {
         let name = dir.file_name().unwrap_or_default().to_string_lossy();
         let renamed = dir.with_file_name(renamed_dir_name(&name, reason));
@@ -625,7 +625,7 @@ fn read_topic_id(dir: &Path) -> io::Result<Option<TopicId>> {
     }
 }
 
-/// Whether `dir` has any file except the one with the topic id.
+/// Whether `dir` contains any file other than the one that stores the topic id.
 fn holds_data(dir: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(dir).map_err(|error| with_path(error, dir))? {
         if entry?.file_name() != PARTITION_METADATA {

@@ -9,7 +9,8 @@ use std::{
 
 use crate::data_dir::DiskSpace;
 
-/// Data directories with at least this percentage of the largest free space are equally suitable.
+/// Data directories with at least this percentage of the emptiest one's free space are equally
+/// suitable.
 const SIMILAR_SPACE_PERCENT: u64 = 90;
 
 /// A data directory.
@@ -49,7 +50,7 @@ impl Roots {
         self.0.retain(|root| *root.path != *path);
     }
 
-    /// Returns the directories for a new replica, the best one first: those with the most free
+    /// Returns the directories for a new replica in order of preference: those with the most free
     /// space, and among them the one with the fewest replicas. New replicas are empty, so the free
     /// space alone would select the same directory each time.
     pub(super) fn for_new_replica(&self) -> Vec<Arc<Path>> {

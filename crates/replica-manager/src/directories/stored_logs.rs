@@ -23,7 +23,7 @@ pub struct StoredLogs {
 }
 
 /// Reads the positions of all logs in the data directories `roots`. Blocks. Logs that `partitions`
-/// has not opened are read as after a crash, which can take minutes.
+/// has not opened are scanned as in crash recovery, which can take minutes.
 ///
 /// # Errors
 /// Returns an error if a data directory cannot be read.
@@ -43,7 +43,7 @@ pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<Sto
     Ok(found)
 }
 
-/// Reads a log that no process uses.
+/// Reads a log that is not in use.
 fn inspect(
     dir: &Path,
     topic: &TopicName,

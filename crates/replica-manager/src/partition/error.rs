@@ -33,7 +33,7 @@ pub enum PartitionError {
         /// The latest epoch that this broker knows.
         current: LeaderEpoch,
     },
-    /// The request has the epoch of an earlier registration of the broker.
+    /// The request carries the epoch of an earlier broker registration.
     #[error("the broker has registered again since it sent the request")]
     StaleBrokerEpoch,
     /// The log does not contain the offset.
@@ -53,7 +53,7 @@ pub enum PartitionError {
     /// The topic has `read.only=true`.
     #[error("the topic is read-only (`read.only=true`)")]
     ReadOnly,
-    /// Only a topic with `read.only=true` accepts the records of a backup.
+    /// Records from a backup can be imported only into a topic with `read.only=true`.
     #[error("only a read-only topic accepts restored records; set `read.only=true`")]
     NotReadOnly,
     /// Too few replicas are in sync for `acks=all`. Nothing was appended.

@@ -9,7 +9,7 @@ use std::{
 
 use super::PartitionName;
 
-/// Number of lists. Each one has a lock, so that partitions rarely wait for each other.
+/// The number of lists. Each has its own lock, so that partitions rarely contend.
 const LISTS: usize = 16;
 
 /// Maximum number of entries in a list of a [`PartitionHistory`].
@@ -38,7 +38,7 @@ impl<T> PartitionHistory<T> {
         list.push_back(entry());
     }
 
-    /// Locks the list of a partition, which also has entries of other partitions.
+    /// Locks the list that holds a partition's entries. Other partitions share the same list.
     pub fn list_of(&self, partition: &PartitionName) -> MutexGuard<'_, VecDeque<T>> {
         let [.., topic] = *partition.topic_id.0.as_bytes();
         let index = usize::from(topic) + usize::try_from(partition.partition.0).unwrap_or(0);
@@ -46,7 +46,7 @@ impl<T> PartitionHistory<T> {
         lock(self.lists.get(index % LISTS).unwrap_or(first))
     }
 
-    /// Locks one list after the other.
+    /// Locks and yields each list in turn.
     pub fn lists(&self) -> impl Iterator<Item = MutexGuard<'_, VecDeque<T>>> {
         self.lists.iter().map(lock)
     }

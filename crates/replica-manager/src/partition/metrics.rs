@@ -1,5 +1,5 @@
-//! Metrics of partitions, computed for each request of `/metrics`. They have the same names as in
-//! Kafka's JMX exporters and in kafka_exporter.
+//! Partition metrics, computed on each request to `/metrics`. The names match those of Kafka's JMX
+//! exporters and kafka_exporter.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -44,12 +44,12 @@ struct LeaderMetrics {
     under_min_isr: bool,
     at_min_isr: bool,
     waiting: i64,
-    /// The time for which the oldest transaction has been open, in seconds. 0 if none is open.
+    /// How long the oldest transaction has been open, in seconds. 0 if none is open.
     transaction_seconds: i64,
     has_late_transaction: bool,
 }
 
-/// The number of partitions that do not work normally.
+/// The number of partitions that are not operating normally.
 #[derive(Default)]
 struct StageCounts {
     opening: i64,

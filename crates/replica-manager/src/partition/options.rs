@@ -4,7 +4,7 @@ use commit_log::{FlushPolicy, LogOptions, RetentionOptions};
 use record_batch::{self, BatchRules, RecordCheck};
 use settings::topic_config::{self, TimestampType, TopicConfig};
 
-/// The maximum number of segments that are deleted under one lock. Appends are blocked during the
+/// The maximum number of segments deleted per lock acquisition. Appends are blocked during the
 /// deletion.
 pub(super) const SEGMENTS_PER_PASS: usize = 2;
 
@@ -59,7 +59,7 @@ fn segment_ms(config: &TopicConfig) -> i64 {
     }
 }
 
-/// Returns how many records may wait for a sync. `None` means that the number has no limit.
+/// Returns how many records may remain unsynced. `None` means no limit.
 pub(super) fn unsynced_records_max(config: &TopicConfig) -> Option<i64> {
     (config.flush_policy == topic_config::FlushPolicy::Interval).then_some(config.flush_messages)
 }

@@ -26,7 +26,7 @@ use super::{
 };
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
-/// later sets it to a share of the configured memory.
+/// later adjusts it to the partition's share of the configured memory.
 const TAIL_BYTES: usize = 64 * 1024;
 
 /// The identity of a partition.
@@ -34,7 +34,7 @@ const TAIL_BYTES: usize = 64 * 1024;
 pub struct PartitionName {
     /// The name of the topic.
     pub topic: TopicName,
-    /// The id of the topic. A topic that is deleted and created again has a new id.
+    /// The topic's id. A topic that is deleted and recreated gets a new id.
     pub topic_id: TopicId,
     /// The index of the partition in the topic.
     pub partition: PartitionId,
@@ -46,7 +46,7 @@ impl fmt::Display for PartitionName {
     }
 }
 
-/// A replica of this broker.
+/// A replica hosted on this broker.
 #[derive(Debug)]
 pub struct Partition {
     name: PartitionName,
@@ -68,7 +68,7 @@ pub struct Partition {
     appended: Watchers,
 }
 
-/// A change of a partition that readers can wait for.
+/// A partition change that readers can wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PartitionEvent {
     /// Records were committed, so consumers can read them.
@@ -126,10 +126,11 @@ impl Partition {
         }
     }
 
-    /// Opens the log in `dir` and takes the role in the desired state. `high_watermark` is the last
-    /// one that was stored. If the disk does not accept writes, the log is opened for reads.
+    /// Opens the log in `dir` and assumes the role that the desired state specifies.
+    /// `high_watermark` is the last one that was stored. If the disk does not accept writes, the
+    /// log is opened for reads.
     ///
-    /// Blocks. After a crash, the log is read from its recovery point on.
+    /// Blocks. After a crash, the log is scanned from its recovery point.
     pub(super) fn open(self: &Arc<Self>, dir: &Path, high_watermark: Offset) {
         let opening = self.opening();
         let open = match self.lock().stage {
@@ -158,7 +159,7 @@ impl Partition {
         self.wake_readers();
     }
 
-    /// Creates the role for an open log and starts to serve.
+    /// Creates the role for an open log and starts serving requests.
     fn start(self: &Arc<Self>, state: &mut PartitionState, mut log: Log, high_watermark: Offset) {
         let DesiredState { metadata, config } = state.desired.clone();
         let settings = self.services.replica_settings(&config, &metadata);
@@ -333,7 +334,7 @@ impl Partition {
         self.appended.wake();
     }
 
-    /// Handles a change of the durable end or of the start of the log.
+    /// Handles a change to the log's durable end or start offset.
     pub(super) fn handle_log_change(self: &Arc<Self>, state: &mut PartitionState) {
         let now_ms = self.services.monotonic_ms();
         let Ok(Running { log, replica, .. }) = state.running() else { return };

@@ -88,7 +88,7 @@ impl PartitionReconciler {
             }
         }
         while let Some(()) = running.next().await {}
-        // The maintenance task writes the same file, so it has to end first.
+        // The maintenance task writes the same file, so it must stop first.
         self.maintenance.ended().await;
         let high_watermarks = self.stored.current(&self.partitions);
         self.close_all().await;
@@ -168,7 +168,7 @@ impl PartitionReconciler {
 /// do several at a time.
 const CLOSING_MAX: usize = 16;
 
-/// Returns the desired state of partition `id` of `topic`. `config` is the settings of the topic.
+/// Returns the desired state of partition `id` of `topic`. `config` holds the topic's settings.
 pub(super) fn desired_state(
     image: &SharedImage,
     topic: &Topic,

@@ -34,7 +34,7 @@ use super::{
     durability::sync_threads::SyncThreads, serve::confirmations::Confirmations,
 };
 
-/// Settings of all partitions of a broker.
+/// Settings that apply to all partitions on a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionSettings {
     /// The id of this broker.
@@ -44,9 +44,9 @@ pub struct PartitionSettings {
     /// A replica that has not caught up for longer than this leaves the ISR
     /// (`replica.lag.time.max.ms`).
     pub replica_lag_time_max: Duration,
-    /// The controllers consider a broker offline after this time without a heartbeat.
+    /// The controllers consider a broker offline if it sends no heartbeat for this long.
     pub session_timeout: Duration,
-    /// The time between two retention checks (`log.retention.check.interval.ms`).
+    /// The interval between retention checks (`log.retention.check.interval.ms`).
     pub retention_check_interval: Duration,
     /// The number of logs that are opened in parallel (`num.recovery.threads.per.data.dir`).
     pub recovery_threads: usize,
@@ -54,7 +54,7 @@ pub struct PartitionSettings {
     pub flush_threads: usize,
     /// The maximum number of open files.
     pub open_files_max: usize,
-    /// A disk with this much free space is never almost full.
+    /// A disk with at least this much free space never counts as almost full.
     pub min_free_bytes: u64,
 }
 
@@ -91,7 +91,7 @@ pub struct Services {
     pub(super) age_checks: PartitionQueue,
     /// Partitions whose records in object storage have to be deleted.
     pub(super) tier_requests: PartitionQueue,
-    /// Absent without object storage.
+    /// Unset if object storage is not configured.
     pub(super) tier_reader: OnceLock<TierReader>,
     pub(super) integrity: IntegrityMetrics,
     pub(super) confirmations: Confirmations,
@@ -99,7 +99,7 @@ pub struct Services {
     log_dirs: LogDirs,
     /// Notified when a partition changes its role.
     pub(super) role_changed: Notify,
-    /// The end of the session with the controllers, on the monotonic clock.
+    /// When the session with the controllers expires, on the monotonic clock.
     session_ends_ms: AtomicI64,
     metadata_version: AtomicU64,
     clock: MonotonicClock,
@@ -214,7 +214,7 @@ impl Services {
         &self.log_dirs
     }
 
-    /// Reads records from object storage. `None` without `remote.storage.url`.
+    /// Returns the reader for object storage. `None` if `remote.storage.url` is not set.
     pub(super) fn tier_reader(&self) -> Option<&TierReader> {
         self.tier_reader.get()
     }
@@ -277,7 +277,7 @@ impl PartitionQueue {
         self.wake.notify_one();
     }
 
-    /// Waits until the queue has partitions and returns all of them. Cancel safe.
+    /// Waits until the queue is non-empty and takes all of its partitions. Cancel safe.
     pub async fn take(&self) -> Vec<Arc<Partition>> {
         loop {
             let waiting = std::mem::take(&mut *self.lock());

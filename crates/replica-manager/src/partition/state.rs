@@ -27,7 +27,7 @@ pub(super) struct DesiredState {
     pub config: Arc<TopicConfig>,
 }
 
-/// The lock of a [`Partition`](super::Partition) guards all of this.
+/// The state guarded by a [`Partition`](super::Partition)'s lock.
 #[derive(Debug)]
 pub(super) struct PartitionState {
     pub(super) stage: Stage,
@@ -38,21 +38,21 @@ pub(super) struct PartitionState {
     pub(super) flush_queued: bool,
     /// Like `flush_queued`, for the checkpoint threads.
     pub(super) checkpoint_queued: bool,
-    /// The schedule for opening the log again after the disk failed.
+    /// The schedule for reopening the log after a disk failure.
     pub(super) retry: ReopenSchedule,
     /// Whether the partition was just closed after a panic. Its fetcher must be notified that it
     /// has no role.
     pub(super) closed_by_panic: bool,
-    /// The reason why the data directory has failed, if it has. The replica will be created again
-    /// in another one.
+    /// Why the data directory failed, if it has. The replica will be recreated in another
+    /// directory.
     pub(super) data_dir_failure: Option<String>,
     /// The leader epoch of the last fetch that was sent.
     pub(super) fetched_in: Option<LeaderEpoch>,
-    /// The end of the records that each replica has confirmed, if this broker leads.
+    /// The offset up to which each replica has confirmed records. Used only on the leader.
     pub(super) confirmed: Vec<(BrokerId, Offset)>,
 }
 
-/// The stage of a replica between its creation and its removal.
+/// A replica's lifecycle stage.
 #[derive(Debug)]
 pub(super) enum Stage {
     /// The log is being opened.
@@ -71,13 +71,13 @@ pub(super) struct Running {
     pub(super) log: Log,
     pub(super) replica: Replica,
     pub(super) retention: Option<RetentionOptions>,
-    /// The maximum number of records that wait for a sync (`flush.messages`).
+    /// The maximum number of unsynced records (`flush.messages`).
     pub(super) unsynced_records_max: Option<i64>,
     /// The error that persists after reopening the log.
     pub(super) disk_error: Option<String>,
     /// The time at which the replica got its role, on the monotonic clock.
     pub(super) in_role_since_ms: i64,
-    /// Whether the replica leaves the ISR so that it can be rebuilt, see
+    /// Whether the replica is leaving the ISR so that it can be rebuilt, see
     /// [`rebuild`](super::maintenance::rebuild).
     pub(super) rebuilding: bool,
     /// Whether the log lacks committed records although the controllers rely on it, see
@@ -86,7 +86,8 @@ pub(super) struct Running {
     pub(super) oldest_transaction: Option<OldestTransaction>,
     /// The offset below which a client has asked to delete the records of a tiered log.
     pub(super) delete_before: Option<Offset>,
-    /// The size of the records that this leader has in object storage, after its first check.
+    /// The size of the partition's records in object storage. Known to the leader after its first
+    /// check.
     pub(super) copied_bytes: Option<u64>,
 }
 

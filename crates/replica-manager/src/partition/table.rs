@@ -30,15 +30,15 @@ struct Shared {
     wake: Notify,
 }
 
-/// A topic that is deleted and created again gets a new id and takes over the name.
+/// The lookup maps. A topic that is deleted and recreated gets a new id and takes over the name.
 #[derive(Debug, Default)]
 struct Table {
     by_id: HashMap<TopicId, BTreeMap<PartitionId, Arc<Partition>>>,
     ids: HashMap<TopicName, TopicId>,
 }
 
-/// Partitions whose logs have to be opened, with their directories. `None`: the directory is
-/// missing, and only the role has to be updated.
+/// Partitions whose logs have to be opened, with their directories. `None` means that the directory
+/// is missing, and only the role has to be updated.
 pub(super) type LogsToOpen = Vec<(Arc<Partition>, Option<PathBuf>)>;
 
 impl Partitions {
@@ -55,14 +55,14 @@ impl Partitions {
         &self.shared.services
     }
 
-    /// Finds a partition by the name of its topic.
+    /// Finds a partition by topic name.
     pub fn get(&self, topic: &str, partition: PartitionId) -> Option<Arc<Partition>> {
         let table = self.read();
         let id = table.ids.get(topic)?;
         table.by_id.get(id)?.get(&partition).cloned()
     }
 
-    /// Finds a partition by the id of its topic.
+    /// Finds a partition by topic id.
     pub fn get_by_id(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>> {
         self.read().by_id.get(&topic)?.get(&partition).cloned()
     }
@@ -97,7 +97,7 @@ impl Partitions {
     }
 
     /// Adds a replica whose directory exists. The reconciler opens its log. Does nothing if the
-    /// replica is known.
+    /// replica is already in the table.
     pub fn add(&self, image: &SharedImage, topic: &Topic, partition: PartitionId, dir: PathBuf) {
         if let Some(partition) = self.insert(image, topic, partition) {
             self.schedule_open(&partition, dir);
@@ -105,7 +105,7 @@ impl Partitions {
     }
 
     /// Adds a replica whose data directory is missing. It leaves the ISR if other replicas are in
-    /// sync. Does nothing if the replica is known.
+    /// sync. Does nothing if the replica is already in the table.
     pub(crate) fn add_missing(&self, image: &SharedImage, topic: &Topic, partition: PartitionId) {
         if let Some(partition) = self.insert(image, topic, partition) {
             partition.record_missing();
@@ -114,7 +114,7 @@ impl Partitions {
         }
     }
 
-    /// Returns the new partition, or `None` if it is known.
+    /// Returns the new partition, or `None` if it is already in the table.
     fn insert(&self, image: &SharedImage, topic: &Topic, partition: PartitionId) -> Option<Arc<Partition>> {
         let config = Arc::new(self.shared.services.config.of_topic(topic));
         let desired = reconciler::desired_state(image, topic, &config, partition)?;

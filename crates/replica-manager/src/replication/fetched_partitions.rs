@@ -30,12 +30,12 @@ const PARTITIONS_MAX: usize = 2_000;
 /// so that a replica that has caught up rejoins the ISR after one round trip.
 const CATCHING_UP_MAX: usize = 4;
 
-/// The maximum fetch wait if the request does not include all partitions, or if more partitions are
-/// expected.
+/// The maximum fetch wait time if the request does not include all partitions, or if more
+/// partitions are expected.
 const SHORT_WAIT: Duration = Duration::from_millis(10);
 
-/// The time for which more partitions are expected after one was added. The partitions of a new
-/// topic, or of a leader that died, arrive one by one.
+/// How long to expect more partitions after one is added. The partitions of a new topic or of a
+/// failed leader arrive one by one.
 const EXPECTS_MORE_FOR: Duration = Duration::from_millis(500);
 
 pub(super) type Key = (TopicId, PartitionId);
@@ -67,16 +67,16 @@ pub(super) struct FetchRound {
     /// The partitions, those in the ISR first.
     pub(super) requested: Vec<RequestedPartition>,
     pub(super) partitions: RequestedPositions,
-    /// Whether some partitions wait for the disk. They are fetched together with the others, so
-    /// that none waits for a fetch that began without it.
+    /// Whether some partitions are waiting for a sync. They are fetched together with the others,
+    /// so that none has to wait for a fetch that started without it.
     pub(super) awaits_flush: bool,
     /// The earliest time at which a delayed partition can be fetched.
     pub(super) due_at: Option<Instant>,
-    /// The longest time that the leader delays the response.
+    /// How long the leader may delay the response.
     pub(super) wait: Duration,
-    /// Whether more partitions are expected soon. They wait for the response of this fetch, so its
-    /// wait is short. If each new partition canceled the fetch and its connection, no fetch would
-    /// finish while they arrive.
+    /// Whether more partitions are expected soon. They must wait for this fetch to complete, so its
+    /// wait time is short. If each new partition instead canceled the fetch and closed its
+    /// connection, no fetch would finish while partitions keep arriving.
     pub(super) expects_more: bool,
 }
 
@@ -122,8 +122,8 @@ impl FetchedPartitions {
         }
     }
 
-    /// Returns the next fetch from `leader`. `turn` differs each time, so that partitions that do
-    /// not fit are fetched later.
+    /// Returns the next fetch from `leader`. `turn` changes with each call, so that partitions that
+    /// do not fit are included in a later fetch.
     pub(super) fn round(
         &self,
         leader: BrokerId,
@@ -206,7 +206,8 @@ impl FetchRound {
         self.due_at = [self.due_at, at].into_iter().flatten().min();
     }
 
-    /// Adds the replicas outside of the ISR after the others. Only some of them receive records.
+    /// Appends the out-of-sync replicas after the ISR members. If the request has ISR members, only
+    /// a few of the others receive records.
     fn add_catching_up(&mut self, mut others: Vec<RequestedPartition>) {
         if !self.requested.is_empty() {
             others.iter_mut().skip(CATCHING_UP_MAX).for_each(|requested| requested.bytes_max = 0);

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::partition::{FetchOutcome, Partition, PartitionError, Services};
 
-/// Responses with more records than this are applied on a thread that may block.
+/// Responses with more record bytes than this are applied on a blocking thread.
 const INLINE_BYTES_MAX: usize = 64 * 1024;
 
 /// The context that all fetchers of a broker share.
@@ -49,7 +49,7 @@ pub(super) struct Fetcher {
 /// The reason why a fetch failed.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
-    /// The metadata has no address of the leader, or this broker is not registered.
+    /// The metadata has no address for the leader, or this broker is not registered.
     #[error("broker {0} has no address in the metadata yet, or this broker is not registered")]
     Unknown(BrokerId),
     /// The request failed.
@@ -63,7 +63,7 @@ enum FetchError {
     Refused(ErrorCode),
 }
 
-/// The connection to the leader. A fetch session does not survive it.
+/// The connection to the leader. A fetch session does not outlive its connection.
 #[derive(Debug, Default)]
 struct LeaderConnection {
     connection: Option<Connection>,

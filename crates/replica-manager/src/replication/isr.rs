@@ -1,5 +1,5 @@
-//! Sends ISR changes to the controllers. All changes that wait at the same time share one request.
-//! The next request starts after its response.
+//! Sends ISR changes to the controllers. All pending changes share one request, and only one
+//! request is in flight at a time.
 
 use std::sync::Arc;
 
@@ -68,8 +68,8 @@ impl IsrReporter {
         }
     }
 
-    /// Sends the request with one idempotency key until the response is final, or until no
-    /// change is needed anymore.
+    /// Retries the request with the same idempotency key until the response is final or none of the
+    /// changes is still needed.
     async fn send(
         &self,
         batch: &[PendingChange],

@@ -1,4 +1,4 @@
-//! Converts between fetches of replicas and the messages of the Kafka protocol.
+//! Converts replica fetches to and from Kafka protocol messages.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) struct RequestedPartition {
 pub(super) enum PartitionResponse {
     /// A result for the replica, with the fetched records.
     Fetched(LeaderResponse, bytes::Bytes),
-    /// An error. The fetch can succeed after a change of the metadata, or later.
+    /// An error. The fetch may succeed later, for example after a metadata change.
     Refused(ErrorCode),
 }
 

@@ -16,8 +16,8 @@
 //! - [`session`] tracks the session with the controllers.
 //!
 //! The crate `replica` decides how a response changes the log. A fetch confirms that all records
-//! below its offset are durable on this broker. A partition is therefore fetched only once that is
-//! true.
+//! below its offset are durable on this broker. A partition is therefore fetched only after its
+//! records have been synced.
 
 mod fetched_partitions;
 mod fetcher;

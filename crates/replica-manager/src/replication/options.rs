@@ -4,22 +4,23 @@ use std::time::Duration;
 
 use common::BrokerId;
 
-/// Settings of all fetchers of a broker.
+/// Settings shared by all fetchers on a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationOptions {
     /// The id of this broker.
     pub broker_id: BrokerId,
-    /// The longest time that a leader delays the response if it has no records
+    /// How long a leader may delay its response when it has no records
     /// (`replica.fetch.wait.max.ms`).
     pub fetch_wait_max: Duration,
-    /// The maximum size of the records of one partition in a response. At least one batch is sent
-    /// (`replica.fetch.max.bytes`).
+    /// The maximum record bytes per partition in a response (`replica.fetch.max.bytes`). At least
+    /// one batch is always sent.
     pub partition_bytes_max: i32,
     /// The maximum size of a response (`replica.fetch.response.max.bytes`).
     pub response_bytes_max: i32,
-    /// The timeout of a response, in addition to the requested wait (`replica.socket.timeout.ms`).
+    /// How long to wait for a response beyond the requested wait time
+    /// (`replica.socket.timeout.ms`).
     pub socket_timeout: Duration,
-    /// The controllers consider a broker offline after this time without a heartbeat.
+    /// The controllers consider a broker offline if it sends no heartbeat for this long.
     pub session_timeout: Duration,
 }
 

@@ -19,14 +19,14 @@ use runtime::{StopSignal, blocking};
 use super::fetcher::FetcherContext;
 use crate::partition::{Partition, PartitionError, Services};
 
-/// The number of bytes in one request.
+/// The number of bytes to fetch per request.
 const PIECE_BYTES: i32 = 4 << 20;
 
 /// The pause before partitions that could not be repaired are tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// A request with a rack can read from followers, too (KIP-392). No broker has this rack, so none
-/// is preferred.
+/// The rack to send in requests, which allows them to read from followers (KIP-392). No broker is
+/// in this rack, so none is preferred.
 const RACK: &str = "dmq-repair";
 
 /// The task that repairs damaged partitions.

@@ -30,9 +30,9 @@ pub struct Replication {
     pub options: ReplicationOptions,
     /// The replicas of this broker.
     pub partitions: Partitions,
-    /// The metadata image, for the addresses of leaders.
+    /// The metadata image, which provides the leaders' addresses.
     pub image: SharedImage,
-    /// The link to the controller, for the epoch of this broker and its session.
+    /// The link to the controller, which provides this broker's epoch and session.
     pub link: ControllerLink,
     /// The client for ISR changes and reports of suspected broker failures.
     pub metadata: MetadataClient,
@@ -47,7 +47,8 @@ struct Router {
     tasks: Tasks,
 }
 
-/// Starts to replicate partitions that follow, and to report ISR changes of partitions that lead.
+/// Starts fetching for the partitions that this broker follows, and reporting ISR changes for those
+/// that it leads.
 pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     let Replication { options, partitions, image, link, metadata } = replication;
     let http = metadata.http().clone();

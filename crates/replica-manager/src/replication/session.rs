@@ -12,13 +12,12 @@ use crate::partition::Services;
 /// The check interval while the broker has no session. It is short because clients are waiting.
 const PAUSE_WITHOUT: Duration = Duration::from_millis(25);
 
-/// Sets the end of the session in the services of the partitions.
+/// Keeps the session's expiry time in [`Services`] up to date.
 ///
-/// The session lasts from the time at which the last successful request was sent. The controllers
-/// count it from the later time at which they received the request, so they never consider the
-/// broker dead before this. Without a session, this broker may have been replaced as a leader. A
-/// session that has ended therefore starts again only after the partitions have applied the
-/// metadata of that time.
+/// The session is measured from when the last successful request was sent. The controllers measure
+/// it from when they received that request, which is later, so they never consider the broker dead
+/// while its session lasts. Without a session, this broker may have been replaced as a leader. An
+/// expired session therefore resumes only after the partitions have caught up with the metadata.
 pub(super) async fn watch(
     services: Arc<Services>,
     link: ControllerLink,
@@ -51,10 +50,10 @@ struct Session {
 }
 
 impl Session {
-    /// Returns the end of the session, or `None` if there is none. `ends` is the end according to
-    /// the last contact with the controllers. `is_over` tells whether the end that the last call
-    /// returned has passed. `known` is the latest version that the controllers reported, `applied`
-    /// the version that the partitions have applied.
+    /// Returns the session's expiry time, or `None` without a session. `ends` is the expiry implied
+    /// by the last contact with the controllers. `is_over` is set if the expiry returned by the
+    /// previous call has passed. `known` is the latest metadata version that the controllers
+    /// reported, and `applied` is the version that the partitions have applied.
     fn update(
         &mut self,
         (known, applied): (MetadataVersion, MetadataVersion),

@@ -6,8 +6,8 @@
 //!
 //! A checkpoint moves the recovery point. It is due after a few MiB of durable records or a full
 //! segment. A partition runs one checkpoint at a time, and a broker runs at most
-//! [`CHECKPOINT_THREADS`]. If checkpoints fall behind, only the next recovery takes longer. A
-//! shutdown needs none, because closing a log moves its recovery point to the end.
+//! [`CHECKPOINT_THREADS`]. If checkpoints fall behind, only the next recovery takes longer.
+//! Shutdown needs no checkpoint, because closing a log moves its recovery point to the end.
 
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ impl Partition {
         state.checkpoint_queued = false;
         let Ok(running) = state.running() else { return false };
         let completed = running.log.complete_checkpoint(done);
-        // Segments below the start of the log are kept until recovery does not need them.
+        // Segments below the start of the log are kept until recovery no longer needs them.
         match completed.and_then(|()| running.log.delete_obsolete_segments(SEGMENTS_PER_PASS)) {
             Ok(_) => {
                 let again = running.log.checkpoint_due();

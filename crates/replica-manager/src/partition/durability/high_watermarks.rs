@@ -1,11 +1,11 @@
-//! Stores the high watermarks on disk. After a start, a broker knows what was committed before it
-//! reaches any other broker. A leader without followers can serve consumers, and a follower knows
+//! Stores the high watermarks on disk. A restarted broker then knows what was committed without
+//! contacting another broker. A leader without followers can serve consumers, and a follower knows
 //! which records it must not truncate.
 //!
 //! One small file covers all partitions. It is replaced periodically and at shutdown, like
 //! `replication-offset-checkpoint` in Kafka. The file may be outdated or missing: a high watermark
-//! that is too low advances again when the followers fetch. It is never higher than what was
-//! committed.
+//! that is too low advances again when the followers fetch. A stored value never exceeds the
+//! committed offset.
 //!
 //! The file is in the first data directory. If that directory has failed, another one is used.
 
@@ -42,10 +42,11 @@ pub(in crate::partition) struct HighWatermarks {
 }
 
 impl HighWatermarks {
-    /// Reads the file of the previous process. If it cannot be read, it counts as empty. `first` is
-    /// the first data directory.
+    /// Reads the file written by the previous process. An unreadable file is treated as empty.
+    /// `first` is the first data directory.
     pub(in crate::partition) fn read(first: &Path, log_dirs: &LogDirs) -> Self {
-        // If the first directory failed, it comes after those that were in use until the last stop.
+        // If the first directory failed, it is listed after the directories that were in use until
+        // the last shutdown.
         let dir = log_dirs.available().into_iter().next();
         let written = dir.as_deref().map_or_else(HighWatermarkMap::new, read_file);
         Self { log_dirs: log_dirs.clone(), first: first.to_owned(), dir, written }

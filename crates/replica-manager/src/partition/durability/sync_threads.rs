@@ -32,7 +32,7 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// The threads for one kind of work. Clones share them.
+/// The threads for one kind of work. Clones share the same threads.
 #[derive(Debug, Clone, Default)]
 pub(in crate::partition) struct SyncThreads {
     shared: Arc<Shared>,
@@ -54,8 +54,8 @@ struct Queue {
 }
 
 impl SyncThreads {
-    /// Starts `threads` threads that do `work` for the queued partitions. At a shutdown, they stop
-    /// when the queue is empty.
+    /// Starts `threads` threads that do `work` for the queued partitions. At shutdown, they stop
+    /// once the queue is empty.
     pub(in crate::partition) fn start(&self, tasks: &Tasks, name: &'static str, threads: usize, work: Work) {
         if !blocking::has_threads() {
             let threads = self.clone();
@@ -73,7 +73,7 @@ impl SyncThreads {
         });
     }
 
-    /// Queues a partition. The caller makes sure that it is not in the queue yet.
+    /// Queues a partition. The caller must ensure that it is not already queued.
     pub(in crate::partition) fn push(&self, partition: Arc<Partition>) {
         self.lock().due.push_back(partition);
         self.shared.wake.notify_one();

@@ -3,8 +3,8 @@
 //! `KAFKA_STORAGE_ERROR`, the replica leaves the ISR if others are in sync, and the status and
 //! `/readyz` report the reason. A restart reads the log from disk and verifies it.
 //!
-//! The process continues. Otherwise a request that causes the panic would crash every broker that
-//! leads the partition.
+//! The process keeps running. Otherwise a request that causes the panic would crash every broker
+//! that leads the partition.
 
 use std::sync::MutexGuard;
 
@@ -27,7 +27,7 @@ impl Partition {
         if !matches!(state.stage, Stage::Removed) {
             let inconsistent =
                 std::mem::replace(&mut state.stage, Stage::Failed(OpenFailure::until_restart(REASON)));
-            // The destructors expect a consistent state.
+            // Leak the state, because its destructors assume that it is consistent.
             std::mem::forget(inconsistent);
         }
         state.closed_by_panic = true;

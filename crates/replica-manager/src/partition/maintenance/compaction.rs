@@ -77,7 +77,7 @@ impl Partition {
             let Ok(running) = state.running() else { return };
             let swap = match running.log.start_swap(step) {
                 Ok(Some(swap)) => swap,
-                // The log was truncated meanwhile. The next round starts again.
+                // The log was truncated in the meantime. The next round starts over.
                 Ok(None) => return,
                 Err(error) => return self.storage_failed(&mut state, &error),
             };
@@ -97,8 +97,8 @@ impl Partition {
     }
 }
 
-/// Returns the options of a compaction, or `None` if the topic is not compacted. `buffer_bytes` is
-/// the memory for keys. 32 MiB hold 1.2 million keys; a log with more is compacted in several
+/// Returns the compaction options, or `None` if the topic is not compacted. `buffer_bytes` is the
+/// memory for keys: 32 MiB holds 1.2 million keys, and a log with more is compacted in several
 /// rounds.
 fn compaction_options(config: &TopicConfig, buffer_bytes: usize) -> Option<CompactionOptions> {
     config.cleanup_policy.compact.then_some(CompactionOptions {

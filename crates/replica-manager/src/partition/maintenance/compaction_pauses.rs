@@ -1,5 +1,5 @@
-//! Pauses of compaction. A backup copies a log up to an earlier offset. If compaction replaced a
-//! record with one after this offset, the backup would have neither of them.
+//! Pauses compaction during backups. A backup copies a log up to a fixed offset. If compaction
+//! removed a record in favor of one beyond that offset, the backup would contain neither.
 
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
@@ -10,15 +10,15 @@ use uuid::Uuid;
 /// How long the broker remembers that a pause has expired.
 const REMEMBERED: Duration = Duration::from_secs(24 * 3_600);
 
-/// The pauses of all backups. No compaction begins while one of them lasts.
+/// The pauses requested by backups. No compaction starts while any pause is active.
 #[derive(Debug, Default)]
 pub struct CompactionPauses {
     ends: Mutex<BTreeMap<Uuid, Instant>>,
 }
 
 impl CompactionPauses {
-    /// Starts or extends a pause. A `limit` of zero ends it. Returns whether it had already
-    /// expired.
+    /// Starts or extends a pause, or ends it if `limit` is zero. Returns whether the pause had
+    /// already expired.
     pub fn set(&self, id: Uuid, limit: Duration) -> bool {
         let (now, mut ends) = (Instant::now(), abort_if_poisoned(self.ends.lock()));
         ends.retain(|_, end| now.saturating_duration_since(*end) < REMEMBERED);

@@ -1,17 +1,17 @@
 //! Handles a disk that failed or is full. A failed write or sync fences the log object permanently:
-//! its records can be read, but it accepts no more. Opening the log again shows which records are
+//! its records can be read, but it accepts no more. Reopening the log shows which records are
 //! really on disk. A disk that was full is therefore used again once it has space.
 //!
-//! A log that cannot be opened at the start is opened again, too, so the broker need not restart.
-//! If the log can at least be read, it serves reads meanwhile.
+//! A log that cannot be opened at startup is retried as well, so the broker need not restart. If
+//! the log is at least readable, it serves reads in the meantime.
 //!
 //! If the disk fails again, the replica leaves the ISR, whether it leads or follows. Producers then
 //! no longer wait for it, and another replica leads (Kafka: offline log directories, KIP-112 and
-//! KIP-858). It returns like any follower once its log opens. The last replica of the ISR stays, so
-//! that consumers can read from it.
+//! KIP-858). The replica rejoins like any follower once its log opens. The last replica of the ISR
+//! stays, so that consumers can read from it.
 //!
-//! If the whole data directory has failed, the replica does not return. It leaves the ISR and the
-//! eligible replicas, and is then created again in another directory, see
+//! If the whole data directory has failed, the replica does not rejoin. It leaves the ISR and the
+//! eligible replicas, and is then recreated in another directory; see
 //! [`directories`](crate::directories).
 
 use std::{
@@ -36,7 +36,7 @@ use crate::partition::{
 /// The back-off between attempts to open a log.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));
 
-/// The schedule for opening a log again. Times are on the monotonic clock.
+/// The schedule for reopening a log. Times are on the monotonic clock.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::partition) struct ReopenSchedule {
     /// The number of failed attempts since the last successful one.
@@ -62,7 +62,7 @@ impl ReopenSchedule {
 #[derive(Debug)]
 pub(in crate::partition) struct OpenFailure {
     pub(in crate::partition) reason: String,
-    /// The directory of a log that will be opened again. `None` if only a restart opens it.
+    /// The directory in which to retry opening the log. `None` if a restart is required.
     dir: Option<PathBuf>,
 }
 
@@ -137,7 +137,7 @@ impl Partition {
         state.stage = Stage::Failed(failure);
     }
 
-    /// Records that the data directory of the replica was missing at the start.
+    /// Records that the replica's data directory was missing at startup.
     pub(in crate::partition) fn record_missing(&self) {
         let (partition, reason) = (self.name(), "its data directory is missing");
         tracing::error!(event = "partition.failed", %partition, "cannot open the log: {reason}");
@@ -163,10 +163,10 @@ impl Partition {
         dir.parent().map(Path::to_owned)
     }
 
-    /// Closes the log permanently if an empty one can take its place without losing records: a
-    /// leader has all of them and ignores the earlier fetches of this replica, or this is the only
-    /// replica and the object store has all of them. `current` is the latest metadata. Returns
-    /// whether the log is closed.
+    /// Closes the log permanently if an empty one can replace it without losing records. That is
+    /// the case if a leader has all the records and ignores this replica's earlier fetches, or if
+    /// this is the only replica and the object store has all the records. `current` is the latest
+    /// metadata. Returns whether the log is closed.
     pub(crate) fn close_if_replaceable(self: &Arc<Self>, current: &Metadata) -> bool {
         let me = self.services.settings.broker_id;
         let metadata = PartitionMetadata { partition: current.clone(), online: BTreeMap::new() };
@@ -190,7 +190,7 @@ impl Partition {
         retry.start(now_ms).then(|| dir.clone())
     }
 
-    /// Tries to open the log again if it is fenced. Blocks.
+    /// Tries to reopen the log if it is fenced. Blocks.
     pub(in crate::partition) fn reopen_if_fenced(self: &Arc<Self>) {
         let Some(dir) = self.take_due_reopen() else { return };
         let options = match self.lock().running() {
@@ -199,7 +199,7 @@ impl Partition {
         };
         let opening = self.opening();
         if let Ok(running) = self.lock().running() {
-            // A checkpoint that is under way must not write to the files of the next log.
+            // A checkpoint in progress must not write to the reopened log's files.
             running.log.cancel_jobs();
         }
         match Log::reopen(&dir, Arc::clone(&self.services.files), options) {
@@ -219,7 +219,7 @@ impl Partition {
     }
 
     /// Returns the disk error after which the replica stopped accepting records. `None` if the disk
-    /// works, or if it may work again with the next attempt.
+    /// works, or if the next attempt to reopen the log may still succeed.
     pub fn storage_error(&self) -> Option<String> {
         self.lock().storage_error().map(str::to_owned)
     }
@@ -259,7 +259,7 @@ impl Partition {
 
     /// Replaces the fenced log with the log as it is on disk.
     ///
-    /// A leader that lost records must not use their offsets again, because followers may have the
+    /// A leader that lost records must not reuse their offsets, because followers may have the
     /// records in the same leader epoch. It resumes as a follower in a later epoch. The only
     /// replica of a partition has no followers and resumes immediately. A replica that lost
     /// acknowledged records resumes only after a restart, whose registration revokes the
@@ -331,8 +331,8 @@ impl PartitionState {
         self.desired.metadata.isr_without(me)
     }
 
-    /// Returns the request after which a replica outside of the ISR can be created again. `None` if
-    /// that is possible now, or if no leader has the committed records.
+    /// Returns the request that allows a replica outside the ISR to be recreated. `None` if it can
+    /// already be recreated, or if no leader has the committed records.
     fn restart_request(&self, me: BrokerId, feature_level: u16) -> Option<IsrProposal> {
         let metadata = &self.desired.metadata;
         let Metadata { leader, leader_epoch, partition_epoch, .. } = metadata.partition;

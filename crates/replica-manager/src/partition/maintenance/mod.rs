@@ -7,7 +7,7 @@
 //! - [`compaction_pauses`] delays it during backups.
 //! - [`scrub`] searches for bit rot. [`repair`] fetches damaged records from another replica, and
 //!   [`rebuild`] fetches a whole compacted log again.
-//! - [`full_or_failed_disk`] opens logs again after their disk failed or was full.
+//! - [`full_or_failed_disk`] reopens logs after their disk failed or filled up.
 //! - [`relocation`] moves a log to another data directory.
 //! - [`older_copy`] detects that the disk holds an older copy of the log.
 //! - [`open_transactions`] reports transactions that stay open.

@@ -1,7 +1,7 @@
 //! Detects a replica whose files are older than they should be: a restored volume, or a copy that
-//! was made file by file. It lacks committed records, so it must not lead while another replica has
-//! them. It asks the controllers to remove it from the ISR, even as the last member, and catches up
-//! as a follower.
+//! was made file by file. Such a replica lacks committed records, so it must not lead while another
+//! replica has them. It asks the controllers to remove it from the ISR, even as the last member,
+//! and catches up as a follower.
 //!
 //! Most copies are detected when the broker registers, see
 //! [`directory_stamps`](cluster_link::directory_stamps). Here the log itself reveals the copy in
@@ -49,7 +49,7 @@ impl Partition {
         is_older
     }
 
-    /// Steps down if the fetch of a follower shows that this leader lacks committed records.
+    /// Steps down if a follower's fetch shows that this leader lacks committed records.
     pub(in crate::partition) fn step_down_if_behind(
         self: &Arc<Self>,
         state: &mut PartitionState,
@@ -70,7 +70,8 @@ impl Partition {
         self.services.isr_proposals.add(self);
     }
 
-    /// Controllers with an older feature level refuse the request.
+    /// Whether the cluster's feature level lets this replica withdraw from the ISR. At an older
+    /// level, the controllers reject the request.
     pub(in crate::partition) fn can_withdraw(&self) -> bool {
         self.services.config().feature_level() >= DIRECTORY_STAMPS_LEVEL
     }

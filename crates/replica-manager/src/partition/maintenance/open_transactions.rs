@@ -1,5 +1,5 @@
-//! Monitors transactions that stay open. They block `read_committed` consumers and the compaction
-//! of the log. Those of a restored topic are aborted.
+//! Monitors long-running transactions, which block `read_committed` consumers and log compaction.
+//! Transactions left open in a restored topic are aborted.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ impl Partition {
     /// coordinators do not send markers to deleted topics.
     pub(in crate::partition) fn abort_interrupted_transactions(self: &Arc<Self>, state: &mut PartitionState) {
         let Some(restored_in) = state.desired.metadata.partition.restored_in else { return };
-        // The markers of a read-only topic are imported, too.
+        // A read-only topic imports its markers along with its records.
         if state.desired.config.read_only {
             return;
         }

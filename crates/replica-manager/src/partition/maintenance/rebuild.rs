@@ -8,8 +8,8 @@
 //!
 //! A log must not be emptied while the controllers or a leader may rely on its records, see
 //! [`PartitionMetadata::may_reset`](replica::PartitionMetadata::may_reset). Until the replica has
-//! left the ISR, it fetches as before, because producers wait for it. Then it fetches nothing until
-//! its log is empty.
+//! left the ISR, it keeps fetching, because producers wait for it. It then stops fetching until its
+//! log has been emptied.
 
 use std::sync::Arc;
 

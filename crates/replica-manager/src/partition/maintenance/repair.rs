@@ -9,8 +9,8 @@ use common::Offset;
 use crate::partition::{Partition, PartitionError};
 
 impl Partition {
-    /// Handles damage that a read has found. The range is checked again. If it is really damaged,
-    /// its records count as missing and are fetched from another replica. Blocks.
+    /// Handles damage found by a read. The range is checked again, and if the damage is confirmed,
+    /// its records are marked as missing and fetched from another replica. Blocks.
     pub(in crate::partition) fn report_damage(self: &Arc<Self>, damage: &Damage) {
         let mut state = self.lock();
         let Ok(running) = state.running() else { return };

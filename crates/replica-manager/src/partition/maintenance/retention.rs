@@ -1,4 +1,4 @@
-//! Deletes records that exceed the retention of the topic, and producer states that expired.
+//! Deletes records that exceed the topic's retention limits, and expired producer state.
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use crate::partition::{
 const PASSES_MAX: usize = 8;
 
 impl Partition {
-    /// Deletes some records that exceed the retention of the topic. Returns whether there may be
-    /// more. Nothing is deleted by age while the wall clock is not confirmed. Blocks.
+    /// Deletes some records that exceed the topic's retention limits. Returns whether there may be
+    /// more. Nothing is deleted by age while the wall clock is unconfirmed. Blocks.
     pub(in crate::partition) fn apply_retention(self: &Arc<Self>) -> bool {
         let now = self.services.now();
         let expiration = i64::from(self.services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));

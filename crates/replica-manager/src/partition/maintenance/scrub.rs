@@ -3,7 +3,7 @@
 //! limit. Damage is handled like damage that a client's read finds: the records count as missing
 //! and are fetched from another replica.
 //!
-//! The scrubber begins with a different log after each restart, so that a broker that restarts
+//! The scrubber starts with a different log after each restart, so that a broker that restarts
 //! often does not always check the same logs.
 //!
 //! The scrubber uses ordinary reads, so data in the page cache is not read from the disk.
@@ -20,13 +20,13 @@ use crate::partition::{Partition, Partitions, Quota, state::Stage};
 /// The number of bytes that are read and checked at a time.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// The longest time until a changed setting takes effect.
+/// The maximum delay before a changed setting takes effect.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longest time between the start of the broker and the first round.
+/// The maximum delay between broker startup and the first round.
 const START_DELAY: Duration = Duration::from_secs(60);
 
-/// The pause after a log that is not open yet.
+/// How long to pause after encountering a log that is not open yet.
 const OPENING_PAUSE: Duration = Duration::from_millis(100);
 
 /// The minimum interval between rounds, even if the setting is smaller. The cost of a round grows
@@ -53,7 +53,7 @@ pub(in crate::partition) fn start(tasks: &Tasks, partitions: &Partitions) {
         partitions: partitions.clone(),
     };
     tasks.spawn(TaskKind::Background, "partition.scrub", move |stop| async move {
-        // `None` means that the process is ending.
+        // `None` means that the process is shutting down.
         let _ = scrubber.run(&stop).await;
     });
 }
@@ -76,7 +76,7 @@ impl Scrubber {
         }
     }
 
-    /// Waits until the interval since `begun` is over, but no longer than `most`.
+    /// Waits until the scrub interval has elapsed since `begun`. The interval is capped at `most`.
     async fn pause(&self, stop: &StopSignal, begun: Instant, most: Duration) -> Option<()> {
         let config = self.partitions.services().config();
         let interval = || config.get(broker_config::LOG_SCRUB_INTERVAL_MS).max(INTERVAL_MIN).min(most);

@@ -1,5 +1,5 @@
-//! The age of segments whose batch headers have wrong timestamps. A task reads the records of such
-//! a segment before retention decides on it.
+//! Determines the age of segments whose batch headers have wrong timestamps. A task reads the
+//! records of such a segment before retention decides whether to delete it.
 
 use std::sync::Arc;
 

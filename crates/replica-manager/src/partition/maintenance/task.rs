@@ -14,7 +14,7 @@ use crate::partition::{
     state::{LogView, PartitionState, Running},
 };
 
-/// The time between two rounds.
+/// The interval between rounds.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// High watermarks are stored every few rounds, or in each round if there are few partitions. After
@@ -28,11 +28,11 @@ const TAIL_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of retention passes for one partition in one round.
 const PASSES_MAX: usize = 32;
 
-/// The maximum number of segment files that are deleted under one lock, so that clients do not wait
-/// long.
+/// The maximum number of segment files that are deleted per lock acquisition, so that clients do
+/// not wait long.
 const DELETED_FILES_PER_ROUND: usize = 16;
 
-/// A log without appends for this long releases its memory and its open file.
+/// A log with no appends for this long releases its memory and closes its file.
 const IDLE_MS: i64 = 60_000;
 
 /// Runs periodic work for the partitions of a broker.
@@ -149,8 +149,8 @@ impl Partition {
         }
     }
 
-    /// Fails all waiting requests, so that clients look for another leader. The requests wait for a
-    /// follower that may never come back.
+    /// Fails all waiting requests, so that clients look for another leader. They would otherwise
+    /// wait for a follower that may never come back.
     fn reject_waiting_clients(&self, state: &mut PartitionState) {
         state.acks.fail(&PartitionError::NotLeader);
         self.wake_readers();

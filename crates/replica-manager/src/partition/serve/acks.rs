@@ -1,4 +1,4 @@
-//! The producers that wait until their batches are durable.
+//! Producers waiting for their batches to become durable.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,8 @@ pub type AckResult = Result<(), PartitionError>;
 /// A result that is not known yet.
 pub type PendingAck = oneshot::Receiver<AckResult>;
 
-/// The waiting producers. Each one receives one result. It may have disconnected by then.
+/// The waiting producers. Each is sent exactly one result, although it may have disconnected by
+/// then.
 #[derive(Debug, Default)]
 pub(in crate::partition) struct AckQueue {
     /// Keyed by the offset that the log or the high watermark must reach. The number distinguishes

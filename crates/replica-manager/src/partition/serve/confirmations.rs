@@ -28,12 +28,12 @@ pub(in crate::partition) struct Confirmations {
     history: PartitionHistory<Confirmation>,
 }
 
-/// All records below `end` were confirmed.
+/// A confirmation of all records below `end`.
 #[derive(Debug)]
 struct Confirmation {
     topic_id: TopicId,
     partition: PartitionId,
-    /// The replica. `None` if the records were committed.
+    /// The confirming replica. `None` if the entry marks the records as committed.
     broker_id: Option<BrokerId>,
     end: Offset,
     time: Instant,
@@ -90,7 +90,8 @@ impl Partition {
         broker_id: BrokerId,
         end: Offset,
     ) {
-        // Recording fetches that confirm no new records would evict all other entries.
+        // Skip fetches that confirm no new records, because recording them would evict all other
+        // entries.
         let known = state.confirmed.iter_mut().find(|(id, _)| *id == broker_id);
         match known {
             Some((_, known_end)) if *known_end == end => return,

@@ -33,7 +33,7 @@ impl Partition {
     /// appends a marker or a batch.
     ///
     /// # Errors
-    /// Returns the reason why it would not.
+    /// Returns the reason why the batch would be rejected.
     pub fn check_transaction(
         &self,
         producer: ProducerStamp,
@@ -49,7 +49,7 @@ impl Partition {
     /// Checks whether [`Partition::append_for_coordinator`] would accept a batch now.
     ///
     /// # Errors
-    /// Returns the reason why it would not.
+    /// Returns the reason why the batch would be rejected.
     pub fn check_append(&self, epoch: LeaderEpoch) -> Result<(), PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
@@ -64,7 +64,7 @@ impl Partition {
         }
     }
 
-    /// Returns the offsets in the log of this leader.
+    /// Returns the range of offsets in this leader's log.
     ///
     /// # Errors
     /// Returns [`PartitionError::NotLeader`] unless this broker leads in leader epoch `epoch`.

@@ -27,7 +27,7 @@ const SIMULATED_CORES: usize = 2;
 /// `queued.max.request.bytes`, so that a queue of such requests leaves room for the others.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// The maximum time that a request waits for a thread or for memory.
+/// How long a request may wait for a thread or for memory.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A job that decompresses batches, with the resources that it needs.
@@ -37,9 +37,9 @@ pub enum DecompressionJob<'a> {
     Append {
         /// The job's peak memory use.
         memory_bytes: usize,
-        /// Memory of the request that waits for the job.
+        /// The memory held by the request that is waiting for the job.
         request_bytes: usize,
-        /// The threads that batches of the same partition may use together.
+        /// Limits how many threads the partition's batches can use at once.
         partition: &'a Arc<Semaphore>,
     },
     /// Reads stored records.
@@ -60,7 +60,7 @@ pub struct Decompression {
     appends: Pool,
     reads: Pool,
     threads_per_partition: usize,
-    /// Memory of the requests that wait, in bytes.
+    /// The memory budget for waiting requests, in bytes.
     waiting: Semaphore,
 }
 
@@ -77,7 +77,7 @@ struct Pool {
 pub struct ReservedMemory(OwnedSemaphorePermit);
 
 impl ReservedMemory {
-    /// Releases everything above this size.
+    /// Shrinks the reservation to `bytes` and releases the rest.
     pub fn shrink_to(&mut self, bytes: usize) {
         let surplus = self.0.num_permits().saturating_sub(bytes.div_ceil(1024));
         drop(self.0.split(surplus));
@@ -115,13 +115,13 @@ impl Decompression {
         self.threads_per_partition
     }
 
-    /// Runs `work` on a blocking thread when a thread and its memory are free. If the caller stops
-    /// waiting, work that has begun continues and keeps its thread and memory. The memory stays
-    /// reserved until the caller drops it.
+    /// Runs `work` on a blocking thread once a thread and enough memory are available. If the
+    /// caller stops waiting, work that has begun continues and keeps its thread and memory. The
+    /// memory stays reserved until the caller drops it.
     ///
     /// # Errors
-    /// Returns [`DecompressionBusy`] if too many requests are waiting, or if they wait too long.
-    /// The work was then not started.
+    /// Returns [`DecompressionBusy`] if too many requests are waiting, or if they wait too long. In
+    /// that case, the work has not been started.
     pub async fn run<T: Send + 'static>(
         &self,
         job: DecompressionJob<'_>,

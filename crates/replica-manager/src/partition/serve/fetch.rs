@@ -16,7 +16,7 @@ use crate::partition::{
     tier::range::TierRange,
 };
 
-/// The reader of a partition. It determines which records can be read.
+/// The kind of reader, which determines the records that are visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
     /// A consumer reads committed records.
@@ -50,7 +50,7 @@ pub struct PlannedRead {
     /// The aborted transactions that the records may belong to. `None` unless the consumer reads
     /// committed transactions only.
     pub(in crate::partition) aborted: Option<AbortedTransactions>,
-    /// Whether the read counts against the limit for throttled replicas.
+    /// Whether the read counts against the replication throttle.
     pub(in crate::partition) throttled: bool,
     /// The offsets for the response.
     pub offsets: PartitionOffsets,
@@ -65,8 +65,8 @@ pub struct PartitionOffsets {
     pub last_stable: Offset,
     /// The offset below which all records are committed.
     pub high_watermark: Offset,
-    /// Set if the reader's log diverges from this one. Contains the epoch end up to which the logs
-    /// may match. The response then has no records.
+    /// Set if the reader's log diverges from this one. Contains the end of the last epoch that the
+    /// logs may have in common. The response then has no records.
     pub diverged: Option<EpochEnd>,
     /// Whether the follower's high watermark is behind, so that even a response without records is
     /// worth sending.
@@ -101,7 +101,8 @@ impl ReadRecords {
         self.pieces.iter().map(Bytes::len).sum()
     }
 
-    /// Returns the batches in pieces that contain whole batches only, for readers that parse them.
+    /// Returns the batches regrouped so that no batch spans two pieces, for readers that parse
+    /// them.
     pub fn take_batches(&mut self) -> Vec<Bytes> {
         let mut whole = Vec::with_capacity(self.pieces.len());
         let mut pieces = std::mem::take(&mut self.pieces).into_iter();
@@ -176,7 +177,7 @@ impl Partition {
     }
 
     /// Plans a read on a follower, which serves only the records that it knows to be committed. For
-    /// any other offset, the consumer has to ask the leader: the records may exist there.
+    /// any other offset, the consumer has to ask the leader: the leader may have the records.
     fn plan_at_follower(
         self: &Arc<Self>,
         isolation: Isolation,
@@ -262,7 +263,7 @@ impl Partition {
 }
 
 impl Partition {
-    /// Whether the topic limits the bandwidth at which this broker serves followers.
+    /// Whether the topic throttles this broker's replication traffic to followers.
     fn is_throttled_here(&self, state: &PartitionState) -> bool {
         let me = self.services.settings.broker_id;
         state.desired.config.leader_throttled_replicas.contains(self.name().partition, me)
@@ -275,8 +276,8 @@ impl Partition {
     }
 }
 
-/// Returns the aborted transactions that a read may need. They are searched after the read, which
-/// determines the last record.
+/// Returns the aborted transactions that a read may need. They are looked up after the read, once
+/// the last record is known.
 fn aborted_in(log: &Log, plan: &ReadPlan, isolation: Isolation, from: Offset) -> Option<AbortedTransactions> {
     let end = plan.end_max();
     (isolation == Isolation::ReadCommitted)
@@ -302,7 +303,7 @@ impl PlannedRead {
         }
     }
 
-    /// Reads no batches from disk after the one that contains `last`.
+    /// Stops reading from disk after the batch that contains `last`.
     pub fn stop_after(&mut self, last: Offset) {
         if let Some(plan) = &mut self.plan {
             plan.stop_after(last);
@@ -315,7 +316,7 @@ impl PlannedRead {
     }
 
     /// Whether the records are being loaded from object storage. The read then returns nothing,
-    /// although there are records. Plan another one after the next
+    /// even though records exist. Plan another read after the next
     /// [`PartitionEvent::Committed`](crate::partition::PartitionEvent::Committed).
     pub fn awaits_tier(&self) -> bool {
         self.awaits_tier

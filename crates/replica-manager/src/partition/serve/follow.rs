@@ -1,4 +1,4 @@
-//! Fetches of a follower: which records to request from the leader, and how to apply the response.
+//! Follower fetching: which records to request from the leader, and how to apply the response.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::partition::{
     state::{LogView, PartitionState, Running},
 };
 
-/// The next request of a replica to its leader.
+/// The replica's next request to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NextFetch {
     /// Fetch from this position.
@@ -29,8 +29,8 @@ pub enum NextFetch {
     },
     /// Wait until the records of the last fetch are durable, see [`Partition::watch`].
     AwaitFlush,
-    /// Nothing to fetch. The replica leads, the partition has no leader, the disk failed, or the
-    /// log will be emptied.
+    /// Nothing to fetch, because the replica is the leader, the partition has no leader, the disk
+    /// has failed, or the log is about to be emptied.
     Idle,
 }
 
@@ -70,7 +70,7 @@ impl Partition {
         let throttled =
             is_listed || (is_moving_here && self.services.config.get(broker_config::AUTO_BALANCE_ENABLE));
         let is_counted_on = state.desired.metadata.relies_on(me);
-        // A replica that will be created again must not return to the ISR.
+        // A replica that is about to be recreated must not rejoin the ISR.
         let is_leaving = state.data_dir_failure.is_some() && !in_isr;
         let Ok(Running { log, replica: Replica::Follower(follower), rebuilding, .. }) = state.running()
         else {
@@ -90,7 +90,7 @@ impl Partition {
         }
     }
 
-    /// Applies the response to the fetch `position`. Blocks if the log has to be truncated.
+    /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -136,7 +136,7 @@ impl Partition {
         Ok(outcome)
     }
 
-    /// Finishes a change of the log: an append, a truncation or a reset.
+    /// Finishes a change to the log: an append, a truncation or a reset.
     pub(in crate::partition) fn finish_change(
         self: &Arc<Self>,
         state: &mut PartitionState,

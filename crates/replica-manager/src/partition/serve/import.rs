@@ -11,9 +11,9 @@ use record_batch::{Batch, BatchBuilder, InvalidBatch, TransactionResult};
 use crate::partition::{Partition, PartitionError};
 
 impl Partition {
-    /// Appends batches at their own offsets. `end` is the log end offset that the caller expects.
-    /// If the log ends elsewhere, another caller has changed it, and nothing is appended. Returns
-    /// the new log end offset. Blocks.
+    /// Appends batches at their original offsets. `end` is the log end offset that the caller
+    /// expects. If the log ends elsewhere, another caller has changed it, and nothing is appended.
+    /// Returns the new log end offset. Blocks.
     ///
     /// # Errors
     /// Returns [`PartitionError::NotReadOnly`], or another [`PartitionError`].
@@ -79,8 +79,8 @@ impl Partition {
         Ok(end)
     }
 
-    /// Moves the start of an imported log, whose first batch can begin earlier. All records must be
-    /// committed. Blocks.
+    /// Sets the start offset of an imported log, which may fall inside its first batch. All records
+    /// must be committed. Blocks.
     ///
     /// # Errors
     /// Returns the same errors as [`import`](Self::import).

@@ -1,4 +1,4 @@
-//! Operations of clients and other brokers on a replica.
+//! Operations that clients and other brokers perform on a replica.
 //!
 //! - [`produce`] appends batches. [`prepare`] and [`timestamps`] check and convert them first,
 //!   without the partition's lock. [`acks`] holds the producers that wait for an acknowledgement.

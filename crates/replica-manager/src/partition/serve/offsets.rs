@@ -37,7 +37,7 @@ pub enum OffsetSpec {
     Since(i64),
 }
 
-/// The result of a lookup, or the search that finds it.
+/// The result of an offset lookup, or a search that will produce it.
 #[derive(Debug)]
 pub enum OffsetLookup {
     /// The offset, with its leader epoch if that is known.
@@ -116,7 +116,7 @@ impl Partition {
         let found = self.search(lookup).await?;
         let start = self.offset(OffsetSpec::Earliest, isolation, leader_epoch)?;
         match (found, start) {
-            // The record is deleted, but still on the disk. The client tries again.
+            // The record has been deleted but is still on disk. The client will retry.
             (Some(found), OffsetLookup::Known(start, _)) if found.offset < start => {
                 Err(PartitionError::OffsetNotAvailable)
             }
@@ -138,8 +138,8 @@ impl Partition {
         found.map_or(Err(PartitionError::OffsetNotAvailable), |(found, _memory)| found)
     }
 
-    /// Looks up an offset in the log of this replica, whether it leads or not. Uncommitted records
-    /// are included.
+    /// Looks up an offset in the log of this replica, whether or not it is the leader. Uncommitted
+    /// records are included.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -165,8 +165,8 @@ impl Partition {
         })
     }
 
-    /// Returns the end of a leader epoch (OffsetForLeaderEpoch). `None` if this leader does not
-    /// know it.
+    /// Returns the end offset of a leader epoch (OffsetForLeaderEpoch). `None` if this leader does
+    /// not know the epoch.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -239,7 +239,7 @@ impl Partition {
         Ok(self.lock().running()?.log.producers())
     }
 
-    /// Returns size and lag of the replica. `None` if the log is not open.
+    /// Returns the replica's size and lag. `None` if the log is not open.
     pub fn log_stats(&self) -> Option<LogStats> {
         let mut state = self.lock();
         let Running { log, replica, .. } = state.running().ok()?;
@@ -250,8 +250,7 @@ impl Partition {
         Some(LogStats { size_bytes: log.size_bytes(), lag })
     }
 
-    /// Returns the position of the log for a recovery of the metadata. `None` if the log is not
-    /// open.
+    /// Returns the log's position, for metadata recovery. `None` if the log is not open.
     pub fn stored_log(&self) -> Option<StoredLog> {
         let mut state = self.lock();
         let Running { log, replica, .. } = state.running().ok()?;
@@ -269,7 +268,7 @@ impl OffsetLookup {
     /// No record matches.
     pub(in crate::partition) const NONE: Self = Self::Known(Offset(-1), None);
 
-    /// Returns the offset, or `None` if no record matches. Blocks if the offset has to be searched.
+    /// Returns the offset, or `None` if no record matches. Blocks if the log has to be searched.
     ///
     /// # Errors
     /// Returns [`PartitionError::Storage`].

@@ -19,7 +19,7 @@ use crate::partition::{
     Partition, PartitionError, serve::decompression::DecompressionJob, state::PartitionState,
 };
 
-/// The value that means that batches keep the client's codec (`compression.type=producer`).
+/// The sentinel for keeping the client's codec (`compression.type=producer`).
 const ANY: i16 = -1;
 
 /// Limits for a batch whose records are checked on the caller's thread: its size, its decompressed
@@ -100,8 +100,8 @@ impl Partition {
         }
     }
 
-    /// Prepares a batch of any size on a thread that may block. `request_bytes` is the memory of
-    /// the request.
+    /// Prepares a batch of any size on a thread that may block. `request_bytes` is the memory that
+    /// the request holds.
     ///
     /// # Errors
     /// Returns an error if the batch is invalid, or too many are being prepared.
@@ -120,7 +120,7 @@ impl Partition {
         }
     }
 
-    /// Prepares a batch of any size. Blocks for up to hundreds of ms.
+    /// Prepares a batch of any size. Blocks for up to hundreds of milliseconds.
     ///
     /// # Errors
     /// Returns an error if the batch is invalid.
@@ -153,7 +153,7 @@ impl Partition {
     /// Returns the maximum memory that [`prepare`](Self::prepare) takes for this batch.
     fn decompression_memory_bytes(&self, batch: &Bytes) -> usize {
         let reading = single(batch).map_or(0, |batch| batch.decompression_memory_bytes());
-        // The new batch takes memory while it grows and when it is assembled.
+        // The converted batch needs memory both while it is built and when it is assembled.
         reading + if self.work.converts(batch) { 4 * batch.len().max(CONVERTED_BYTES) } else { 0 }
     }
 

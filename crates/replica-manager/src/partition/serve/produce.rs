@@ -14,8 +14,7 @@ use crate::partition::{
     state::Running,
 };
 
-/// The time for which a producer normally retries a batch: the default of its
-/// `delivery.timeout.ms`.
+/// How long a producer normally retries a batch: the default `delivery.timeout.ms`.
 pub(in crate::partition) const RETRIES_MS: i64 = 120_000;
 
 /// An appended batch.
@@ -37,8 +36,8 @@ impl Partition {
     /// [`prepare_if_quick`](Self::prepare_if_quick).
     ///
     /// # Errors
-    /// Returns [`PartitionError`]. Nothing was appended, except that this is unknown after
-    /// [`PartitionError::Storage`].
+    /// Returns [`PartitionError`]. Nothing was appended, unless the error is
+    /// [`PartitionError::Storage`], in which case the outcome is unknown.
     pub fn produce(self: &Arc<Self>, batch: Bytes, acks: Acks) -> Result<ProducedBatch, PartitionError> {
         self.produce_prepared(self.prepare(batch)?, acks, None)
     }
@@ -58,8 +57,8 @@ impl Partition {
         self.append(prepared.batch, acks, origin, None, guard)
     }
 
-    /// Appends one batch. If `epoch` is given, only in that leader epoch. A transaction can begin
-    /// only with a `guard`.
+    /// Appends one batch. If `epoch` is given, it must be the current leader epoch. Starting a
+    /// transaction requires a `guard`.
     pub(in crate::partition) fn append(
         self: &Arc<Self>,
         batch: Bytes,

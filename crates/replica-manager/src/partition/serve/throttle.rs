@@ -2,7 +2,7 @@
 //! for fetches as a follower, one for serving followers as a leader. They apply to the replicas
 //! that a topic lists in `follower.replication.throttled.replicas` and
 //! `leader.replication.throttled.replicas`. All traffic of these replicas counts, but only replicas
-//! outside of the ISR are delayed. A third limit applies to moves between the data directories of a
+//! outside the ISR are delayed. A third limit applies to moves between the data directories of a
 //! broker.
 
 use settings::{RateLimit, SettingKey, broker_config};
@@ -30,7 +30,7 @@ pub struct Throttles {
 }
 
 impl Throttles {
-    /// Creates limits that follow the current settings.
+    /// Creates limits that track the broker's live settings.
     pub fn new(config: &LiveConfig) -> Self {
         Self {
             follower: Quota {
@@ -75,7 +75,7 @@ impl Quota {
         self.refresh(&mut bucket, now).map_or(Ok(None), |bucket| bucket.allowance(now).map(Some))
     }
 
-    /// Counts transferred bytes.
+    /// Charges transferred bytes against the limit.
     pub fn spend(&self, bytes: usize, now: Instant) {
         let mut bucket = self.lock();
         if let Some(bucket) = self.refresh(&mut bucket, now) {

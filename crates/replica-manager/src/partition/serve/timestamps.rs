@@ -18,11 +18,11 @@ impl Partition {
         header.needs_timestamp_check(self.services.now().wall)
     }
 
-    /// Returns the batch with the largest timestamp of its records in the header, as Kafka stores
-    /// it.
+    /// Returns the batch with its header's maximum timestamp set to the largest record timestamp,
+    /// as Kafka stores it.
     pub(in crate::partition) fn correct_max_timestamp(&self, batch: Bytes) -> Result<Bytes, PartitionError> {
         let Ok((sent, rest)) = Batch::split_first(&batch) else { return Ok(batch) };
-        // Other defects of the batch are found when it is appended.
+        // Other defects are detected when the batch is appended.
         if !rest.is_empty() || !self.needs_timestamp_check(sent.header()) {
             return Ok(batch);
         }

@@ -1,6 +1,6 @@
 //! Transactional batches and transaction markers.
 //!
-//! A producer's first batch of a transaction in this partition needs a guard, which the transaction
+//! The first batch of each transaction in this partition needs a guard, which the transaction
 //! coordinator has to confirm:
 //!
 //! ```text
@@ -45,7 +45,8 @@ impl Partition {
         let serving = running.serving_leader(&self.services, now).map(drop);
         let log = &mut running.log;
         if let Err(refused) = serving {
-            // This broker can be the leader when the next batch of the connection arrives.
+            // This broker may have become the leader by the time the connection's next batch
+            // arrives.
             log.transaction_guard(producer, version);
             return Err(refused);
         }
@@ -54,7 +55,7 @@ impl Partition {
             Err(ProducerError::Unverified { .. }) => Ok(Some(log.transaction_guard(producer, version))),
             Err(error) => {
                 if let ProducerError::TransactionEnding { .. } = error {
-                    // Later batches must not overtake this one when the marker has arrived.
+                    // Later batches must not overtake this one once the marker arrives.
                     log.transaction_guard(producer, version);
                 }
                 Err(PartitionError::Refused(error.into()))
@@ -62,9 +63,10 @@ impl Partition {
         }
     }
 
-    /// Ends the transaction of a producer in this partition. If `epoch` is given, only in that
-    /// leader epoch. The marker is committed once the returned acknowledgement completes. If none
-    /// is returned, it is already committed. This also applies to a marker that was written before.
+    /// Ends the transaction of a producer in this partition. If `epoch` is given, it must be the
+    /// current leader epoch. The marker is committed once the returned acknowledgement completes.
+    /// If none is returned, the marker is already committed. This also applies to a marker that was
+    /// written earlier.
     ///
     /// # Errors
     /// Returns [`PartitionError`]. The coordinator sends the marker again.
@@ -105,8 +107,8 @@ impl Partition {
         Ok(ack)
     }
 
-    /// Waits until the producer has no open transaction in this partition. Returns `false` if that
-    /// takes longer than `until`, or if this broker no longer leads.
+    /// Waits until the producer has no open transaction in this partition. Returns `false` if
+    /// `until` passes first, or if this broker no longer leads.
     pub async fn await_marker(&self, producer: ProducerId, until: Instant) -> bool {
         let appended = Arc::new(Notify::new());
         let _watch = self.watch(PartitionEvent::Appended, &appended);

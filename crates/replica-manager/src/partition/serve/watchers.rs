@@ -1,5 +1,5 @@
-//! Readers that wait for a change of a partition. A waiting reader costs one entry here and holds
-//! no records. After a notification, it reads again.
+//! Readers waiting for a partition to change. A waiting reader costs one entry here and holds no
+//! records. When notified, it reads again.
 
 use std::{
     collections::BTreeMap,
@@ -21,7 +21,7 @@ struct Table {
     watching: BTreeMap<u64, Arc<Notify>>,
 }
 
-/// A subscription to the events of a partition. It ends when this is dropped.
+/// A subscription to a partition's events. Dropping it unsubscribes.
 #[derive(Debug)]
 #[must_use = "the watch ends when this is dropped"]
 pub struct Watch {

@@ -25,8 +25,7 @@ const ROUNDS_MAX: usize = 16;
 /// The back-off after a request to the controllers gets no response.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::from_secs(5));
 
-/// How long to wait until this broker has received a published pointer, and the interval between
-/// checks.
+/// How long to wait for a published pointer to reach this broker, and how often to check.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(2);
 const RECEIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -39,15 +38,15 @@ pub struct TieredStorage {
     pub partitions: Partitions,
     /// The metadata image, which lists the deleted topics.
     pub image: SharedImage,
-    /// The link to the controller, for the epoch of this broker.
+    /// The link to the controller, which provides the broker epoch.
     pub link: ControllerLink,
     /// The client that publishes copied records.
     pub metadata: MetadataClient,
-    /// The time between two checks of all partitions.
+    /// The interval between checks of all partitions.
     pub interval: Duration,
 }
 
-/// The state of a partition between two checks.
+/// The tiering state that a partition keeps between checks.
 #[derive(Debug, Default)]
 pub(in crate::partition) struct TierProgress {
     /// The leader epoch in which this broker published `pointer`.
@@ -67,8 +66,8 @@ impl TierProgress {
 }
 
 impl TieredStorage {
-    /// Starts to copy, read and delete records in the storage at `url`. `cache_bytes` is the memory
-    /// for reads. Credentials come from the environment variables of the storage.
+    /// Starts copying, reading and deleting records in the storage at `url`. `cache_bytes` is the
+    /// memory for reads. Credentials come from the storage provider's environment variables.
     ///
     /// # Errors
     /// Returns [`StorageError::InvalidUrl`].
@@ -192,7 +191,7 @@ impl TieredStorage {
     }
 }
 
-/// Deletes what has to be deleted, or copies the next records.
+/// Performs any pending deletion, or else copies the next records.
 async fn step(
     writer: &mut TierWriter<LeaderLog, ControllerPointers>,
     plan: TierPlan,

@@ -12,8 +12,8 @@ use super::range::TierRange;
 use crate::partition::{Partition, state::DesiredState};
 
 impl Partition {
-    /// If the log lacks the last copied records, empties it, so that it starts after them. They
-    /// remain readable in object storage. Call this before the replica leads.
+    /// If the log lacks the most recently copied records, empties it so that it starts after them.
+    /// They remain readable in object storage. Call this before the replica becomes the leader.
     pub(in crate::partition) fn continue_after_copied(&self, desired: &DesiredState, log: &mut Log) {
         let tier = TierRange::of(desired);
         let Some(pointer) = tier.pointer() else { return };
@@ -40,7 +40,7 @@ impl Partition {
              starts after them",
         );
         if let Err(error) = log.reset(pointer.end) {
-            // The log is fenced now. It is opened again later.
+            // The log is now fenced and will be reopened later.
             tracing::error!(
                 event = "partition.storage_failed", partition = %self.name(),
                 "the log accepts no more records: {error}",

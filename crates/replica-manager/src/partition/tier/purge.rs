@@ -26,7 +26,7 @@ impl TieredStorage {
         }
     }
 
-    /// Whether this broker has the lowest id of all that are ONLINE and have an object store.
+    /// Whether this broker has the lowest id among the online brokers that have an object store.
     fn is_responsible(&self) -> bool {
         let lowest = self.image.read(|state| {
             let online = state.brokers().filter(|broker| broker.status == BrokerStatus::Online);
@@ -54,7 +54,7 @@ impl TieredStorage {
     }
 }
 
-/// Whether the topic of this event cannot be restored any more.
+/// Whether this event means that its topic can no longer be restored.
 fn is_final(entry: &HistoryEntry) -> bool {
     let is_restorable = entry.after.get("restorableUntilMs").is_some_and(|until| !until.is_null());
     entry.kind == "TOPIC_PURGED" || entry.kind == "TOPIC_DELETED" && !is_restorable

@@ -1,4 +1,4 @@
-//! The rules that connect the copied records of a partition with its local log.
+//! The rules that relate a partition's copied records to its local log.
 
 use std::ops::Range;
 
@@ -59,7 +59,7 @@ impl TierRange {
     /// Returns the first offset that clients can read. `local` is the start of the local log.
     pub(in crate::partition) fn log_start(&self, local: Offset) -> Offset {
         match self.pointer {
-            // Without a gap, both parts are one log.
+            // With no gap between them, the two parts form one log.
             Some(pointer) if pointer.has_objects() && local <= pointer.end => pointer.start,
             Some(pointer) => pointer.start.max(local),
             None => local,
@@ -86,7 +86,7 @@ impl TierRange {
         self.copied().map_or_else(|| self.log_start(local), |pointer| pointer.end)
     }
 
-    /// Whether the log of a new leader without records would begin at `log_end`, see
+    /// Whether a new leader's empty log would begin at `log_end`; see
     /// [`election`](super::election).
     pub(in crate::partition) fn restarts_at(&self, log_end: Offset) -> bool {
         match self.pointer {
@@ -97,7 +97,8 @@ impl TierRange {
 
     /// Whether the local log continues the copied records: it begins at their end, or contains the
     /// last of them. This can be false after an unclean election, or if the metadata was recovered
-    /// from an old copy. Then nothing is copied or deleted, so that an operator can decide.
+    /// from an old copy. In that case, nothing is copied or deleted, so that an operator can
+    /// decide.
     pub(super) fn is_continued_by(
         &self,
         log: &Range<Offset>,
@@ -108,9 +109,9 @@ impl TierRange {
         log.start == pointer.end || has_last && epoch_at(Offset(pointer.end.0 - 1)) == Some(pointer.end_epoch)
     }
 
-    /// Returns the offset below which local retention can delete records, at most `high_watermark`.
-    /// Only records that are copied, or deleted for clients, can be deleted here. If nothing is
-    /// copied any more, the others can be deleted too, but only after the copied ones.
+    /// Returns the offset below which local retention may delete records, at most `high_watermark`.
+    /// Only records that have been copied, or that clients can no longer read, qualify. If copying
+    /// has stopped, the remaining records qualify too, but only after the copied ones are gone.
     pub(in crate::partition) fn deletable_end(
         &self,
         log: &Range<Offset>,

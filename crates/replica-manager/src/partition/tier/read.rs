@@ -42,8 +42,8 @@ impl Partition {
         })
     }
 
-    /// Plans a read below the start of the local log. `offsets` has the start of the whole log. If
-    /// the records are not in memory, they are loaded, and readers that
+    /// Plans a read below the start of the local log. `offsets` contains the start of the whole
+    /// log. If the records are not in memory, they are loaded, and readers that
     /// [watch](Partition::watch) the partition are notified.
     pub(in crate::partition) fn plan_tier_read(
         self: &Arc<Self>,
@@ -74,7 +74,7 @@ impl Partition {
     }
 
     /// Like [`plan_read`](Self::plan_read), but waits until the records are loaded from object
-    /// storage. A read without records then means that there are none.
+    /// storage. An empty read therefore means that no records exist.
     ///
     /// # Errors
     /// Returns [`PartitionError`], including when the object store does not respond in time.

@@ -23,12 +23,12 @@ pub(in crate::partition) struct TierPlan {
     pub(super) log: Range<Offset>,
     /// Whether the local log continues the copied records. Otherwise nothing is copied or deleted.
     pub(super) is_continued: bool,
-    /// The last stable offset. All transactions below are complete, so their results are known.
+    /// The last stable offset. All transactions below it are complete, so their outcomes are known.
     pub(super) limit: Offset,
     /// Whether records have waited too long: local retention could delete them, or they exceed
     /// `remote.copy.lag.ms`.
     pub(super) is_overdue: bool,
-    /// The number of waiting bytes at which records are copied (`remote.copy.lag.bytes`).
+    /// The backlog, in bytes, that triggers a copy (`remote.copy.lag.bytes`).
     copy_lag_bytes: Option<u64>,
     /// The records that are not copied yet.
     pub(super) waiting: ReadPlan,
@@ -54,8 +54,8 @@ impl TierPlan {
 }
 
 impl Partition {
-    /// Describes the work for the object store. Returns `None` if there is none, if this broker
-    /// does not lead, or while the wall clock may be wrong.
+    /// Plans the pending work on the object store. Returns `None` if there is none, if this broker
+    /// is not the leader, or while the wall clock may be wrong.
     pub(in crate::partition) fn plan_tiering(&self, progress: &TierProgress) -> Option<TierPlan> {
         let now = self.services.now();
         let now_ms = now.wall.confirmed_ms()?;
