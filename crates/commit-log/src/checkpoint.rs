@@ -76,7 +76,7 @@ pub(crate) struct CheckpointFile {
 struct Known {
     /// The content of the file.
     current: Arc<Checkpoint>,
-    /// Number of truncations. A job that was planned before the last one must not write.
+    /// The number of truncations so far. A job planned before the latest truncation must not write.
     generation: u64,
 }
 
@@ -106,8 +106,9 @@ impl CheckpointFile {
         self.replace(change)
     }
 
-    /// Changes the checkpoint durably on behalf of a job. Calls `before` first, to write files that
-    /// the new checkpoint depends on. Returns `false` and does nothing if `generation` is outdated.
+    /// Changes the checkpoint durably on behalf of a job. First calls `before`, which writes files
+    /// that the new checkpoint depends on. Returns `false` and does nothing if `generation` is
+    /// outdated.
     pub(crate) fn write_for_job(
         &self,
         generation: u64,
@@ -182,8 +183,8 @@ impl Checkpoint {
         Some(Self { state, log_start, recovery_point, missing, derived })
     }
 
-    /// Advances the log start offset to `start`, if it is lower. Missing ranges below are
-    /// forgotten.
+    /// Advances the log start offset to `start` unless it is already there or beyond. Missing
+    /// ranges below it are dropped.
     pub(crate) fn advance_start(&mut self, start: Offset) {
         self.log_start = self.log_start.max(start);
         self.missing.retain(|missing| missing.end > start);
@@ -234,7 +235,7 @@ pub(crate) fn seal(magic: [u8; 8], body: &[u8]) -> Vec<u8> {
     [&magic[..], &crc32c::crc32c(body).to_be_bytes(), body].concat()
 }
 
-/// Decodes a file that [`seal`] encoded. Returns `None` if it is damaged.
+/// Decodes a file produced by [`seal`]. Returns `None` if it is damaged.
 pub(crate) fn unseal(magic: [u8; 8], bytes: &[u8]) -> Option<&[u8]> {
     let mut reader = Reader::new(bytes);
     let (found, crc) = (reader.take::<8>()?, reader.u32()?);
@@ -242,8 +243,8 @@ pub(crate) fn unseal(magic: [u8; 8], bytes: &[u8]) -> Option<&[u8]> {
     (found == magic && crc == crc32c::crc32c(body)).then_some(body)
 }
 
-/// Returns the format version of a file that a later release has written. Otherwise, the file would
-/// seem damaged and be replaced.
+/// Returns the format version if a later release wrote the file. Without this check, such a file
+/// would look damaged and be replaced.
 ///
 /// Starting with version 2, the CRC also covers the magic. Bit rot in the version is therefore not
 /// mistaken for a later format.
@@ -262,13 +263,14 @@ fn has_same_name(magic: [u8; 8], found: &[u8]) -> bool {
     found.first_chunk::<6>() == magic.first_chunk::<6>()
 }
 
-/// The magic of larger files is checked before they are read into memory.
+/// Files larger than this have their magic checked before they are read into memory.
 const UNCHECKED_BYTES_MAX: usize = 1 << 20;
 
-/// Reads a file. Returns `None` if it is missing, or if it is large and begins with another magic.
+/// Reads a file. Returns `None` if it is missing, or if it is large and has the wrong magic.
 ///
 /// # Errors
-/// Also if a later release wrote the file in a format that this one does not support.
+/// Returns an error if the disk fails, or if a later release wrote the file in an unsupported
+/// format.
 pub(crate) fn read_small(
     files: &OpenFiles,
     path: &Path,

@@ -1,4 +1,4 @@
-//! Errors of a log. [`RejectedBatch`](crate::RejectedBatch) covers batches that are not appended.
+//! Log errors. Rejected batches are reported as [`RejectedBatch`](crate::RejectedBatch) instead.
 
 use std::{
     fmt, io,
@@ -27,7 +27,7 @@ pub enum LogError {
         /// From the log start offset to the log end offset, exclusive.
         range: Range<Offset>,
     },
-    /// A part of the requested records is damaged.
+    /// Some of the requested records are damaged.
     #[error(transparent)]
     Damaged(#[from] Damage),
     /// A file has an invalid format.
@@ -52,11 +52,11 @@ pub struct DiskError {
     pub source: Arc<io::Error>,
 }
 
-/// The reason why a log does not accept changes: a write or sync failed, so the content of the disk
-/// is unknown.
+/// The reason why a log does not accept changes: a write or sync failed, so its state on disk is
+/// unknown.
 ///
-/// The log stays fenced until it is opened again. Syncs are never retried, because Linux may mark
-/// the lost pages as clean after a failed sync ("fsyncgate").
+/// The log stays fenced until it is reopened. Syncs are never retried, because Linux may mark the
+/// lost pages as clean after a failed sync ("fsyncgate").
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("the log is fenced: {0}")]
 pub struct Fence(pub DiskError);
@@ -73,7 +73,7 @@ pub struct Damage {
     pub reason: String,
 }
 
-/// The action of a [`DiskError`] for a sync.
+/// The `action` that a [`DiskError`] reports for a failed sync.
 const SYNC: &str = "sync";
 
 /// Whether the process (EMFILE) or the system (ENFILE) has too many open files.
@@ -83,7 +83,7 @@ pub(crate) fn is_out_of_files(error: &io::Error) -> bool {
 }
 
 impl DiskError {
-    /// Converts an I/O error. For `map_err`.
+    /// Returns a closure for `map_err` that wraps an I/O error.
     pub(crate) fn during<'a>(
         action: &'static str,
         path: &'a Path,
@@ -91,7 +91,7 @@ impl DiskError {
         move |source| Self { action, path: path.to_owned(), source: Arc::new(source) }
     }
 
-    /// Whether the disk or the quota is full.
+    /// Whether the disk is full or the quota is exceeded.
     pub fn is_disk_full(&self) -> bool {
         matches!(self.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
     }
@@ -113,15 +113,15 @@ impl DiskError {
 }
 
 impl LogError {
-    /// Whether a batch that was [appended](crate::Log::append) alone is certainly not in the log,
-    /// even after it is opened again. This is the case if the disk was full: the next open
-    /// truncates the partial batch.
+    /// Whether a batch that was [appended](crate::Log::append) on its own is guaranteed not to be
+    /// in the log, even after reopening. This holds if the disk was full: the next open truncates
+    /// the partial batch.
     pub fn nothing_appended(&self) -> bool {
         matches!(self, Self::Fenced(Fence(error)) if error.is_disk_full())
     }
 }
 
-/// An error of a segment's index.
+/// An error while reading a segment's index.
 #[derive(Debug, Clone)]
 pub(crate) enum IndexError {
     /// The frame with this number is damaged.

@@ -1,7 +1,7 @@
 //! The open files of all logs of a broker.
 //!
-//! Their number is limited, so that a broker can host any number of partitions. Other files are
-//! opened when they are needed.
+//! The number of open files is capped, so that a broker can host any number of partitions. Files
+//! that are not in the cache are opened on demand.
 
 use std::{
     collections::HashMap,
@@ -30,7 +30,7 @@ pub struct OpenFiles {
     generation_max: usize,
     /// Number of files that logs hold for appends.
     held: Arc<AtomicUsize>,
-    /// Maximum of `held`.
+    /// The upper limit for `held`.
     held_max: usize,
     /// Memory for logs that are opened while the disk is full.
     scratch: Arc<ScratchMemory>,
@@ -55,12 +55,12 @@ impl Drop for HeldFile {
     }
 }
 
-/// The cached files. When `young` is full, it becomes `old`, and the files in `old` that were not
-/// used since are closed.
+/// The cached files. When `young` is full, it becomes `old`, and the files in `old` that have not
+/// been used in the meantime are closed.
 #[derive(Debug, Default)]
 struct Generations {
-    /// Number of files that were removed or replaced. If it changes while a file is opened, the
-    /// file may be outdated and is not cached.
+    /// Number of files that were removed or replaced. If it changes while a file is being opened,
+    /// the file may be outdated and is not cached.
     changes: u64,
     young: HashMap<PathBuf, Arc<dyn DiskFile>>,
     old: HashMap<PathBuf, Arc<dyn DiskFile>>,
@@ -171,7 +171,7 @@ impl OpenFiles {
         }
     }
 
-    /// Renames a file and replaces an existing one.
+    /// Renames a file, replacing any existing file at the destination.
     pub(crate) fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let result = self.disk.rename(from, to);
         self.forget(from);

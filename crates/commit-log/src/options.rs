@@ -29,23 +29,24 @@ pub struct LogOptions {
     /// Maximum size of a segment's index (`segment.index.bytes`). The index takes 32 bytes per
     /// batch.
     pub index_bytes: u32,
-    /// Maximum time between the first and the last timestamp of a segment, in ms (`segment.ms`).
+    /// Maximum time span between a segment's first and last timestamps, in ms (`segment.ms`).
     pub segment_ms: i64,
-    /// Maximum random reduction of `segment_ms`, in ms (`segment.jitter.ms`). It keeps the
-    /// segments of many logs from ending at the same time.
+    /// Maximum random reduction of `segment_ms`, in ms (`segment.jitter.ms`). It keeps many logs
+    /// from rolling their segments at the same time.
     pub segment_jitter_ms: i64,
     /// How long the files of deleted segments remain on disk, in ms (`file.delete.delay.ms`).
     pub file_delete_delay_ms: i64,
     /// When batches are acknowledged and synced.
     pub flush: FlushPolicy,
-    /// Flush when this many bytes are unsynced, or when a full segment is. This applies to
-    /// every policy. Producers do not wait for this flush.
+    /// Flush when this many bytes are unsynced, or when a completed segment is unsynced. This
+    /// applies to every policy. Producers do not wait for this flush.
     ///
     /// Without this limit, unsynced bytes could fill the memory. The operating system would then
-    /// write them all at once and block appends. The recovery point would also stay behind, because
+    /// write them all at once and block appends. The recovery point would also fall behind, because
     /// it covers only durable records.
     pub unsynced_bytes_max: u64,
-    /// Advance the recovery point after this many bytes. It limits what is read after a crash.
+    /// Advance the recovery point after this many bytes. This bounds how much is scanned after a
+    /// crash.
     pub checkpoint_bytes: u64,
     /// Memory for the latest batches, in bytes. Consumers at the end of the log read from it.
     pub tail_bytes: usize,

@@ -31,7 +31,7 @@ pub(crate) fn group_commit(dir: &Path) -> BenchResult {
             std::fs::remove_dir_all(dir)?;
             if round > 0 {
                 let (rate, all) = (alone.len() as f64 / SECONDS, together.len() as f64 / SECONDS);
-                // The time of one sync, measured with a single writer.
+                // The duration of one sync, measured with a single writer.
                 let wait = alone.median();
                 one.push(rate);
                 many.push(all);
@@ -51,7 +51,7 @@ pub(crate) fn group_commit(dir: &Path) -> BenchResult {
 
 const SECONDS: f64 = 1.5;
 
-/// Returns the waiting times of all appends in seconds.
+/// Returns the latency of each append in seconds.
 fn commit_times(dir: &Path, sync: Duration, writers: usize) -> Result<Samples> {
     let batch = batch(1_024, 0)?;
     let log_with_group_commit =

@@ -12,7 +12,7 @@ use std::{
 
 use commit_log::disk::{Disk, DiskFile, FileEntry, RealDisk};
 
-/// Forwards the operations on directories to the real disk.
+/// Forwards directory operations to the real disk.
 macro_rules! directory_operations {
     () => {
         fn create_dir(&self, path: &Path) -> std::io::Result<()> {
@@ -41,7 +41,7 @@ pub(crate) struct SlowDisk {
 }
 
 impl SlowDisk {
-    /// Creates a disk whose syncs take `sync`. If it is zero, files are really synced.
+    /// Creates a disk whose syncs take `sync`. If `sync` is zero, real syncs are used.
     pub(crate) fn new(sync: Duration) -> Self {
         Self { sync, calls: Arc::default() }
     }
@@ -98,7 +98,8 @@ impl DiskFile for SlowFile {
     }
 }
 
-/// The real disk, but trailing zeros of each write become a hole. Large logs need little space.
+/// The real disk, except that trailing zeros in each write become a hole, so that large logs take
+/// little space.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SparseDisk;
 

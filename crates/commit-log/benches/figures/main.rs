@@ -56,7 +56,7 @@ const BENCHMARKS: [Benchmark; 11] = [
     ("aborted transactions", aborted::aborted),
 ];
 
-/// Argument before the name of a single benchmark.
+/// The flag that precedes the name of a single benchmark to run.
 const SINGLE: &str = "--alone";
 
 fn main() -> BenchResult {
@@ -71,11 +71,11 @@ fn main() -> BenchResult {
     for (name, _) in BENCHMARKS {
         if only.is_none_or(|only| name.contains(only.as_str())) {
             println!("\n{name}");
-            // Use a separate process, so that the memory usage belongs to this benchmark.
+            // Use a separate process, so that the measured memory is this benchmark's alone.
             let mut command = Command::new(std::env::current_exe()?);
             if name.contains("memory") {
-                // The C library releases large allocations immediately, so that the resident memory
-                // is the used memory.
+                // Make the C library release large allocations immediately, so that resident memory
+                // reflects actual use.
                 command.env("MALLOC_MMAP_THRESHOLD_", "65536").env("MALLOC_TRIM_THRESHOLD_", "65536");
             }
             let mut child = command.args([SINGLE, name]).stdout(Stdio::piped()).spawn()?;

@@ -145,7 +145,7 @@ fn per_log(files: f64, logs: usize) -> Samples {
     Samples::one(files / logs as f64)
 }
 
-/// Returns the number of open files of this process.
+/// Returns the number of files that this process has open.
 fn open_files() -> Result<f64> {
     Ok(std::fs::read_dir("/proc/self/fd")?.count() as f64)
 }

@@ -134,7 +134,7 @@ pub(crate) fn lookups(dir: &Path) -> BenchResult {
     let spread = |lookup: i64| lookup * 7_919_777 % COUNT;
     let file = File::open(dir.join("log/00000000000000000000.log"))?;
     let mut p99 = Vec::new();
-    // The first round is ignored and fills the caches.
+    // The first round only warms the caches and is ignored.
     let mut found = || {
         let mut waits = Vec::new();
         for lookup in 0..LOOKUPS {

@@ -75,7 +75,7 @@ fn short(value: f64) -> String {
 }
 
 /// Runs all functions in turn, so that they share the same conditions. The first round is ignored,
-/// and every second round has the reverse order. Each function returns its result.
+/// and every other round runs in reverse order. Each function returns its result.
 pub(crate) fn alternate(rounds: usize, runs: &mut [&mut dyn FnMut() -> Result<f64>]) -> Result<Vec<Samples>> {
     let mut values = vec![Vec::new(); runs.len()];
     for round in 0..=rounds {

@@ -39,7 +39,7 @@ pub(crate) struct Cleaner {
     pub(crate) transactions: TransactionCleaner,
     /// The last batches of the known producers.
     pub(crate) producers: BTreeMap<ProducerId, LastProducerBatch>,
-    /// The wall clock, or `None` if it may be wrong. Tombstones and markers remain in that case.
+    /// The wall clock, or `None` if it may be wrong. In that case, tombstones and markers are kept.
     pub(crate) now_ms: Option<i64>,
     pub(crate) delete_retention_ms: i64,
 }
@@ -47,9 +47,9 @@ pub(crate) struct Cleaner {
 impl Cleaner {
     /// Cleans the next batch.
     ///
-    /// A batch whose records are too large or cannot be read is not changed, so that it does not
-    /// stop the compaction of the log. Its CRC has already been verified, so this is exactly what
-    /// the producer sent.
+    /// A batch whose records are too large or cannot be read is left unchanged, so that it does not
+    /// block log compaction. Its CRC has already been verified, so this is exactly what the
+    /// producer sent.
     pub(crate) fn clean(&mut self, batch: &Batch<'_>) -> Result<CleanedBatch, CleanError> {
         match self.clean_records(batch) {
             Err(CleanError::Read(_)) => Ok(CleanedBatch::Unchanged),
@@ -57,8 +57,8 @@ impl Cleaner {
         }
     }
 
-    /// Reads the records once to find those that remain. If some do not, reads them again and
-    /// copies the others. Only one record is in memory at a time.
+    /// Scans the records to decide which to keep. If any must be removed, scans them again and
+    /// copies the rest. Only one record is in memory at a time.
     fn clean_records(&mut self, batch: &Batch<'_>) -> Result<CleanedBatch, CleanError> {
         let applied = BatchSummary::of(batch)?;
         let header = &applied.header;
@@ -118,8 +118,8 @@ impl Cleaner {
         is_latest && (record.value.is_some() || !horizon_passed)
     }
 
-    /// Whether the batch contains the current sequence number of its producer, or its epoch if the
-    /// producer has written nothing since.
+    /// Whether the batch carries its producer's current sequence number, or its current epoch if
+    /// the producer has written nothing since.
     fn is_last_of_producer(&self, batch: &BatchSummary) -> bool {
         let header = &batch.header;
         let Some(producer) = header.producer() else { return false };

@@ -1,4 +1,4 @@
-//! A map from keys to their last offsets, in a fixed amount of memory.
+//! A fixed-size map from each key to its latest offset.
 //!
 //! As in Kafka, keys are stored as 128-bit hashes, so that the memory per key does not depend on
 //! its length. If two keys had the same hash, the older record would be lost. With the 5.6 million
@@ -31,8 +31,8 @@ pub(crate) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// Creates a map for `keys_max` keys, with at most `buffer_bytes`. Records are added starting
-    /// at offset `from`.
+    /// Creates a map for up to `keys_max` keys that uses at most `buffer_bytes` of memory. Records
+    /// are added starting at offset `from`.
     pub(crate) fn new(buffer_bytes: usize, keys_max: usize, from: Offset) -> Self {
         let needed = keys_max.saturating_mul(10) / FULL_TENTHS + 2;
         let slots = vec![[0; 3]; needed.min(buffer_bytes / ENTRY_BYTES).max(2)];
@@ -59,7 +59,7 @@ impl OffsetMap {
         self.used.saturating_add(keys) <= self.slots.len() * FULL_TENTHS / 10
     }
 
-    /// Adds a record. Offsets must ascend. Returns `false` if the map is full.
+    /// Adds a record. Offsets must be increasing. Returns `false` if the map is full.
     pub(crate) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         let Some(at) = self.find(key) else { return false };
         let (room, [high, low]) = (self.has_room(1), self.hash(key));
@@ -88,7 +88,7 @@ impl OffsetMap {
         })
     }
 
-    /// Returns the slot of a key, or the empty slot for it.
+    /// Returns the slot that holds a key, or the empty slot where it would be inserted.
     fn find(&self, key: &[u8]) -> Option<usize> {
         let [high, low] = self.hash(key);
         let len = self.slots.len();

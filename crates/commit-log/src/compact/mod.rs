@@ -5,7 +5,8 @@
 //!
 //! 1. Read the records since the last compaction and add the last offset of each key to an
 //!    [`OffsetMap`]. If the map is full, the remaining records wait for the next compaction.
-//! 2. Read the log up to the end of the first pass and write the remaining records to new segments.
+//! 2. Read the log up to where the first pass ended, and write the retained records to new
+//!    segments.
 //!
 //! These rules apply:
 //!

@@ -1,5 +1,5 @@
-//! Finds unneeded batches of aborted transactions and unneeded transaction markers while a
-//! compaction reads the log.
+//! Identifies the aborted batches and transaction markers that compaction can remove as it reads
+//! the log.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,7 +18,7 @@ pub(crate) struct TransactionCleaner {
     aborted: BTreeMap<ProducerId, (AbortedTransaction, bool)>,
     /// Producers with a batch in a transaction whose commit marker has not been reached yet.
     committed: BTreeSet<ProducerId>,
-    /// Markers of aborted transactions without remaining batches.
+    /// Markers of aborted transactions that have no batches left.
     unneeded_markers: Vec<Offset>,
 }
 
@@ -30,7 +30,7 @@ impl TransactionCleaner {
     }
 
     /// Adds the next batch. Returns whether it can be removed: a batch of an aborted transaction,
-    /// or a marker without remaining batches.
+    /// or a marker whose transaction has no batches left.
     pub(crate) fn is_unneeded(&mut self, batch: &BatchSummary) -> bool {
         let header = &batch.header;
         self.advance(header);
@@ -52,8 +52,8 @@ impl TransactionCleaner {
                     }
                     None => true,
                 },
-                // An earlier compaction removed the record of the marker, or its type is unknown.
-                // In the latter case, the marker remains.
+                // An earlier compaction removed the marker's record, or its type is unknown. In the
+                // latter case, the marker is kept.
                 None => header.record_count == 0,
             };
         }

@@ -1,8 +1,8 @@
 //! The aborted transactions of a partition.
 //!
-//! There can be millions. They are kept in immutable chunks. A fetch gets the relevant chunks under
-//! the partition lock. It searches them after the read, without the lock, for the returned records
-//! only.
+//! There can be millions, so they are kept in immutable chunks. A fetch takes the relevant chunks
+//! under the partition lock. After the read, it searches them without the lock for the transactions
+//! that overlap the returned records.
 
 use std::{ops::Range, sync::Arc};
 
@@ -93,7 +93,7 @@ impl AbortedTransactions {
         self.chunks.iter().map(|chunk| chunk.transactions.len()).sum::<usize>() + self.latest.len()
     }
 
-    /// Adds a transaction. Its marker must be the last one.
+    /// Adds a transaction whose marker follows those of all transactions added so far.
     pub(super) fn push(&mut self, aborted: AbortedTransaction) {
         self.latest.push(aborted);
         if self.latest.len() >= CHUNK_LEN {
@@ -115,7 +115,8 @@ impl AbortedTransactions {
         self.retain(&(Offset(i64::MIN)..start), |aborted| aborted.last >= start);
     }
 
-    /// Removes transactions. Chunks outside of the range do not change.
+    /// Keeps only the transactions that satisfy `is_kept`. Chunks outside `range` are left
+    /// unchanged.
     fn retain(&mut self, range: &Range<Offset>, is_kept: impl Fn(&AbortedTransaction) -> bool) {
         let change = |chunk: Chunk| {
             if !chunk.overlaps(range) || chunk.transactions.iter().all(&is_kept) {

@@ -14,7 +14,7 @@ pub struct EpochEnd {
     pub end: Offset,
 }
 
-/// The epochs of a log and their first offsets. Both ascend strictly.
+/// A log's leader epochs and their first offsets. Both are strictly increasing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Epochs {
     entries: Vec<(LeaderEpoch, Offset)>,

@@ -62,8 +62,8 @@ impl DerivedState {
         self.epochs.assign(header.leader_epoch, header.base_offset);
         let Some(producer) = header.producer() else {
             if header.attributes.is_control() {
-                // The producers of imported records belong to another log. The same ids can occur
-                // here with different sequence numbers.
+                // Imported records come from another log's producers. The same producer ids can
+                // appear here with different sequence numbers.
                 self.producers = Producers::default();
             }
             return;

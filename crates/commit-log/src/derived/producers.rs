@@ -13,19 +13,18 @@ use super::{put_count, read_all};
 /// in flight.
 const BATCHES_MAX: usize = 5;
 
-/// Number of remembered producers [of a single request](ProducerId::is_of_request). Each such
-/// request creates one, so their number must be limited. The one that wrote first is removed first,
-/// on all replicas.
+/// The maximum number of [single-request producers](ProducerId::is_of_request) to remember. Each
+/// such request creates one, so their number must be bounded. All replicas evict the oldest first.
 const REQUESTS_MAX: usize = 16_384;
 
-/// Number of remembered producers per partition, including those of single requests. Clients can
-/// invent any number of ids.
+/// The maximum number of producers remembered per partition, including single-request producers.
+/// Clients can invent any number of ids.
 const PRODUCERS_MAX: usize = 65_536;
 
 /// Number of producers to evict at a time when there are more than [`PRODUCERS_MAX`].
 const REMOVED_TOGETHER: usize = PRODUCERS_MAX / 8;
 
-/// A producer is not allowed to write this batch. Each variant has a Kafka error code.
+/// The reason why a producer may not write a batch. Each variant maps to a Kafka error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
     /// INVALID_PRODUCER_EPOCH (47): another instance of the producer has a higher epoch.
@@ -48,14 +47,13 @@ pub enum ProducerError {
         /// Last sequence number of the producer; -1 if it has none in this epoch.
         last: i32,
     },
-    /// INVALID_TXN_STATE (48): the batch does not belong to the open transaction of its producer.
+    /// INVALID_TXN_STATE (48): the batch is not part of its producer's open transaction.
     #[error("producer {id} sent a non-transactional batch during a transaction")]
     OutsideTransaction {
         /// The producer.
         id: ProducerId,
     },
-    /// TRANSACTION_COORDINATOR_FENCED (52): a new coordinator has replaced the sender of the
-    /// marker.
+    /// TRANSACTION_COORDINATOR_FENCED (52): the coordinator that sent the marker has been replaced.
     #[error("the marker has coordinator epoch {epoch}, but the current epoch is {current}")]
     CoordinatorFenced {
         /// Epoch of the marker.
@@ -106,7 +104,7 @@ pub enum ProducerError {
     },
 }
 
-/// The protocol of a transaction.
+/// The version of the transaction protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransactionVersion {
     /// KIP-98: an epoch can have many transactions.
@@ -136,17 +134,17 @@ pub struct ProducerState {
     pub producer_id: ProducerId,
     /// The producer epoch.
     pub epoch: i16,
-    /// Epoch of the coordinator that ended its last transaction; -1 if there is none.
+    /// Epoch of the coordinator that ended the producer's last transaction; -1 if there is none.
     pub coordinator_epoch: i32,
-    /// Timestamp of its last batch or marker in ms.
+    /// Timestamp of the producer's last batch or marker, in ms.
     pub last_timestamp_ms: i64,
-    /// First offset of its open transaction.
+    /// First offset of the producer's open transaction.
     pub open_transaction: Option<Offset>,
-    /// Its last batches in this epoch, at most five, oldest first.
+    /// The producer's last batches in this epoch, at most five, oldest first.
     pub batches: Vec<ProducerBatch>,
 }
 
-/// A remembered batch, which identifies retries.
+/// A batch that is remembered in order to detect retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProducerBatch {
@@ -193,7 +191,7 @@ pub(crate) enum MarkerAdmission {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Producers {
     entries: BTreeMap<ProducerId, Entry>,
-    /// Producers of a single request, by the offset of their last batch.
+    /// Single-request producers, keyed by the offset of their last batch.
     requests: BTreeMap<Offset, ProducerId>,
 }
 
@@ -261,7 +259,7 @@ impl Producers {
         }
     }
 
-    /// Checks the epochs of a transaction marker. Changes nothing.
+    /// Checks the epochs in a transaction marker without changing any state.
     ///
     /// In version 2, the marker has the epoch of the next transaction. If this epoch is already
     /// known and no transaction is open, the marker has already been written.
@@ -296,9 +294,9 @@ impl Producers {
         self.entries.get(&id).is_some_and(|entry| entry.open.is_some())
     }
 
-    /// Whether the next sequence number of a producer is known. It is not if the log only has
-    /// markers of its epoch: with KIP-98, the epoch may have batches that were deleted before this
-    /// replica copied the log.
+    /// Whether the producer's next sequence number is known. It is unknown if the log has only
+    /// markers for the producer's epoch: under KIP-98, that epoch may have had batches that were
+    /// deleted before this replica copied the log.
     pub(crate) fn knows_sequence(&self, producer: ProducerStamp) -> bool {
         let entry = self.entries.get(&producer.id);
         entry.is_some_and(|entry| entry.epoch != producer.epoch || !entry.batches.is_empty())
@@ -328,9 +326,9 @@ impl Producers {
         begins
     }
 
-    /// If there are too many producers, removes those whose last batch is the oldest, except those
-    /// with an open transaction. Those without a batch in their epoch are removed before all
-    /// others, by id: the coordinator verifies their next transaction.
+    /// If there are too many producers, evicts those with the oldest last batch, sparing any with
+    /// an open transaction. Producers with no batch in their epoch go first, in id order, because
+    /// the coordinator verifies their next transaction.
     fn limit_number(&mut self) {
         if self.entries.len() <= PRODUCERS_MAX {
             return;
@@ -346,7 +344,7 @@ impl Producers {
         self.requests.retain(|_, id| self.entries.contains_key(id));
     }
 
-    /// Adds the producer of a request, and removes the oldest one if there are too many.
+    /// Adds a single-request producer, and evicts the oldest one if there are too many.
     fn add_request(&mut self, offset: Offset, id: ProducerId) {
         if !id.is_of_request() {
             return;
@@ -375,7 +373,7 @@ impl Producers {
         first
     }
 
-    /// Returns the entry of a producer. If its epoch is new, the old batches are removed.
+    /// Returns a producer's entry. If the epoch has changed, the remembered batches are discarded.
     fn entry(&mut self, stamp: ProducerStamp) -> &mut Entry {
         let entry = self.entries.entry(stamp.id).or_insert_with(|| Entry::new(stamp.epoch));
         if entry.epoch != stamp.epoch {
@@ -454,7 +452,7 @@ impl Producers {
         }
     }
 
-    /// Encodes the idle times, if a producer is idle.
+    /// Encodes the idle times if any producer is idle.
     pub(crate) fn encode_idle_times(&self, out: &mut Vec<u8>) {
         let idle = || self.entries.iter().filter_map(|(id, entry)| Some((id, entry.idle_ms?)));
         if idle().next().is_none() {

@@ -37,7 +37,7 @@ impl Transactions {
         }
     }
 
-    /// Returns the first offset and the producer of the open transaction that begins first.
+    /// Returns the first offset and producer of the oldest open transaction.
     pub(crate) fn oldest(&self) -> Option<(Offset, ProducerId)> {
         self.open.first_key_value().map(|(first, producer)| (*first, *producer))
     }
@@ -64,7 +64,7 @@ impl Transactions {
         &self.aborted
     }
 
-    /// Removes aborted transactions whose batches are all gone, by the offsets of their markers.
+    /// Removes aborted transactions that have no batches left, identified by their marker offsets.
     pub(crate) fn remove_aborted(&mut self, markers: &[Offset]) {
         self.aborted.remove(markers);
     }

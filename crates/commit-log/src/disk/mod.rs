@@ -1,4 +1,4 @@
-//! The file system interface of a log, so that tests can use a simulated disk.
+//! The file system interface that logs use. It lets tests substitute a simulated disk.
 //!
 //! Files are only appended to, truncated, or replaced by renaming. They are never overwritten in
 //! place, so a crash can only damage data that was not synced.
@@ -54,7 +54,7 @@ pub trait Disk: Debug + Send + Sync {
         Ok(None)
     }
 
-    /// Makes created, renamed and removed files of a directory durable.
+    /// Makes file creations, renames and removals in a directory durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 }
 

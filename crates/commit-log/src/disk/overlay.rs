@@ -4,8 +4,8 @@
 //! written data use an unnamed temporary file instead, so that a damaged log of any size can be
 //! inspected.
 //!
-//! While a disk is full, a broker opens its logs on such an overlay. This overlay has no temporary
-//! files: writes fail when the [`ScratchMemory`] of the broker is used up.
+//! While a disk is full, a broker opens its logs on such an overlay. In that case, temporary files
+//! are not used: writes fail once the broker's [`ScratchMemory`] is exhausted.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,7 @@ use super::{Disk, DiskFile, FileEntry};
 /// Maximum size of written data per file that is kept in memory.
 const MEMORY_BYTES_MAX: usize = 4 << 20;
 
-/// Memory for the overlays of all logs of a broker, in bytes.
+/// The memory budget, in bytes, shared by all log overlays on a broker.
 #[derive(Debug)]
 pub(crate) struct ScratchMemory(AtomicUsize);
 

@@ -1,4 +1,4 @@
-//! A disk in memory that simulates crashes and errors.
+//! An in-memory disk that simulates crashes and errors.
 //!
 //! **Crashes.** Synced data and synced directory changes survive. Unsynced data is lost, kept, torn
 //! or reordered:
@@ -138,14 +138,14 @@ impl SimDisk {
         self.lock().calls
     }
 
-    /// Makes a later call fail. `calls` is the number of successful calls before it.
+    /// Injects `fault` after `calls` more successful calls.
     pub fn fail_after(&self, calls: u64, fault: Fault) {
         let mut state = self.lock();
         state.fault = Some((state.calls + calls, fault));
     }
 
-    /// Runs `meanwhile` after this number of calls, before the next one, as if another thread
-    /// interrupted the caller. [`SimDisk::cancel_interruption`] cancels it.
+    /// Runs `meanwhile` after `calls` more calls, as if another thread had interrupted the caller.
+    /// [`SimDisk::cancel_interruption`] cancels it.
     pub fn interrupt_after(&self, calls: u64, meanwhile: impl FnOnce() + Send + 'static) {
         let at = self.lock().calls + calls;
         *self.interruption() = Some(Interruption(at, Box::new(meanwhile)));
@@ -156,7 +156,7 @@ impl SimDisk {
         self.interruption().take().is_some()
     }
 
-    /// Sets whether the disk has space for new files and data.
+    /// Sets whether the disk is full, so that it has no space for new files or data.
     pub fn set_full(&self, is_full: bool) {
         self.lock().is_full = is_full;
     }
@@ -166,7 +166,7 @@ impl SimDisk {
         self.lock().ignores_syncs = true;
     }
 
-    /// Whether an injected error has not occurred yet.
+    /// Whether an injected error is still pending.
     pub fn has_fault(&self) -> bool {
         self.lock().fault.is_some()
     }
@@ -192,7 +192,7 @@ impl SimDisk {
         state.files.retain(|inode, _| linked.contains(inode));
     }
 
-    /// Changes the stored content of a file, like bit rot.
+    /// Alters a file's stored content to simulate bit rot.
     pub fn damage(&self, path: &Path, alter: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         let mut state = self.lock();
         let inode = state.find(path)?;
@@ -283,7 +283,7 @@ impl Dir {
         let mut lost: Vec<String> = Vec::new();
         for (number, change) in self.unsynced.drain(..).enumerate() {
             let survives = if journaled { number < prefix } else { random.below(2) == 0 };
-            // A later change of the same name depends on the earlier one.
+            // A later change to the same name depends on the earlier one.
             if survives && !change.names().any(|name| lost.contains(name)) {
                 change.apply(&mut self.synced);
             } else {

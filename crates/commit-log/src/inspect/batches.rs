@@ -28,7 +28,7 @@ pub struct Batches<'a> {
 pub enum LogItem {
     /// A batch with a valid CRC.
     Batch(BatchReport),
-    /// Other data.
+    /// Bytes that do not form a valid batch.
     Damaged(DamagedBytes),
 }
 
@@ -85,7 +85,8 @@ struct SegmentReader {
 }
 
 impl Inspector {
-    /// Iterates over the batches, starting with the one that contains `from`, or else the next one.
+    /// Iterates over the batches, starting with the one that contains `from`, or with the next one
+    /// if none does.
     ///
     /// # Errors
     /// Returns an error if the directory cannot be read.

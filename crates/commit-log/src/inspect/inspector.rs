@@ -57,7 +57,7 @@ impl Inspector {
         Self { dir: dir.to_owned(), files, disk }
     }
 
-    /// Describes the content of the directory, and what the next start would find.
+    /// Describes the directory's contents and what the next startup would find.
     ///
     /// # Errors
     /// Returns an error if the directory cannot be read, or the log cannot be opened.
@@ -79,15 +79,15 @@ impl Inspector {
         })
     }
 
-    /// Opens the log like the next start would. All changes are temporary.
+    /// Opens the log as the next startup would. All changes are temporary.
     pub(super) fn open(&self) -> Result<(Log, RecoveryReport), LogError> {
         let overlay = Overlay::new(Arc::clone(&self.disk));
         let files = Arc::new(OpenFiles::new(Arc::new(overlay), OPEN_FILES_DEFAULT));
         Log::open(&self.dir, files, LogOptions::default())
     }
 
-    /// If a crash interrupted a replacement of segments, returns an inspector for the directory
-    /// after the replacement.
+    /// If a crash interrupted a segment swap, returns an inspector for the directory as it will be
+    /// once the swap completes.
     pub(super) fn after_swap(&self) -> Result<Self, LogError> {
         let overlay: Arc<dyn Disk> = Arc::new(Overlay::new(Arc::clone(&self.disk)));
         SwapFile::recover(&OpenFiles::new(Arc::clone(&overlay), OPEN_FILES_DEFAULT), &self.dir)?;

@@ -1,4 +1,4 @@
-//! Examines a log directory without changing it, for people and scripts.
+//! Examines a log directory without modifying it, for use by operators and scripts.
 //!
 //! - [`Inspector::inspect`] lists the files, segments and derived state. It reads only small files
 //!   and the ends of indexes. It also runs the real recovery on a temporary layer over the disk, to

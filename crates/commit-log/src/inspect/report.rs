@@ -19,9 +19,9 @@ pub struct Inspection {
     pub segments: Vec<SegmentReport>,
     /// Files that are neither batches nor indexes.
     pub other_files: Vec<OtherFile>,
-    /// The result of the next start.
+    /// A preview of recovery at the next startup.
     pub recovery: RecoveryPreview,
-    /// The derived state after the next start.
+    /// The derived state after the next startup.
     pub knowledge: DerivedStateReport,
 }
 
@@ -33,7 +33,7 @@ pub struct CheckpointReport {
     pub state: CheckpointState,
     /// Log start offset.
     pub log_start: Offset,
-    /// The offset where recovery starts. All batches and indexes below were durable.
+    /// The offset where recovery starts. All batches and indexes below it were durable.
     pub recovery_point: Offset,
     /// Offsets that were lost to damage and not repaired yet.
     pub missing: Vec<Range<Offset>>,
@@ -72,10 +72,9 @@ pub struct SegmentReport {
     pub index: IndexState,
     /// Number of batches in the index.
     pub indexed_batches: u32,
-    /// Size of these batches.
+    /// Total size of the indexed batches.
     pub indexed_bytes: u32,
-    /// Number of bytes at the start of `.log` that were durable when the last valid entry of the
-    /// index was created.
+    /// The durable size of the `.log` file, as recorded in the last valid index entry.
     pub durable_bytes: u32,
     /// Maximum timestamp in the index, in ms; -1 without records.
     pub max_timestamp_ms: i64,
@@ -128,7 +127,7 @@ pub struct RecoveryPreview {
     pub damage: Vec<Finding>,
 }
 
-/// The state that follows from the batches.
+/// The state derived from the batches.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DerivedStateReport {
@@ -150,7 +149,7 @@ pub struct EpochStart {
     pub start_offset: Offset,
 }
 
-/// The result of reading all bytes.
+/// The result of a full verification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Verification {
@@ -162,11 +161,11 @@ pub struct Verification {
     pub log_start: Offset,
     /// Offset after the last record.
     pub log_end: Offset,
-    /// The segments after the next start.
+    /// The segments as they would be after the next startup.
     pub segments: Vec<CheckedSegment>,
-    /// All differences from a log that was cleanly shut down. Not all of them are damage.
+    /// All differences from a cleanly closed log. Not all of them indicate damage.
     pub findings: Vec<Finding>,
-    /// Number of further findings, which are not listed because there are too many.
+    /// Number of findings omitted because there were too many.
     pub findings_left_out: u64,
 }
 
@@ -186,7 +185,7 @@ pub struct CheckedSegment {
     pub records: u64,
 }
 
-/// A difference from a log that was cleanly shut down.
+/// A difference from a cleanly closed log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
@@ -209,7 +208,7 @@ pub struct Finding {
 pub enum FindingKind {
     /// Batches are damaged. Their offsets must be fetched from another replica.
     Batches,
-    /// Batches that an earlier start found damaged. They are not repaired yet.
+    /// Batches that an earlier startup found damaged and that have not been repaired yet.
     Missing,
     /// An index is damaged. It can be rebuilt from the batches.
     Index,

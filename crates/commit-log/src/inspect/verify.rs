@@ -102,8 +102,8 @@ impl Inspector {
         Ok(())
     }
 
-    /// Checks the indexes on disk. Above the recovery point they were never synced, so any content
-    /// is valid there after a crash.
+    /// Checks the indexes on disk. Above the recovery point they were never synced, so after a
+    /// crash they may contain anything there.
     fn check_indexes(&self, listing: &Listing, verification: &mut Verification) -> Result<(), LogError> {
         let checkpoint = self.checkpoint(listing)?;
         if checkpoint.state == CheckpointState::Emptying {

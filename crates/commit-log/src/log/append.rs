@@ -18,11 +18,11 @@ use crate::{
     segment::Segment,
 };
 
-/// Maximum size of records that are copied into the same buffer as their header. Larger ones are
-/// written from their original buffer.
+/// Records up to this size are copied into the same buffer as their header. Larger ones are written
+/// from their original buffer.
 const COPY_BYTES_MAX: usize = 32 * 1024;
 
-/// The sender of a batch.
+/// The origin of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     /// A client. The batch is validated, including its sequence number.
@@ -30,8 +30,9 @@ pub enum Origin {
     /// A client whose batch already passed [`validate`] with at least this record check. Only its
     /// header is validated again, because the settings may have changed.
     Validated(RecordCheck),
-    /// The coordinator whose state is this log. It can write as part of a producer's transaction.
-    /// All of these batches begin at sequence number 0, so only epochs and guards are checked.
+    /// The coordinator that stores its state in this log. It can write as part of a producer's
+    /// transaction. All of these batches begin at sequence number 0, so only epochs and guards are
+    /// checked.
     Coordinator,
     /// The leader itself. Only batches that would damage the log or have an outdated epoch are
     /// refused.
@@ -53,7 +54,7 @@ pub struct AppendedBatch {
     pub last_offset: Offset,
     /// The timestamp that the leader set, in ms; -1 if it set none.
     pub log_append_time_ms: i64,
-    /// Whether the log already contained the batch, so that this is a retry.
+    /// Whether the batch is a retry that the log already contained.
     pub duplicate: bool,
 }
 
@@ -76,7 +77,7 @@ pub enum RejectedBatch {
     },
 }
 
-/// Batches from the leader that do not match this log. None of them was appended.
+/// The reason why batches from the leader do not fit this log. None of them was appended.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ReplicaError {
     /// A batch is damaged.
@@ -118,7 +119,8 @@ impl Log {
     /// Accepted batches are written but not durable. See [`Log::acknowledged`].
     ///
     /// # Errors
-    /// Returns an error if the log is fenced. It may contain any of the batches.
+    /// Returns an error if the log is fenced. In that case, any of the batches may have been
+    /// written.
     pub fn append(
         &mut self,
         batches: &[Bytes],
@@ -170,8 +172,8 @@ impl Log {
     /// batch at the end is ignored. Returns the new end of the log.
     ///
     /// The leader's log can start within a batch, if records were deleted. If this log is empty and
-    /// its end lies within the first batch, the log begins with that batch. Its start offset is
-    /// then lower than before until the owner advances it.
+    /// its end offset falls within the first batch, the log begins with that batch. Its start
+    /// offset is then lower than before until the owner advances it.
     pub fn append_replicated(&mut self, records: &Bytes) -> Result<Offset, ReplicaError> {
         let mut batches = Vec::new();
         let begins_at = self.begins_within(records);
@@ -209,7 +211,8 @@ impl Log {
         Ok(self.log_end())
     }
 
-    /// Returns the base offset of the first batch, if this log is empty and ends within that batch.
+    /// Returns the first batch's base offset if this log is empty and its end offset falls within
+    /// that batch.
     fn begins_within(&self, records: &Bytes) -> Option<Offset> {
         let end = self.end_of_segments();
         let (first, _) = Batch::split_first(records).ok()?;
@@ -343,9 +346,9 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the base offset of a new segment that begins with this batch: the end of the log, so
-    /// that a gap between two segments always means a loss. If the batch is too far away from
-    /// there, returns its own base offset.
+    /// Returns the base offset for a new segment that begins with this batch. This is normally the
+    /// log end offset, so that a gap between segments always indicates loss. If the batch is too
+    /// far past the log end, returns the batch's own base offset.
     fn next_base(&self, header: &BatchHeader) -> Offset {
         let end = self.end_of_segments();
         if i32::try_from(header.last_offset() - end).is_ok() { end } else { header.base_offset }

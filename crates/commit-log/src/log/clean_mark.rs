@@ -1,7 +1,7 @@
 //! Removes the clean-shutdown mark before the first change.
 //!
-//! This takes two syncs. A [`CleanMarkRemoval`] performs them without blocking the log. If it is
-//! not used, the first change removes the mark itself.
+//! This takes two syncs. A [`CleanMarkRemoval`] performs them without blocking the log. Without
+//! that job, the first change removes the mark itself.
 
 use std::sync::Arc;
 

@@ -5,8 +5,8 @@
 //!
 //! **Crash safety.** The new segments of a group replace the old ones atomically (see `swap_file`).
 //! The groups are replaced in order from the start of the log, so a tombstone is never removed
-//! before the records that it deletes. At the end, the file `cleaned` is updated. If it is lost,
-//! the next compaction processes more records.
+//! before the records that it deletes. At the end, the file `cleaned` is updated. If that update is
+//! lost, the next compaction merely processes more records.
 
 use std::{
     collections::BTreeMap,
@@ -46,17 +46,17 @@ pub struct CompactionOptions {
     /// How long tombstones remain after the first compaction that processes them, in ms
     /// (`delete.retention.ms`).
     pub delete_retention_ms: i64,
-    /// Minimum age of compacted records in ms (`min.compaction.lag.ms`).
+    /// Minimum age of a record before it can be compacted, in ms (`min.compaction.lag.ms`).
     pub min_lag_ms: i64,
     /// Maximum time in ms that a record remains uncompacted, regardless of the dirty ratio
     /// (`max.compaction.lag.ms`). The active segment is never compacted, so `segment_ms` should not
-    /// be larger.
+    /// exceed this value.
     pub max_lag_ms: i64,
-    /// Minimum fraction of the log that must be uncompacted, from 0 to 1
+    /// Minimum fraction of the log, from 0 to 1, that must be uncompacted to trigger a compaction
     /// (`min.cleanable.dirty.ratio`).
     pub min_dirty_ratio: f64,
-    /// Memory for the offsets of keys, in bytes (`log.cleaner.dedupe.buffer.size`). Each key takes
-    /// about 27 bytes.
+    /// Memory for the key-to-offset map, in bytes (`log.cleaner.dedupe.buffer.size`). Each key
+    /// takes about 27 bytes.
     pub buffer_bytes: usize,
 }
 
@@ -78,10 +78,10 @@ impl Default for CompactionOptions {
 pub(super) struct CompactionState {
     /// All records below this offset were compacted.
     pub(super) cleaned: Offset,
-    /// Whether the log was ever compacted, so that the file `cleaned` exists.
+    /// Whether the log has ever been compacted, in which case the file `cleaned` exists.
     pub(super) was_ever_compacted: bool,
-    /// Number of truncations. The steps of a job that was planned before the last one are not
-    /// installed.
+    /// The number of truncations so far. Steps of a job planned before the latest truncation are
+    /// not installed.
     pub(super) truncations: u64,
     /// Identifies the running job.
     running: Weak<()>,
@@ -99,7 +99,7 @@ pub struct CompactionJob {
     /// All segments that may be compacted, beginning at the start of the log.
     segments: Vec<Segment>,
     first_dirty: Offset,
-    /// The last batches of producers at the recovery point. Later batches may not survive a crash.
+    /// Each producer's last batch as of the recovery point. Later batches may not survive a crash.
     producers: BTreeMap<ProducerId, LastProducerBatch>,
     aborted: Vec<AbortedTransaction>,
     /// Set after the first pass.
@@ -117,13 +117,13 @@ pub struct CompactionStep {
     truncations: u64,
     /// The old segments and the one that replaces them.
     swap: Option<(Vec<Segment>, Segment)>,
-    /// Markers of aborted transactions without remaining batches.
+    /// Markers of aborted transactions that have no batches left.
     unneeded_markers: Vec<Offset>,
     /// Set in the last step: everything below this offset was compacted.
     cleaned: Option<Offset>,
     /// Size of the batches that were read.
     pub read_bytes: u64,
-    /// Size of the remaining batches.
+    /// Size of the batches that were kept.
     pub kept_bytes: u64,
 }
 
@@ -273,10 +273,10 @@ impl CompactionJob {
 /// Adds the keys of a batch to the map, unless its transaction was aborted. Returns `false` if the
 /// map is full.
 ///
-/// The keys of a batch are added only if all of them fit. The first batch of a map may have more
-/// keys than that. In this case, the map ends within the batch, and the next compaction continues
-/// there. If a batch cannot be read completely, the keys before the error are added, and
-/// [`Cleaner::clean`] does not change the batch.
+/// The keys of a batch are added only if all of them fit. The exception is a first batch with more
+/// keys than the whole map can hold: the map then ends within the batch, and the next compaction
+/// resumes there. If a batch cannot be read completely, the keys before the error are added, and
+/// [`Cleaner::clean`] leaves the batch unchanged.
 fn add_keys(map: &mut OffsetMap, transactions: &mut TransactionCleaner, batch: &Batch<'_>) -> bool {
     let header = batch.header();
     let is_unneeded = BatchSummary::of(batch).is_ok_and(|applied| transactions.is_unneeded(&applied));
@@ -401,8 +401,8 @@ impl Log {
         Ok(dirty > 0 && (ratio >= settings.min_dirty_ratio || exceeds_max_lag))
     }
 
-    /// Creates a job that installs a step of a compaction. Returns `None` if the log has changed
-    /// meanwhile and the step is obsolete.
+    /// Creates a job that installs a compaction step. Returns `None` if the log has changed in the
+    /// meantime, making the step obsolete.
     pub fn start_swap(&mut self, step: CompactionStep) -> Result<Option<SwapJob>, LogError> {
         let (old, new) = step.swap.map_or((Vec::new(), None), |(old, new)| (old, Some(new)));
         let mut job = None;
@@ -436,7 +436,7 @@ impl Log {
         self.compaction.cleaned
     }
 
-    /// Prepares for a truncation to `end`. Compacted records above are removed.
+    /// Prepares for a truncation to `end`, which may remove records that were already compacted.
     pub(super) fn truncate_cleaned(&mut self, end: Offset) -> Result<(), LogError> {
         self.compaction.truncations += 1;
         if self.compaction.cleaned > end { self.set_cleaned(end) } else { Ok(()) }
@@ -478,7 +478,7 @@ pub(super) fn forget_transactions_without_marker(
 }
 
 /// Whether there is a control batch with a record at this offset. A damaged batch counts as one.
-/// Compaction leaves an empty batch if it contains the epoch of the producer.
+/// Compaction leaves an empty batch behind if that batch carries the producer's epoch.
 fn has_marker(files: &OpenFiles, segments: &[Segment], marker: Offset) -> Result<bool, LogError> {
     let index = segments.partition_point(|segment| segment.base <= marker);
     let Some(segment) = index.checked_sub(1).and_then(|index| segments.get(index)) else { return Ok(false) };

@@ -9,10 +9,11 @@ use crate::{
     segment::Segment,
 };
 
-/// Suffix of their names.
+/// The suffix appended to the names of deleted files.
 pub(super) const DELETED_SUFFIX: &str = ".deleted";
 
-/// In the order of deletion, with the time when [`Log::remove_deleted_files`] first saw the file.
+/// Deleted files in order of deletion, each with the time at which [`Log::remove_deleted_files`]
+/// first saw it.
 pub(super) type DeletedFiles = VecDeque<(PathBuf, Option<i64>)>;
 
 impl Log {

@@ -38,8 +38,8 @@ impl FlushState {
         self.dir_changes += 1;
     }
 
-    /// Requires that the next flush also syncs the frames, because recovery cannot predict the
-    /// offset or epoch of the batch that ends at `end`.
+    /// Makes the next flush sync the frames as well, because recovery cannot predict the offset or
+    /// epoch of the batch that ends at `end`.
     pub(super) fn require_frames_until(&mut self, end: Offset) {
         self.frames_required_end = end;
     }
@@ -49,7 +49,7 @@ impl FlushState {
         self.running = Weak::new();
     }
 
-    /// Notes that everything was made durable in another way. The result of a running job is
+    /// Notes that everything was made durable by other means. The result of a running job is
     /// ignored.
     pub(super) fn reset(&mut self) {
         *self = Self::default();
@@ -91,8 +91,8 @@ impl FlushJob {
     /// Syncs the files. If this fails, the log is fenced.
     pub fn run(self) -> FlushResult {
         if Arc::weak_count(&self.ticket) == 0 {
-            // The log was truncated or opened again. If a sync failed now, the users of these files
-            // would not notice it, and their own sync might find the pages marked as clean.
+            // The log was truncated or reopened. If this sync failed, the files' current users
+            // would not notice, and their own sync might find the pages marked as clean.
             return FlushResult { ticket: self.ticket, result: Ok(None) };
         }
         let result = self.sync().map_err(|error| self.context.fence(error)).and_then(|synced| {
@@ -207,7 +207,7 @@ impl Log {
     }
 
     /// Cancels all running jobs: they do not change files, and their results are ignored. Also call
-    /// this method before you open the log again. Waits for a job that is writing the checkpoint or
+    /// this method before reopening the log. Waits for a job that is writing the checkpoint or
     /// replacing segments.
     pub fn cancel_jobs(&mut self) {
         self.flush.cancel_job();
@@ -224,7 +224,7 @@ impl Log {
         Ok(())
     }
 
-    /// Whether there are too many unsynced bytes, or a full segment is unsynced.
+    /// Whether too many bytes are unsynced, or a completed segment is not yet synced.
     fn has_backlog(&self) -> bool {
         let durable = self.durable().offset();
         let unsynced = self.segments.iter().skip(self.segment_of(durable));

@@ -1,11 +1,11 @@
 //! Advances the log start offset, for retention and DeleteRecords.
 //!
-//! Records below the new start are invisible to readers immediately. Then a job stores the new
+//! Records below the new start become invisible to readers immediately. Then a job stores the new
 //! start on disk. After that, whole segments can be deleted. Checkpoints include the new start, and
 //! compactions wait until it is stored.
 //!
-//! **Crash safety.** A segment is deleted only if it ends below the log start and the recovery
-//! point that are on disk, so recovery does not need it. A crash in between leaves obsolete
+//! **Crash safety.** A segment is deleted only if it ends below both the stored log start and the
+//! stored recovery point, so recovery does not need it. A crash in between leaves obsolete
 //! segments, which the next deletion removes.
 
 use std::sync::Arc;
@@ -62,8 +62,8 @@ impl Log {
         Ok(Some(LogStartJob { context: Arc::clone(&self.context), generation, start }))
     }
 
-    /// Deletes up to `segments_max` segments below the log start offset and returns their number.
-    /// Segments that recovery would read remain, so a checkpoint may be needed first. See
+    /// Deletes up to `segments_max` segments below the log start offset and returns how many were
+    /// deleted. Segments that recovery would read remain, so a checkpoint may be needed first. See
     /// [`Log::checkpoint_due`].
     pub fn delete_obsolete_segments(&mut self, segments_max: usize) -> Result<usize, LogError> {
         self.context.check()?;

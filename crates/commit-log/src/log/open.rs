@@ -3,8 +3,8 @@
 //! After a clean shutdown, only the ends of the indexes are read. After a crash, all batches after
 //! the recovery point are read and validated.
 //!
-//! **Torn tail or bit rot.** Damaged bytes are a torn tail if nothing shows that they were ever
-//! durable: they lie beyond the recovery point and beyond every durable size recorded in the
+//! **Torn tail or bit rot.** Damaged bytes count as a torn tail if nothing shows that they were
+//! ever durable: they lie beyond the recovery point and beyond every durable size recorded in the
 //! frames. A torn tail is truncated. All other damage is bit rot: the valid batches are kept, the
 //! others are reported as missing, and the damaged file is renamed.
 //!
@@ -81,8 +81,8 @@ pub(super) struct LogRecovery {
     segments: Vec<Segment>,
     snapshots: Vec<Offset>,
     report: RecoveryReport,
-    /// The log was fenced. Unsynced data may be only in the page cache, which may be marked as
-    /// clean.
+    /// The log was fenced. Unsynced data may exist only in the page cache, in pages that may be
+    /// marked as clean.
     was_fenced: bool,
     /// The offset up to which the log was compacted, if it ever was.
     cleaned: Option<Offset>,
@@ -150,7 +150,7 @@ impl LogRecovery {
         self.finish(options)
     }
 
-    /// Lists the segments. Removes files that were not finished before a crash.
+    /// Lists the segments and removes files that a crash left unfinished.
     fn list(&mut self) -> Result<BTreeMap<Offset, Sizes>, LogError> {
         let (files, dir) = (&self.files, &self.dir);
         let mut segment_files: BTreeMap<Offset, Sizes> = BTreeMap::new();
@@ -249,8 +249,8 @@ impl LogRecovery {
                 }
             }
             self.report.clean = false;
-            // Without a checkpoint, it is unknown what was durable. A segment that is not the last
-            // one probably was.
+            // Without a checkpoint, it is unknown what was durable, but any segment other than the
+            // last probably was.
             let was_durable =
                 ends_before || (self.checkpoint_lost && next.is_some()) || self.any_synced(bases.clone())?;
             if !self.recover(segment, *sizes, next, was_durable)? {
@@ -294,8 +294,8 @@ impl LogRecovery {
         Ok(())
     }
 
-    /// Whether the index of one of these segments proves that a part of it was durable. Then all
-    /// earlier segments were durable too.
+    /// Whether the index of any of these segments proves that part of that segment was durable. If
+    /// so, all earlier segments were durable too.
     fn any_synced<'a>(
         &self,
         mut segments: impl Iterator<Item = (&'a Offset, &'a Sizes)>,
@@ -307,7 +307,7 @@ impl LogRecovery {
     }
 
     /// Validates the batches of a segment after the recovery point, or all batches if its index is
-    /// damaged. Returns `false` if the segment has a torn tail, so that later segments are
+    /// damaged. Returns `false` if the segment has a torn tail, which makes later segments
     /// obsolete.
     ///
     /// `next` is the base offset of the next segment. `was_durable` rules out a torn tail.
@@ -341,7 +341,7 @@ impl LogRecovery {
         }
         let end = self.scan(&mut segment, &indexed, log_bytes, next)?;
         let short = segment.size < durable_bytes || (next.is_none() && segment.end < recovery_point);
-        // The file can be truncated exactly between two batches, although the next segment still
+        // The file may have been truncated exactly at a batch boundary while the next segment still
         // exists.
         let noted_end =
             self.checkpoint.missing.last().map_or(segment.end, |missing| missing.end.max(segment.end));
@@ -416,8 +416,8 @@ impl LogRecovery {
                 return Ok(Ok(()));
             }
             // Kafka's CRC covers neither the offset nor the epoch. Without a frame, both must be
-            // predictable. Otherwise, the flush of the batch would have synced its frame. The epoch
-            // may have begun in a lost batch.
+            // predictable. If they were not, the batch's flush would have synced its frame. The
+            // epoch may have begun in a lost batch.
             let (latest, epoch) = (derived.epochs.latest(), Some(header.leader_epoch));
             let follows_loss = missing.iter().any(|missing| missing.end == header.base_offset);
             let is_predictable =
@@ -477,7 +477,8 @@ impl LogRecovery {
         let end = indexed.end.max(self.checkpoint.recovery_point);
         let end = next.unwrap_or(end).max(saved.segment.end);
         let mut ranges = saved.missing;
-        // The end may be empty because of compaction or damage. Report it as missing to be safe.
+        // Offsets at the end of the segment may be absent because of either compaction or damage.
+        // Report them as missing to be safe.
         push_range(&mut ranges, saved.segment.end.max(good.end)..end);
         let damage = |range: &Range<Offset>| Damage {
             segment: good.base,
@@ -583,7 +584,7 @@ impl LogRecovery {
     }
 }
 
-/// Syncs what the crash left, because it may be only in the page cache.
+/// Syncs the data that survived the crash, because it may exist only in the page cache.
 fn make_durable(files: &OpenFiles, dir: &Path, segments: &mut [Segment]) -> Result<(), DiskError> {
     for segment in segments.iter_mut().filter(|segment| segment.synced < segment.size || segment.is_empty()) {
         segment.sync_log(files)?;

@@ -52,19 +52,19 @@ impl Positions {
         self.end
     }
 
-    /// Batches were appended up to `end`.
+    /// Records that batches were appended up to `end`.
     pub(super) fn advance_end(&mut self, end: Offset) {
         assert!(end >= self.end, "the log end offset would decrease from {} to {end}", self.end);
         *self = Self { end, ..*self }.checked();
     }
 
-    /// All records below `end` were synced.
+    /// Records that everything below `end` was synced.
     pub(super) fn advance_durable(&mut self, end: Offset) -> DurableOffset {
         *self = Self { durable: end.max(self.durable), ..*self }.checked();
         self.durable()
     }
 
-    /// Records below `log_start` were deleted.
+    /// Records that everything below `log_start` was deleted.
     pub(super) fn advance_log_start(&mut self, log_start: Offset) {
         assert!(
             log_start >= self.log_start,
@@ -74,7 +74,7 @@ impl Positions {
         *self = Self { log_start, ..*self }.checked();
     }
 
-    /// The log was truncated to `end`. Only this method decreases positions.
+    /// Records a truncation to `end`. This is the only method that moves positions backward.
     pub(super) fn truncate(&mut self, end: Offset) {
         let (log_start, durable) = (self.log_start.min(end), self.durable.min(end));
         *self = Self { log_start, durable, end }.checked();

@@ -25,7 +25,7 @@ pub(super) fn add_ranges(
     joined
 }
 
-/// Returns the parts of `range` that no other range covers.
+/// Returns the parts of `range` that `ranges` does not cover.
 pub(super) fn uncovered(ranges: &[Range<Offset>], range: Range<Offset>) -> Vec<Range<Offset>> {
     let mut parts = Vec::new();
     let mut next = range.start;

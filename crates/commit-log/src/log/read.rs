@@ -14,11 +14,11 @@ use crate::{
     segment::{ScanEnd, Segment, Span},
 };
 
-/// Maximum number of bytes that a search by timestamp decompresses. After that, it uses the headers
-/// of compressed batches.
+/// Maximum number of bytes that a search by timestamp decompresses. Beyond that, it relies on the
+/// headers of compressed batches.
 const DECOMPRESSED_BYTES_MAX: usize = 512 << 20;
 
-/// Number of bytes to read at a time in a search through a whole segment.
+/// Number of bytes to read at a time when searching a whole segment.
 const READ_BYTES: usize = 1 << 20;
 
 /// The result of a read.
@@ -28,7 +28,7 @@ pub struct ReadResult {
     pub pieces: Vec<Bytes>,
     /// Offset for the next read. Equal to the requested offset if nothing was found.
     pub next: Offset,
-    /// Segments whose index is damaged. The read used a temporary one. The owner should
+    /// Segments whose index is damaged. The read used a temporary index instead. The owner should
     /// [rebuild](Log::plan_index_rebuild) these indexes.
     pub damaged_indexes: Vec<Offset>,
 }
@@ -182,8 +182,8 @@ impl ReadPlan {
         self.ready.is_some()
     }
 
-    /// Ends a read from disk after the batch that contains `last`. Batches in memory cost little,
-    /// so a read of them can return more.
+    /// Ends a read from disk after the batch that contains `last`. Batches in memory are cheap to
+    /// read, so a read from memory may return more.
     pub fn stop_after(&mut self, last: Offset) {
         self.last = Some(last.max(self.from));
     }
@@ -228,8 +228,8 @@ impl ReadPlan {
         Ok(read)
     }
 
-    /// Returns the positions of the batches on disk, to send them without reading them. Only the
-    /// index is validated. Batches of an append that has not returned are never included.
+    /// Returns the batches' positions on disk, so that they can be sent without being read. Only
+    /// the index is validated. Batches from an append that is still in progress are never included.
     pub fn ranges(mut self) -> Result<Vec<FileRange>, LogError> {
         self.ready = None;
         let spans = self.locate(&mut Vec::new(), Segment::span, |span| (span.len, span.end))?;
@@ -374,8 +374,8 @@ impl TimestampQuery {
     }
 
     /// Returns the first or the latest matching record of a batch. If the records cannot be read,
-    /// or the search has decompressed too much, the header is used instead. Then the result is the
-    /// first readable offset of the batch.
+    /// or the search has decompressed too much, the header is used instead. In that case, the
+    /// result is the batch's first readable offset.
     fn find_in(
         &mut self,
         batch: &Batch<'_>,

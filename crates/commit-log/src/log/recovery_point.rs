@@ -5,8 +5,8 @@
 //!
 //! **Content.** All batches and frames below the recovery point must be durable, and the checkpoint
 //! contains the derived state at this offset. Since batches arrive continuously, the current state
-//! belongs to an end offset that is not durable yet. Therefore, the state is captured when a flush
-//! starts ([`PreparedCheckpoint`]), and the job is created when that flush is complete.
+//! corresponds to an end offset that is not durable yet. Therefore, the state is captured when a
+//! flush starts ([`PreparedCheckpoint`]), and the job is created when that flush is complete.
 //!
 //! **Concurrent changes.** Appends, flushes and compactions do not affect records below the new
 //! recovery point. A truncation cancels the job. Snapshots and the checkpoint are written under a
@@ -34,7 +34,7 @@ pub(super) struct RecoveryState {
     prepared: Option<PreparedCheckpoint>,
     /// Identifies the running job.
     running: Weak<()>,
-    /// Size of all appends since the log was opened, and the part of them below the recovery point.
+    /// Bytes appended since the log was opened, and how many of them are below the recovery point.
     appended_bytes: u64,
     checkpointed_bytes: u64,
 }
@@ -72,8 +72,8 @@ impl Snapshots {
         Self { pending: Vec::new(), stored: bases }
     }
 
-    /// Forgets snapshots for which `is_valid` returns `false`. Returns those whose files must be
-    /// removed.
+    /// Forgets snapshots for which `is_valid` returns `false`. Returns the base offsets whose files
+    /// must be removed.
     #[must_use]
     pub(super) fn retain(&mut self, is_valid: impl Fn(Offset) -> bool) -> Vec<Offset> {
         self.pending.retain(|snapshot| is_valid(snapshot.base));
@@ -146,8 +146,8 @@ impl CheckpointJob {
         CheckpointResult { ticket: self.ticket, result }
     }
 
-    /// Syncs the frames, writes the snapshots, and then the recovery point that depends on both.
-    /// Returns `false` if a truncation has canceled the job.
+    /// Syncs the frames, writes the snapshots, and then writes the recovery point, which depends on
+    /// both. Returns `false` if a truncation has canceled the job.
     fn write(&self) -> Result<bool, DiskError> {
         let JobContext { files, dir, checkpoint, .. } = &*self.context;
         let PreparedCheckpoint { end, log_start, generation, derived, snapshots, segments, .. } =
@@ -192,7 +192,7 @@ impl Log {
     }
 
     /// Creates a job that advances the recovery point, if enough bytes have become durable since
-    /// the last one, or a new segment was created. Returns `None` if a job is running.
+    /// the last checkpoint, or if a new segment was created. Returns `None` if a job is running.
     pub fn start_checkpoint(&mut self) -> Result<Option<CheckpointJob>, LogError> {
         self.context.check()?;
         if !self.checkpoint_due() {
@@ -239,7 +239,7 @@ impl Log {
         self.complete_checkpoint(job.run())
     }
 
-    /// Cancels the prepared and the running checkpoint. Waits for a job that is writing.
+    /// Cancels any prepared or running checkpoint. Waits for a job that is writing.
     pub(super) fn cancel_checkpoint(&mut self) {
         self.recovery.prepared = None;
         self.recovery.running = Weak::new();

@@ -24,7 +24,7 @@ use crate::{
 /// Number of bytes to copy at a time.
 const COPY_BYTES: usize = 1 << 20;
 
-/// The batches cannot fill a missing range. Nothing has changed.
+/// The reason why batches cannot fill a missing range. The log is unchanged.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum FillError {
     /// The range does not begin at the start of a missing range, or extends beyond it.
@@ -191,7 +191,7 @@ impl Log {
     /// replica has in `range`, which must begin at the start of a missing range. Fill a large range
     /// in parts of a few MiB.
     ///
-    /// Do not fill a compacted log; [reset](Log::reset) it and fetch all of it again instead. The
+    /// Do not fill a compacted log; [reset](Log::reset) it and refetch it in full instead. The
     /// other replica may still have records whose tombstones were removed here.
     pub fn plan_fill(&mut self, range: Range<Offset>, records: Bytes) -> Result<FillJob, FillError> {
         self.finish_swap()?;
@@ -227,8 +227,8 @@ impl Log {
         })
     }
 
-    /// Installs filled offsets. Returns `false` if the log has changed meanwhile and they no longer
-    /// fit.
+    /// Installs the batches that fill a missing range. Returns `false` if the log has changed in
+    /// the meantime and they no longer fit.
     pub fn install_filled(&mut self, filled: FilledRange) -> Result<bool, LogError> {
         let FilledRange { truncations, range, old, new } = filled;
         let at =

@@ -26,9 +26,9 @@ const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 /// Number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// Expected maximum time in ms between the newest timestamp and the last write. One percent of the
-/// retention time is also allowed. Within this limit, the log waits until both are too old, because
-/// that is cheaper than reading the records.
+/// The expected maximum delay, in ms, between a segment's newest timestamp and its last write. One
+/// percent of the retention time is also allowed. Within this margin, the log waits until both have
+/// expired, because that is cheaper than reading the records.
 const DELIVERY_MS: i64 = 60_000;
 
 /// The retention settings of a topic.
@@ -36,7 +36,7 @@ const DELIVERY_MS: i64 = 60_000;
 pub struct RetentionOptions {
     /// Maximum age of records in ms (`retention.ms`). `None` keeps them forever.
     pub max_age_ms: Option<i64>,
-    /// The oldest segments are deleted while the remaining ones have at least this size
+    /// The oldest segments are deleted while the remaining ones total at least this size
     /// (`retention.bytes`). `None` means no limit.
     pub max_bytes: Option<u64>,
     /// Maximum number of segments that are deleted in one pass. It limits the damage that a wrong
@@ -47,7 +47,8 @@ pub struct RetentionOptions {
 /// Information about the age of segments that their indexes do not contain.
 #[derive(Debug)]
 pub(super) struct SegmentAges {
-    /// Log end offset when the log was opened. Earlier processes wrote the records below.
+    /// The log end offset when the log was opened. Records below it were written by earlier
+    /// processes.
     opened_at: Offset,
     /// The time since which the wall clock has been correct, in Unix ms. Files that this process
     /// wrote earlier have a wrong modification time.
@@ -86,7 +87,7 @@ pub struct AgeCheckResult {
 enum Expiry {
     Expired,
     Kept,
-    /// Its records must be read to decide this.
+    /// The segment's records must be read to decide.
     Unknown,
 }
 
@@ -130,8 +131,8 @@ fn has_expired(batch: &Batch<'_>, since_ms: i64) -> bool {
 
 impl Log {
     /// Advances the log start offset according to the retention settings, but not above
-    /// `high_watermark`. Returns `None` if it does not change. Segments can be deleted when the job
-    /// has run.
+    /// `high_watermark`. Returns `None` if the start offset does not change. Segments can be
+    /// deleted once the job has run.
     ///
     /// `now_ms` is the wall clock, or `None` if it may be wrong. In that case, only the size limit
     /// applies.
@@ -170,8 +171,8 @@ impl Log {
         self.delete_obsolete_segments(retention.segments_per_pass)
     }
 
-    /// Returns the end of all segments that exceed the retention settings. If there are none,
-    /// returns the log start offset. Takes the same arguments as [`Log::plan_retention`].
+    /// Returns the end offset of the last segment that exceeds the retention limits. If there is
+    /// none, returns the log start offset. Takes the same arguments as [`Log::plan_retention`].
     pub fn expired_end(
         &self,
         retention: &RetentionOptions,
@@ -185,7 +186,7 @@ impl Log {
     }
 
     /// Creates a check of the first segment, if its records must be read to decide whether it has
-    /// expired. Pass the result to [`Log::complete_age_check`], then plan the retention again.
+    /// expired. Pass the result to [`Log::complete_age_check`], then plan retention again.
     pub fn plan_age_check(
         &self,
         retention: &RetentionOptions,

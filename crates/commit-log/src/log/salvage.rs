@@ -1,4 +1,4 @@
-//! Saves the valid batches of a damaged segment.
+//! Salvages the valid batches from a damaged segment.
 //!
 //! They are copied to new files. The damaged `.log` file is kept as `.damaged` for analysis. The
 //! index contains the position of each batch, so a damaged batch does not affect the others.
@@ -73,7 +73,8 @@ pub(super) fn install(files: &OpenFiles, damaged: &Segment) -> Result<(), DiskEr
 }
 
 /// Replaces a segment with a copy of itself. After a failed sync, the kernel may treat unwritten
-/// pages as clean. The next sync does not write them, but it writes the pages of a new file.
+/// pages as clean. Another sync would skip those pages, whereas the pages of a new file do get
+/// written.
 pub(super) fn rewrite(files: &OpenFiles, segment: &Segment) -> Result<(), LogError> {
     let path = segment.dir().join(file_name(segment.base, "log.new"));
     files.remove(&path).map_err(DiskError::during("remove", &path))?;

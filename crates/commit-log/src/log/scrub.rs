@@ -39,9 +39,9 @@ pub struct ScrubResult {
 }
 
 impl Log {
-    /// Plans a check of at most `max_bytes`, but at least one batch, starting at `from`. All
-    /// batches belong to one segment. Missing offsets are skipped. Returns `None` at the end of the
-    /// log.
+    /// Plans a check of at most `max_bytes`, but at least one batch, starting at `from`. A single
+    /// check stays within one segment. Missing offsets are skipped. Returns `None` at the end of
+    /// the log.
     pub fn plan_scrub(&self, from: Offset, max_bytes: usize) -> Option<ScrubJob> {
         let from = from.max(self.log_start());
         let from =
@@ -51,8 +51,8 @@ impl Log {
     }
 }
 
-/// Returns the batches with records that are newer than the maximum timestamp in the header: their
-/// base offsets and actual maximum timestamps.
+/// Finds batches whose header understates the maximum record timestamp. Returns their base offsets
+/// and actual maximum timestamps.
 fn understated_timestamps(bytes: &[u8]) -> impl Iterator<Item = (Offset, i64)> {
     let understated = Batch::all(bytes).flatten().filter(|batch| batch.header().understates_max_timestamp());
     understated.filter_map(|batch| {
@@ -80,7 +80,7 @@ impl ScrubJob {
                 let damages = segment.check_between(&files, from, next, |bytes| {
                     understated.extend(understated_timestamps(bytes));
                 })?;
-                // An earlier version used only the headers for the index.
+                // Earlier releases built the index from batch headers alone.
                 let is_outdated = understated.iter().any(|(offset, time_ms)| {
                     let frame = segment.find_offset(&files, *offset).and_then(|at| segment.frame(&files, at));
                     frame.is_ok_and(|frame| frame.max_timestamp_ms < *time_ms)

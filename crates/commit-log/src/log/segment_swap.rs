@@ -30,7 +30,7 @@ pub(super) struct DiskSteps {
 /// Locked while the steps are performed.
 pub(super) type PendingSwap = Mutex<DiskSteps>;
 
-/// The changes in memory after the replacement on disk.
+/// The in-memory changes to apply after the replacement on disk.
 #[derive(Debug, Default)]
 pub(super) struct SegmentSwap {
     pub(super) old: Vec<Segment>,
@@ -41,7 +41,7 @@ pub(super) struct SegmentSwap {
 
 #[derive(Debug, Default)]
 pub(super) struct CompactionProgress {
-    /// Markers of aborted transactions without remaining batches.
+    /// Markers of aborted transactions that have no batches left.
     pub(super) unneeded_markers: Vec<Offset>,
     /// Set in the last step: everything below this offset was compacted.
     pub(super) cleaned: Option<Offset>,
@@ -89,8 +89,9 @@ impl JobContext {
 }
 
 impl Log {
-    /// Plans a replacement of consecutive segments, except the last one. The new segments must be
-    /// durable under their temporary names. Returns `None` if the old segments no longer exist.
+    /// Plans a replacement of consecutive segments, which must not include the log's last segment.
+    /// The new segments must be durable under their temporary names. Returns `None` if the old
+    /// segments no longer exist.
     pub(super) fn plan_swap(&mut self, swap: SegmentSwap) -> Result<Option<SwapJob>, LogError> {
         self.finish_swap()?;
         let SegmentSwap { old, new, step } = &swap;

@@ -47,8 +47,8 @@ pub struct Log {
     pub(super) guards: TransactionGuards,
     /// The latest batches.
     pub(super) tail: Tail,
-    /// The `.log` file of the last segment. `None` if nothing was appended to it yet, or if logs
-    /// already hold the maximum number of files.
+    /// The `.log` file of the last segment. `None` if nothing was appended to it yet, or if the
+    /// broker's logs already hold the maximum number of files.
     pub(super) active: Option<HeldFile>,
     /// Maximum timestamp of the first batch in the last segment that has a timestamp.
     pub(super) active_since_ms: Option<i64>,
@@ -56,7 +56,7 @@ pub struct Log {
     pub(super) missing: Vec<Range<Offset>>,
     /// Set if some missing batches were never applied to `derived`.
     pub(super) unapplied: Option<UnappliedLoss>,
-    /// No other replica can restore these batches.
+    /// Whether the loss was accepted because no other replica can restore the missing batches.
     pub(super) loss_accepted: bool,
     pub(super) flush: FlushState,
     pub(super) recovery: RecoveryState,
@@ -64,12 +64,12 @@ pub struct Log {
     pub(super) compaction: CompactionState,
     /// Segments that are being replaced.
     pub(super) swap: Option<SegmentSwap>,
-    /// End offset of the log and the time when it last changed. The time is `None` after the memory
-    /// was released.
+    /// The log end offset and when it last changed. The time is `None` once memory has been
+    /// released.
     pub(super) idle: (Offset, Option<i64>),
     /// Information about the age of segments.
     pub(super) ages: SegmentAges,
-    /// When idle producers were last removed, by the monotonic clock in ms.
+    /// When idle producers were last expired, in ms on the monotonic clock.
     pub(super) producers_expired_ms: Option<i64>,
     /// Files of deleted segments that are kept for a while.
     pub(super) deleted: DeletedFiles,
@@ -78,8 +78,8 @@ pub struct Log {
     pub(super) context: Arc<JobContext>,
 }
 
-/// Name of the file that marks a log after a failed sync, or after a write that failed for a reason
-/// other than a lack of space.
+/// Name of the marker file that is created after a failed sync, or after a write that failed for a
+/// reason other than lack of space.
 pub(super) const FENCED_NAME: &str = "fenced";
 
 /// The part of the log's state that jobs use.
@@ -127,7 +127,7 @@ impl Log {
         self.positions.log_start()
     }
 
-    /// Returns the log end offset, which the next record will get.
+    /// Returns the log end offset, which will be assigned to the next record.
     pub fn log_end(&self) -> Offset {
         self.positions.end()
     }
@@ -252,7 +252,7 @@ impl Log {
 
     /// Removes producers that have been idle for longer than `max_idle_ms`
     /// (`producer.id.expiration.ms`) and have no open transaction. Call this method every few
-    /// minutes. A producer is removed late by at most the time between two calls.
+    /// minutes. Removal is delayed by at most the interval between calls.
     ///
     /// `now_ms` is the monotonic clock, so an incorrect wall clock or incorrect timestamps have no
     /// effect.

@@ -74,8 +74,8 @@ impl SwapFile {
         let sync = || files.disk().sync_dir(dir).map_err(DiskError::during("sync", dir));
         sync()?;
         remove(&dir.join(SWAP_NAME))?;
-        // Sync again before a segment with the same name is created. Otherwise, the old `swap`
-        // could reappear after a crash.
+        // Sync again before a segment with the same name can be created. Otherwise, the old `swap`
+        // file could reappear after a crash.
         sync()
     }
 

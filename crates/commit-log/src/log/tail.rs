@@ -1,4 +1,5 @@
-//! The latest batches in memory. Consumers that keep up are served without disk reads.
+//! Caches the latest batches in memory, so that consumers that keep up are served without disk
+//! reads.
 
 use std::collections::VecDeque;
 

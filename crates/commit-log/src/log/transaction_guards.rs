@@ -6,9 +6,9 @@
 //! can end. A guard detects this: it is valid only if the state of the producer has not changed in
 //! between.
 //!
-//! The same entries remember refused batches, so that later batches of the producer do not
-//! overtake them. Followers have them, too, because they can become the leader between two
-//! requests of a client. They exist only in memory.
+//! The same entries remember refused batches, so that later batches of the producer do not overtake
+//! them. Followers keep these entries too, because they can become the leader between two requests
+//! from a client. The entries exist only in memory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,7 +16,7 @@ use record_batch::{ProducerId, ProducerStamp};
 
 use crate::derived::{ProducerError, TransactionVersion};
 
-/// Maximum number of entries, except those that requests are using. Clients can send any number of
+/// Maximum number of entries, not counting those in use by requests. Clients can send any number of
 /// different producer ids.
 const ENTRIES_MAX: usize = 16_384;
 
@@ -34,7 +34,7 @@ pub(super) struct TransactionGuards {
 #[derive(Debug)]
 struct Entry {
     guard: TransactionGuard,
-    /// The lowest sequence number that was refused. It is appended first.
+    /// The lowest sequence number that was refused. That batch must be appended first.
     first_sequence: i32,
     /// In version 2, a transaction begins with sequence number 0.
     begins_at_zero: bool,
@@ -78,7 +78,7 @@ impl TransactionGuards {
         entry.filter(is_valid).map(|_| ()).ok_or(ProducerError::Unverified { id: producer.id })
     }
 
-    /// Checks the sequence number of a producer whose earlier ones are not in the log.
+    /// Checks the sequence number of a producer whose earlier batches are not in the log.
     pub(super) fn check_first_sequence(&self, producer: ProducerStamp) -> Result<(), ProducerError> {
         self.check_turn(producer)?;
         let ProducerStamp { id, epoch, base_sequence: sequence } = producer;
@@ -101,8 +101,8 @@ impl TransactionGuards {
         }
     }
 
-    /// Invalidates the guards of a producer whose transaction has ended. Its refused batches still
-    /// come first: they can belong to the next transaction.
+    /// Invalidates the guards of a producer whose transaction has ended. Its refused batches must
+    /// still be appended first, because they may belong to the next transaction.
     pub(super) fn end_transaction(&mut self, id: ProducerId) {
         for (_, entry) in self.entries.range_mut((id, i16::MIN)..=(id, i16::MAX)) {
             entry.guard = TransactionGuard(Arc::new(()));
@@ -122,7 +122,8 @@ impl TransactionGuards {
     }
 
     /// Invalidates all guards, because another replica may be the leader, or may have been in the
-    /// meantime. Refused batches still come first, until a batch of their producer is appended.
+    /// meantime. Refused batches keep their precedence until a batch from their producer is
+    /// appended.
     pub(super) fn invalidate(&mut self) {
         for entry in self.entries.values_mut().filter(|entry| Arc::strong_count(&entry.guard.0) > 1) {
             entry.guard = TransactionGuard(Arc::new(()));
@@ -134,7 +135,7 @@ impl TransactionGuards {
         self.entries.clear();
     }
 
-    /// Removes entries that no request uses and that existed at the last call.
+    /// Removes entries that are not in use by any request and already existed at the previous call.
     pub(super) fn expire(&mut self) {
         self.entries.retain(|_, entry| {
             !std::mem::replace(&mut entry.is_old, true) || Arc::strong_count(&entry.guard.0) > 1

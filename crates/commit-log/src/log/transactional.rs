@@ -23,11 +23,11 @@ pub struct TransactionMarker {
     pub producer: ProducerId,
     /// Epoch of the marker. In version 2, it is the epoch of the next transaction.
     pub producer_epoch: i16,
-    /// The result.
+    /// Whether the transaction is committed or aborted.
     pub result: TransactionResult,
     /// Epoch of the coordinator.
     pub coordinator_epoch: i32,
-    /// The version of the transaction.
+    /// The version of the transaction protocol.
     pub version: TransactionVersion,
 }
 
@@ -59,8 +59,8 @@ impl Log {
         }
     }
 
-    /// Checks whether a coordinator can append a transactional batch of this producer now. Its
-    /// batches all begin at sequence number 0, so these are not checked.
+    /// Checks whether a coordinator can append a transactional batch for this producer now.
+    /// Coordinator batches always start at sequence number 0, so sequence numbers are not checked.
     pub fn check_transaction(
         &self,
         producer: ProducerStamp,
@@ -131,8 +131,8 @@ impl Log {
         Ok(appended.transpose())
     }
 
-    /// Aborts the open transactions that began before the leader epoch `before`. Returns their
-    /// number.
+    /// Aborts the open transactions that began before the leader epoch `before`. Returns how many
+    /// were aborted.
     ///
     /// # Errors
     /// Returns the same errors as [`Log::append`].
@@ -165,7 +165,7 @@ impl Log {
         Ok(aborted)
     }
 
-    /// Returns the open transaction that begins first. It determines the last stable offset.
+    /// Returns the oldest open transaction, which determines the last stable offset.
     pub fn oldest_transaction(&self) -> Option<OpenTransaction> {
         let (first, producer) = self.derived.transactions.oldest()?;
         let state = self.derived.producers.open_transaction(producer);

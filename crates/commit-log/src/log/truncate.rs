@@ -75,8 +75,8 @@ impl Log {
         Ok(end)
     }
 
-    /// Removes all records and restarts the log at `start`. Followers use it if they are too far
-    /// behind the leader.
+    /// Removes all records and restarts the log at `start`. Followers do this when they fall too
+    /// far behind the leader.
     pub fn reset(&mut self, start: Offset) -> Result<(), LogError> {
         self.finish_swap()?;
         self.begin_changes()?;
@@ -178,7 +178,7 @@ impl Log {
                         }
                     }
                 }
-                // One batch is damaged. Read them one by one up to that batch.
+                // One of the batches is damaged. Read them one at a time until it is reached.
                 Err(LogError::Damaged(_)) if max_bytes > 1 => {
                     max_bytes = 1;
                     continue;
@@ -230,8 +230,8 @@ impl Log {
         })
     }
 
-    /// Syncs all segments. A durable size in the frames of a segment also proves that all earlier
-    /// segments were durable, including the frames that recovery needs to validate headers.
+    /// Syncs all segments. A durable size recorded in a segment's frames also proves that all
+    /// earlier segments were durable, including the frames that recovery needs to validate headers.
     fn sync_segments(&mut self) -> Result<(), LogError> {
         for segment in self.segments.iter_mut().filter(|segment| segment.synced < segment.size) {
             let synced = segment

@@ -2,11 +2,12 @@
 //!
 //! This happens if recovery finds bit rot after the recovery point. The derived state then lacks
 //! the producers, epochs and transactions of these batches, and a retried batch might be appended
-//! twice. When another replica has filled the missing offsets, the derived state is computed again.
+//! twice. Once the missing offsets have been filled from another replica, the derived state is
+//! recomputed.
 //!
 //! **Crash safety.** The file `unapplied` contains the state before the first lost batch. It is
-//! durable before a checkpoint passes the loss, and is removed after the checkpoint with the
-//! corrected state.
+//! made durable before the recovery point moves past the loss, and is removed once a checkpoint
+//! contains the corrected state.
 
 use std::{ops::Range, path::Path};
 
@@ -47,7 +48,7 @@ impl UnappliedLoss {
         files.replace(&path, &self.encode()).map_err(DiskError::during("replace", &path))
     }
 
-    /// Removes the file durably. If it reappeared, its content would be outdated.
+    /// Removes the file durably, because its content would be outdated if it reappeared.
     pub(super) fn remove(files: &OpenFiles, dir: &Path) -> Result<(), DiskError> {
         let path = dir.join(UNAPPLIED_NAME);
         files.remove(&path).map_err(DiskError::during("remove", &path))?;
@@ -80,8 +81,8 @@ impl Log {
     }
 
     /// Whether another replica may restore batches that were never applied. Until then, it is
-    /// unknown which transactions ended after the lost batches: without a lost abort marker, the
-    /// next commit of its producer would make the aborted records readable.
+    /// unknown which transactions ended after the lost batches: if an abort marker was lost, the
+    /// producer's next commit would make the aborted records readable.
     pub fn awaits_restore(&self) -> bool {
         !self.loss_accepted && self.has_unapplied_loss()
     }
@@ -109,8 +110,8 @@ impl Log {
         Ok(derived)
     }
 
-    /// Computes the derived state again if all unapplied batches have been filled. `missing`
-    /// contains the ranges that are still missing.
+    /// Recomputes the derived state if all unapplied batches have been filled. `missing` contains
+    /// the ranges that are still missing.
     pub(super) fn reapply_after_fill(&mut self, missing: &[Range<Offset>]) -> Result<(), LogError> {
         let complete = self.unapplied.as_ref().filter(|unapplied| !unapplied.affects(missing));
         let Some(UnappliedLoss { from, derived }) = complete.cloned() else { return Ok(()) };

@@ -71,7 +71,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Converts an index error when rebuilding the index would not help.
+    /// Converts an index error for cases in which rebuilding the index would not help.
     pub(crate) fn index_error(&self, error: IndexError) -> LogError {
         match error {
             IndexError::Disk(error) => error.into(),
@@ -89,7 +89,7 @@ impl Segment {
         }
     }
 
-    /// Returns an error for a batch that cannot be read. It applies to the whole segment.
+    /// Returns the error for an unreadable batch. The reported damage covers the whole segment.
     pub(crate) fn unreadable(&self, reason: &impl Display) -> Damage {
         Damage { segment: self.base, range: self.base..self.end, reason: reason.to_string() }
     }
@@ -100,8 +100,8 @@ impl Segment {
         self.truncated_to_frames(files, count)
     }
 
-    /// Compares `batch`, the next one of this segment, with its frame in `indexed`. A batch without
-    /// a frame is accepted.
+    /// Compares `batch`, this segment's next batch, with its frame in `indexed`. A batch without a
+    /// frame is accepted.
     pub(crate) fn check_header(
         &self,
         files: &OpenFiles,
@@ -127,7 +127,7 @@ impl Segment {
     }
 
     /// Loads the segment up to the first invalid frame, for recovery. `synced` is the durable size
-    /// that the last valid frame contains.
+    /// recorded in the last valid frame.
     pub(crate) fn load_valid_frames(
         mut self,
         files: &OpenFiles,
@@ -241,8 +241,8 @@ impl Segment {
     }
 
     /// Adds the batches that follow in the file, up to `until` or to the first one that is invalid
-    /// or rejected by `check`. A disk error does not mean that the batch is invalid, and is
-    /// returned.
+    /// or rejected by `check`. A disk error is returned to the caller, because it does not mean
+    /// that the batch is invalid.
     pub(crate) fn extend_from_log(
         &mut self,
         file: Arc<dyn DiskFile>,

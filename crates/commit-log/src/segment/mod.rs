@@ -3,7 +3,7 @@
 //!
 //! A [`Segment`] is a small value without open files. A clone is a snapshot of the segment: it does
 //! not include batches that are appended later. Because files only grow, all its batches remain
-//! readable. So reads, flushes and recovery can work on clones, without access to the log.
+//! readable. Reads, flushes and recovery can therefore work on clones, without access to the log.
 
 mod frame;
 mod index;

@@ -96,7 +96,7 @@ impl Segment {
         Ok(Some((self.read(files, &valid)?, valid.span.end)))
     }
 
-    /// Returns the offset after the batch of this frame.
+    /// Returns the offset after the batch that this frame describes.
     pub(super) fn end_of(&self, frame: &Frame) -> Offset {
         self.base + i64::from(frame.last_delta) + 1
     }

@@ -26,12 +26,12 @@ struct Page {
     frames: Vec<Frame>,
 }
 
-/// The position of consecutive batches.
+/// The location of a run of consecutive batches.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Span {
     /// Number of the first batch.
     pub(super) first: u32,
-    /// Number after the last batch.
+    /// Number of the batch after the last one.
     pub(super) until: u32,
     /// Position of the first batch in the file.
     pub(crate) position: u64,
@@ -135,8 +135,9 @@ impl Segment {
         self.search(files, estimate, |frame| i64::from(frame.last_delta) < delta)
     }
 
-    /// Returns the number of frames that satisfy `before`, which must hold only for the first
-    /// frames. Also returns a page with the frames on both sides of this boundary, if they exist.
+    /// Returns the number of frames that satisfy `before`, which must hold for a prefix of the
+    /// frames and no others. Also returns a page with the frames on both sides of this boundary, if
+    /// they exist.
     fn search(
         &self,
         files: &OpenFiles,
@@ -146,7 +147,7 @@ impl Segment {
         // `before` holds for all frames below `low`, and for none from `high` on.
         let (mut low, mut high) = (0_u32, self.frame_count());
         if let Some(first) = self.tail.first() {
-            // The frames in memory show without I/O whether the file is needed.
+            // Use the frames in memory to decide, without I/O, whether the file must be read.
             if before(first) || self.stored == 0 {
                 let page = Page { first: self.stored, frames: self.tail.to_vec() };
                 return Ok((page.partition_point(before), page));

@@ -12,8 +12,8 @@ use record_batch::{BatchHeader, HEADER_BYTES};
 use super::frame::{FRAME_BYTES, Frame};
 use crate::{disk::DiskFile, error::DiskError, open_files::OpenFiles};
 
-/// Maximum number of frames in memory before the older half is written. Consumers at the end of the
-/// log find their position without I/O.
+/// Maximum number of frames in memory before the older half is written. Keeping these lets
+/// consumers at the end of the log find their position without I/O.
 const TAIL_FRAMES_MAX: usize = 128;
 
 /// Returns the name of a segment file.
@@ -207,8 +207,8 @@ impl Segment {
         self.open_file(files, &self.frames_path(), |retired| retired.frames.clone())
     }
 
-    /// Checks for retired files after opening the path. If there are none at that time, the opened
-    /// file belonged to this segment.
+    /// Opens the path and then checks whether the segment was retired. If it was not, the opened
+    /// file belongs to this segment.
     fn open_file(
         &self,
         files: &OpenFiles,

@@ -16,7 +16,7 @@ use crate::{disk::DiskFile, error::DiskError, open_files::OpenFiles};
 /// Suffix of new files. They are ignored until they are renamed.
 pub(crate) const NEW_SUFFIX: &str = ".new";
 
-/// Size of a write.
+/// Number of bytes to write at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// Maximum number of frames in memory.
@@ -35,7 +35,7 @@ pub(crate) struct SegmentWriter {
 }
 
 impl SegmentWriter {
-    /// Creates both files. Removes files that an earlier attempt left.
+    /// Creates both files, removing any left over from an earlier attempt.
     pub(crate) fn create(files: &OpenFiles, dir: Arc<Path>, base: Offset) -> Result<Self, DiskError> {
         let create = |suffix: &str| {
             let path = dir.join(file_name(base, suffix));
@@ -62,8 +62,8 @@ impl SegmentWriter {
         if self.segment.tail.len() >= FRAMES_MAX { self.write_frames() } else { Ok(()) }
     }
 
-    /// Makes the content of both files durable, but not their names. Returns the segment as it is
-    /// after renaming.
+    /// Makes the content of both files durable, but not their names. Returns the segment as it will
+    /// be after the rename.
     pub(crate) fn finish(mut self) -> Result<Segment, DiskError> {
         self.write_batches()?;
         self.write_frames()?;

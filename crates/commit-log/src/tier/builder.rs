@@ -8,10 +8,10 @@ use record_batch::{Batch, BatchError, ProducerId, TransactionResult};
 use super::footer::{IndexEntry, LogObjectFooter, ObjectEpoch, ObjectTransaction};
 use crate::derived::BatchSummary;
 
-/// The size of the part of an object that an index entry describes.
+/// The number of object bytes that one index entry covers.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// A batch cannot be part of the object.
+/// The reason why a batch cannot be added to the object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ObjectError {
     /// The batch is damaged.
@@ -27,7 +27,7 @@ pub enum ObjectError {
     },
 }
 
-/// Collects the footer of an object. The caller writes the batches.
+/// Builds an object's footer. The caller writes the batches.
 #[derive(Debug)]
 pub struct LogObjectBuilder {
     footer: LogObjectFooter,

@@ -43,7 +43,7 @@ pub struct LogObjectFooter {
 pub struct ObjectEpoch {
     /// The leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The first offset that was written in it.
+    /// The first offset written in this epoch.
     pub first_offset: Offset,
 }
 
@@ -53,7 +53,7 @@ pub struct ObjectEpoch {
 pub struct ObjectTransaction {
     /// The producer.
     pub producer_id: i64,
-    /// The offset of its first record in this partition.
+    /// The offset of the transaction's first record in this partition.
     pub first_offset: Offset,
     /// The offset of the marker. `None` if the transaction is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,7 +73,7 @@ impl ObjectTransaction {
 pub struct IndexEntry {
     /// The position of the first batch in the object.
     pub position: u64,
-    /// The offset of its first record.
+    /// The offset of the first record in this run.
     pub first_offset: Offset,
     /// The largest timestamp of all records, in ms since 1970.
     pub max_timestamp_ms: i64,
@@ -175,7 +175,7 @@ impl LogObjectFooter {
         }
     }
 
-    /// Returns the footer and the trailer as the end of an object.
+    /// Encodes the footer and trailer that end an object.
     pub fn encode(&self) -> Vec<u8> {
         // Plain structs with string keys can be serialized as JSON.
         let mut bytes = serde_json::to_vec(self).unwrap_or_default();

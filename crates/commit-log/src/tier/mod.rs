@@ -7,7 +7,7 @@
 //!              magic bytes `DMQLOG1\n`
 //! ```
 //!
-//! Log objects stay readable in all later versions. `docs/data-files.md` describes them. This
+//! All later releases can read existing log objects. `docs/data-files.md` describes them. This
 //! module only encodes and decodes them.
 
 mod builder;
