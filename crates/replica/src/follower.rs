@@ -4,8 +4,8 @@ use common::{BrokerId, LeaderEpoch, Mutant, Offset, PartitionEpoch};
 
 use crate::{EpochEnd, PartitionMetadata, Positions, ReplicaLog, ReplicaSettings, WrongEpoch, epochs};
 
-/// The fetch of a follower. It also confirms that the follower has durably stored all records below
-/// `fetch_offset`.
+/// A follower's fetch request. It also confirms that the follower has durably stored all records
+/// below `fetch_offset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchPosition {
     /// The leader to fetch from.
@@ -23,7 +23,8 @@ pub struct FetchPosition {
     pub high_watermark: Offset,
 }
 
-/// The leader's response to a follower's fetch, without errors.
+/// The leader's response to a follower's fetch. Errors other than OFFSET_OUT_OF_RANGE are handled
+/// elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaderResponse {
     /// Records starting at the fetch offset, possibly none.
@@ -43,14 +44,14 @@ pub enum LeaderResponse {
     },
 }
 
-/// The next change to the follower's log. The caller makes it before any other change.
+/// The next change to the follower's log. The caller must apply it before making any other change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use = "the follower's state already includes this change"]
 pub enum LogAction {
     /// Append the records, then pass the leader's positions to [`Follower::on_append`].
     Append,
     /// Truncate the log at this offset or below it, then call [`Follower::on_truncate`]. The high
-    /// watermark is already reduced.
+    /// watermark has already been lowered.
     Truncate {
         /// The new end of the log.
         to: Offset,
@@ -61,7 +62,8 @@ pub enum LogAction {
         to: Offset,
     },
     /// Do not change the log, and alert an operator: the leader lacks committed records that this
-    /// replica has. A leader that lost its disk must not cause other replicas to delete them.
+    /// replica has. A leader that lost its disk must not cause other replicas to delete those
+    /// records.
     CommittedLost {
         /// The offset to which this replica would have to truncate to match the leader.
         to: Offset,
@@ -89,7 +91,7 @@ pub struct Follower {
     leader: Option<BrokerId>,
     leader_epoch: LeaderEpoch,
     partition_epoch: PartitionEpoch,
-    /// The highest value that a leader has sent. Decreases only if the log is truncated below it.
+    /// The highest value received from any leader. Decreases only if the log is truncated below it.
     high_watermark: Offset,
 }
 
@@ -142,9 +144,9 @@ impl Follower {
         self.position(log)
     }
 
-    /// Whether the follower would still send the fetch `requested`. Otherwise, its response does
-    /// not apply to this log. Two logs are equal if they end at the same offset with a record of
-    /// the same epoch.
+    /// Whether the follower would still send the fetch `requested`. If not, the response to that
+    /// fetch does not apply to this log. Two logs are equal if they end at the same offset with a
+    /// record of the same epoch.
     pub fn is_current(&self, requested: &FetchPosition, log: &impl ReplicaLog) -> bool {
         let position = self.position(log);
         let FetchPosition { log_start, high_watermark, .. } = *requested;
@@ -175,7 +177,7 @@ impl Follower {
         }
     }
 
-    /// Applies the leader's positions after the records of its response were appended.
+    /// Applies the leader's positions once the records in its response have been appended.
     pub fn on_append(
         &mut self,
         high_watermark: Offset,
@@ -217,7 +219,7 @@ impl Follower {
         self.high_watermark
     }
 
-    /// All positions.
+    /// Returns the replica's log positions.
     pub fn positions(&self, log: &impl ReplicaLog) -> Positions {
         Positions::of(log, self.high_watermark)
     }
@@ -277,7 +279,8 @@ impl Follower {
 }
 
 /// Returns the offset up to which this log can match the leader's log, given the end of an epoch in
-/// the leader's log. The next fetch shows whether it does, or returns an earlier epoch (KIP-279).
+/// the leader's log. The next fetch either confirms the match or returns an earlier epoch
+/// (KIP-279).
 fn find_common_end(leader: EpochEnd, log: &impl ReplicaLog) -> Offset {
     let own = epochs::find_epoch_end(log.epochs(), leader.epoch, log.log_end());
     own.map_or(leader.end, |own| own.end.min(leader.end))

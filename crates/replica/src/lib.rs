@@ -7,7 +7,7 @@
 //! and the [`Replica`] under one lock, so that each decision matches the log that it applies to.
 //!
 //! - [`Replica`]: the role, and how new metadata changes it.
-//! - [`Leader`]: fetches of followers, high watermark, ISR changes, fencing, acknowledgements.
+//! - [`Leader`]: follower fetches, high watermark, ISR changes, fencing, acknowledgements.
 //! - [`Follower`]: what to fetch next, and how a response changes the log.
 //! - [`Positions`]: `log start <= last stable offset <= high watermark <= log end`, checked.
 //!

@@ -11,8 +11,8 @@ pub trait ReplicaLog {
     /// Offset of the next record.
     fn log_end(&self) -> Offset;
 
-    /// This replica guarantees all records below this offset: they are stored as the flush policy
-    /// requires. Never above the log end.
+    /// The offset below which this replica has stored all records as the flush policy requires.
+    /// Never above the log end.
     fn confirmed(&self) -> Offset;
 
     /// Whether records can be appended. `false` after a disk failure; reads continue.
@@ -22,6 +22,7 @@ pub trait ReplicaLog {
     /// watermark.
     fn last_stable(&self, high_watermark: Offset) -> Offset;
 
-    /// The first offset of each leader epoch that wrote records. Both values ascend.
+    /// The first offset of each leader epoch that wrote records. Both epochs and offsets are
+    /// increasing.
     fn epochs(&self) -> &[(LeaderEpoch, Offset)];
 }

@@ -18,7 +18,7 @@ pub struct PartitionMetadata {
 }
 
 impl PartitionMetadata {
-    /// The proposal of `me` to leave the ISR because its disk failed or its replica will be
+    /// Returns a proposal for `me` to leave the ISR because its disk failed or its replica will be
     /// rebuilt. Producers then no longer wait for it, and another replica leads.
     ///
     /// `None` if `me` is the last member, because committed records are read from it. Also `None`
@@ -40,8 +40,8 @@ impl PartitionMetadata {
         })
     }
 
-    /// The proposal of `me` to leave the ISR, even as the last member, because it lacks committed
-    /// records. `None` if the controller does not rely on `me`.
+    /// Returns a proposal for `me` to leave the ISR, even as the last member, because it lacks
+    /// committed records. `None` if the controller does not rely on `me`.
     pub fn withdrawal(&self, me: BrokerId) -> Option<IsrProposal> {
         let Partition { leader_epoch, partition_epoch, .. } = self.partition;
         self.relies_on(me).then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: Vec::new() })
@@ -60,8 +60,8 @@ impl PartitionMetadata {
         isr.contains(&me) && isr.len() > settings.min_insync_replicas.max(1)
     }
 
-    /// Whether `me` can delete its records and fetch them again: no other broker relies on them now
-    /// or later. `last_fetch_epoch` is the leader epoch of its last fetch.
+    /// Whether `me` can delete its records and refetch them, because no other broker relies on them
+    /// now or will later. `last_fetch_epoch` is the leader epoch of its last fetch.
     ///
     /// A leader adds a replica to the ISR only for fetches in its own leader epoch, and `me` has
     /// not fetched in the current one. A member that leaves the ISR voluntarily ensures this,
@@ -79,7 +79,8 @@ impl PartitionMetadata {
 pub struct ReplicaSettings {
     /// `min.insync.replicas`. A value above the number of replicas means all replicas.
     pub min_insync_replicas: usize,
-    /// `replica.lag.time.max.ms`: an ISR member that has not caught up for longer is removed.
+    /// `replica.lag.time.max.ms`: an ISR member that has not caught up for longer than this is
+    /// removed.
     pub replica_lag_time_max_ms: i64,
     /// The controller fences a broker that sends no heartbeat for this long. A leader without a
     /// session accepts records only while the whole ISR has fetched within this time.

@@ -26,8 +26,8 @@ impl Positions {
     /// The positions of a log with this high watermark.
     ///
     /// # Panics
-    /// If the positions are out of order. Then the state of the replica does not match its log, and
-    /// none of its responses would be reliable.
+    /// If the positions are out of order. That would mean that the replica's state does not match
+    /// its log, so none of its responses would be reliable.
     pub fn of(log: &impl ReplicaLog, high_watermark: Offset) -> Self {
         let (log_start, log_end) = (log.log_start(), log.log_end());
         assert!(

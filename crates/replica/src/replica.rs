@@ -18,7 +18,7 @@ pub enum Replica {
 /// How new metadata changed the role of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoleChange {
-    /// The role and the leader epoch are the same.
+    /// The role and the leader epoch are unchanged.
     None,
     /// The replica became the leader for a new epoch. It may also have led in the previous one.
     Elected,
@@ -111,7 +111,7 @@ impl Replica {
         }
     }
 
-    /// All positions.
+    /// Returns the replica's log positions.
     pub fn positions(&self, log: &impl ReplicaLog) -> Positions {
         Positions::of(log, self.high_watermark())
     }

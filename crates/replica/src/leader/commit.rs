@@ -1,8 +1,8 @@
 //! The commit rule: how the leader advances the high watermark.
 //!
 //! The high watermark is the lowest confirmed offset of all ISR members. While an ISR change is
-//! pending, the replicas that it adds count as members, too. So every replica that the controller
-//! can elect has all records below the high watermark.
+//! pending, the replicas that it adds count as members, too. Every replica that the controller can
+//! elect therefore has all records below the high watermark.
 //!
 //! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`
 //! (KIP-966). Committed records are therefore stored on at least that many disks.
@@ -35,7 +35,7 @@ impl Leader {
 
     /// Whether all records that earlier leaders may have acknowledged are known to be committed.
     ///
-    /// Until then, the high watermark can be below the one that consumers saw at the previous
+    /// Until then, the high watermark can be below the one that consumers saw on the previous
     /// leader. The latest offset is then unknown, and a coordinator must not use the state that it
     /// stores in this partition.
     pub fn is_ready(&self) -> bool {
@@ -52,7 +52,7 @@ impl Leader {
         self.settings.min_insync_replicas.min(self.replicas.len())
     }
 
-    /// Whether `id` can be in the controller's ISR: it is a member, or a pending change adds it.
+    /// Whether `id` might be in the controller's ISR: it is a member, or a pending change adds it.
     pub(super) fn may_be_in_isr(&self, id: BrokerId) -> bool {
         if Mutant::ShrinkIsrEarly.is_active() && self.proposal().is_some() {
             return self.change.adds(id);
@@ -60,8 +60,8 @@ impl Leader {
         self.isr.contains(&id) || self.change.adds(id)
     }
 
-    /// Whether a follower outside the ISR keeps up. The high watermark waits for such a follower.
-    /// Otherwise, it could stay ahead of the follower forever, and the follower could never join.
+    /// Whether a follower outside the ISR is keeping up. The high watermark waits for such a
+    /// follower, because otherwise it could stay ahead forever and the follower could never join.
     fn is_about_to_join(
         &self,
         id: BrokerId,
@@ -74,7 +74,8 @@ impl Leader {
             && self.is_caught_up(follower, log, now_ms)
     }
 
-    /// Whether the follower had all records within the last `replica_lag_time_max_ms`.
+    /// Whether the follower was fully caught up at some point within the last
+    /// `replica_lag_time_max_ms`.
     pub(super) fn is_caught_up(&self, follower: &FollowerState, log: &impl ReplicaLog, now_ms: i64) -> bool {
         let has_all = follower.log_end.is_some_and(|end| end >= log.log_end());
         let is_recent =

@@ -1,5 +1,5 @@
-//! Fetches of followers. Each fetch confirms that the follower has durably stored all records below
-//! its fetch offset.
+//! Handles follower fetches. Each fetch confirms that the follower has durably stored all records
+//! below its fetch offset.
 
 use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 
@@ -11,21 +11,22 @@ use crate::{EpochEnd, ReplicaLog, epochs};
 pub struct FollowerFetch {
     /// The follower.
     pub broker_id: BrokerId,
-    /// Its registration (KIP-903).
+    /// The follower's broker epoch (KIP-903).
     pub broker_epoch: BrokerEpoch,
-    /// The leader epoch that it follows. It has truncated its log for this epoch.
+    /// The leader epoch that the follower is following. It has already truncated its log for this
+    /// epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The end of its log. It has durably stored all records below this offset.
+    /// The follower's log end offset. It has durably stored all records below this offset.
     pub fetch_offset: Offset,
-    /// The leader epoch of its last record. `None` if its log is empty.
+    /// The leader epoch of the follower's last record. `None` if its log is empty.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// The start of its log.
+    /// The follower's log start offset.
     pub log_start: Offset,
-    /// The high watermark that it knows (Fetch v18, KIP-1166).
+    /// The high watermark that the follower knows (Fetch v18, KIP-1166).
     pub high_watermark: Offset,
 }
 
-/// How the leader responds to a valid fetch of a follower.
+/// How the leader responds to a valid follower fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FetchDecision {
     /// Return the records from the fetch offset to the log end, and the high watermark.
@@ -43,7 +44,7 @@ pub enum FetchDecision {
     Diverged(EpochEnd),
 }
 
-/// A request has a different leader epoch than this replica.
+/// The leader epoch in a request differs from this replica's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WrongEpoch {
     /// FENCED_LEADER_EPOCH: the client has not learned of the latest election yet.
@@ -84,8 +85,8 @@ pub enum FetchError {
         /// The newest known broker epoch.
         current: BrokerEpoch,
     },
-    /// OFFSET_OUT_OF_RANGE. The response contains the log start (`log_start_offset`), where the
-    /// follower can start again.
+    /// OFFSET_OUT_OF_RANGE. The response contains the log start (`log_start_offset`), from which
+    /// the follower can restart.
     #[error("fetch offset {requested} is outside the log, which contains offsets {log_start} to {log_end}")]
     OutOfRange {
         /// The fetch offset in the request.
@@ -186,8 +187,8 @@ impl Leader {
     ///
     /// A broker process never loses records that it has confirmed, except after a reset, which it
     /// reports only in another leader epoch (see
-    /// [`may_reset`](crate::PartitionMetadata::may_reset)). So a lower offset from the same
-    /// registration belongs to a delayed fetch and is ignored.
+    /// [`may_reset`](crate::PartitionMetadata::may_reset)). A lower offset from the same
+    /// registration must therefore come from a delayed fetch and is ignored.
     fn record_fetch(&mut self, fetch: &FollowerFetch, known: FollowerState, log_end: Offset, now_ms: i64) {
         let is_same = known.broker_epoch == Some(fetch.broker_epoch);
         let caught_up_now = (fetch.fetch_offset >= log_end).then_some(now_ms);

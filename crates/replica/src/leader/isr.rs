@@ -1,4 +1,4 @@
-//! Changes of the ISR.
+//! ISR changes.
 //!
 //! The controller decides, by compare-and-set. The leader proposes one change at a time. Until the
 //! result arrives, it allows for both outcomes.
@@ -16,7 +16,7 @@ const RETRY_PAUSE_MS: i64 = 1_000;
 pub struct IsrMember {
     /// The broker.
     pub broker_id: BrokerId,
-    /// The registration that is in sync (KIP-903).
+    /// The epoch of the broker registration that is in sync (KIP-903).
     pub broker_epoch: BrokerEpoch,
 }
 
@@ -27,15 +27,15 @@ pub struct IsrProposal {
     pub leader_epoch: LeaderEpoch,
     /// The newest partition epoch that the replica knows.
     pub partition_epoch: PartitionEpoch,
-    /// The members, in the order of the replicas. Includes the leader, unless the leader itself
-    /// leaves the ISR.
+    /// The members, in replica assignment order. Includes the leader, unless the leader itself is
+    /// leaving the ISR.
     pub new_isr: Vec<IsrMember>,
 }
 
 /// The controller's result for a proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IsrResult {
-    /// The partition has the proposed ISR now. Contains its current state.
+    /// The proposed ISR was committed. Contains the partition's current state.
     Committed(Partition),
     /// The change was rejected, for example with INELIGIBLE_REPLICA. No attempt that is still under
     /// way can apply it, because all attempts have the same idempotency key. The leader proposes it
@@ -51,7 +51,8 @@ pub enum IsrResult {
 pub(super) enum IsrChange {
     /// No change is pending. The leader proposes none before `not_before_ms`.
     None { not_before_ms: Option<i64> },
-    /// Proposed. The controller may have applied it already, or can apply it at any time.
+    /// A change was proposed. The controller may already have applied it, or may apply it at any
+    /// time.
     Proposed(IsrProposal),
     /// The result was [`IsrResult::Outdated`]: the change may have been applied. Newer metadata
     /// will show it.
@@ -71,7 +72,7 @@ impl IsrChange {
 }
 
 impl Leader {
-    /// The proposal that has no result yet.
+    /// The pending proposal, if there is one.
     pub fn proposal(&self) -> Option<&IsrProposal> {
         match &self.change {
             IsrChange::Proposed(proposal) => Some(proposal),
@@ -168,8 +169,8 @@ impl Leader {
     ) -> Option<BrokerEpoch> {
         let lost_records = follower.log_end.is_some_and(|end| end < self.high_watermark);
         let stays = self.is_caught_up(follower, log, now_ms) && !lost_records;
-        // The controller removes fenced brokers from the ISR. So the ONLINE registration of a
-        // member has never been fenced.
+        // The controller removes fenced brokers from the ISR, so a member's ONLINE registration has
+        // never been fenced.
         self.online.get(&id).copied().filter(|_| stays)
     }
 

@@ -1,10 +1,10 @@
 //! The leader of a partition.
 //!
 //! - `state`: the state, and the events that change it.
-//! - `fetch`: fetches of followers.
+//! - `fetch`: follower fetches.
 //! - `commit`: the high watermark.
-//! - `isr`: changes of the ISR.
-//! - `serve`: requests of producers and consumers.
+//! - `isr`: ISR changes.
+//! - `serve`: producer and consumer requests.
 
 mod commit;
 mod fetch;

@@ -1,4 +1,4 @@
-//! Requests of producers and consumers.
+//! Handles producer and consumer requests.
 
 use common::{BrokerId, Offset};
 
@@ -61,7 +61,7 @@ pub enum ProduceError {
 pub struct OffsetNotAvailable {
     /// The current high watermark.
     pub high_watermark: Offset,
-    /// The offset that it has to reach.
+    /// The offset that the high watermark must reach.
     pub epoch_start: Offset,
 }
 
@@ -91,8 +91,8 @@ impl Leader {
         }
     }
 
-    /// The latest offset for a consumer: the result of ListOffsets with timestamp -1, and the end
-    /// of a search by timestamp.
+    /// The latest offset for a consumer: the result of ListOffsets with timestamp -1, and the upper
+    /// bound of a search by timestamp.
     pub fn latest_offset(
         &self,
         isolation: Isolation,
@@ -112,8 +112,8 @@ impl Leader {
     /// other replica can be elected. The partition therefore stays available while the controller
     /// is down.
     ///
-    /// A leader that is cut off loses no records, even if it does not know it yet, because a commit
-    /// requires the whole ISR. The check lets clients find the new leader earlier.
+    /// A leader that is cut off loses no records, even before it notices, because a commit requires
+    /// the whole ISR. The check lets clients find the new leader earlier.
     pub fn is_cut_off(&self, now_ms: i64) -> bool {
         let is_recent = |time_ms: i64| now_ms.saturating_sub(time_ms) <= self.settings.session_timeout_ms;
         let followers = self.isr.iter().filter_map(|id| self.followers.get(id));
@@ -121,13 +121,13 @@ impl Leader {
         !self.in_session && silent > 0
     }
 
-    /// Returns the follower from which a consumer in `rack` should read (KIP-392). It is in the ISR
-    /// and in the same rack, and has `fetch_offset`. If there are several, the most advanced one is
-    /// returned.
+    /// Returns the follower from which a consumer in `rack` should read (KIP-392). The follower
+    /// must be in the ISR, be in the same rack, and have `fetch_offset` within its log. If several
+    /// qualify, the most caught-up one is returned.
     ///
-    /// `None` if the consumer should read from this leader. This includes a leader without a
-    /// session: it cannot know whether the follower has one. A follower without a session would
-    /// send the consumer back.
+    /// `None` if the consumer should read from this leader. That is also the case if the leader has
+    /// no session: it cannot know whether the follower has one, and a follower without a session
+    /// would redirect the consumer back.
     pub fn preferred_replica<'a>(
         &self,
         rack: &str,

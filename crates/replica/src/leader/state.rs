@@ -21,13 +21,13 @@ pub struct Effects {
     pub proposal: Option<IsrProposal>,
 }
 
-/// The progress of a follower, from its fetches in the current leader epoch.
+/// A follower's progress, as observed from its fetches in the current leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerState {
     /// The registration that sent the last fetch. `None` if the follower has never fetched.
     pub broker_epoch: Option<BrokerEpoch>,
-    /// The follower has durably replicated all records below this offset. `None` if it has not
-    /// fetched at all, or not since it left the ISR. Decreases only after a new registration.
+    /// The follower has durably replicated all records below this offset. `None` if it has never
+    /// fetched, or has not fetched since it left the ISR. Decreases only after a new registration.
     pub log_end: Option<Offset>,
     /// The end of the follower's log in its last fetch. Kept when the follower leaves the ISR; used
     /// for metrics only.
@@ -38,7 +38,7 @@ pub struct FollowerState {
     pub caught_up_ms: Option<i64>,
     /// The time of the last fetch.
     pub fetched_ms: Option<i64>,
-    /// The end of the leader's log at that time.
+    /// The leader's log end offset at the time of the last fetch.
     pub(super) end_at_fetch: Offset,
 }
 
@@ -55,7 +55,8 @@ impl FollowerState {
         }
     }
 
-    /// Keeps only the registration, the log start and the value for metrics.
+    /// Clears everything except the broker epoch, the log start and the end offset used for
+    /// metrics.
     pub(super) fn reset_progress(&mut self) {
         let Self { broker_epoch, reported_end, log_start, .. } = *self;
         *self = Self { broker_epoch, reported_end, log_start, ..Self::unknown() };
@@ -89,7 +90,7 @@ pub struct Leader {
 
 impl Leader {
     /// Creates the leader after an election. `high_watermark` is the value that this replica knew
-    /// as a follower or stored before a restart. It is limited to the range of the log.
+    /// as a follower or stored before a restart. It is clamped to the range of the log.
     ///
     /// # Panics
     /// If `me` is not the leader in `metadata`.
@@ -127,8 +128,8 @@ impl Leader {
         (leader, Effects { became_ready: effects.became_ready || became_ready, ..effects })
     }
 
-    /// Applies new metadata of the same leader epoch: a new ISR, new replicas, or a change of the
-    /// ONLINE brokers. Ignores older metadata.
+    /// Applies new metadata for the same leader epoch: a new ISR, new replicas, or a change in
+    /// which brokers are ONLINE. Ignores older metadata.
     pub fn update(&mut self, metadata: PartitionMetadata, log: &impl ReplicaLog, now_ms: i64) -> Effects {
         let PartitionMetadata { partition, online } = metadata;
         if partition.leader_epoch != self.leader_epoch || partition.partition_epoch < self.partition_epoch {
@@ -144,13 +145,13 @@ impl Leader {
         self.settings = settings;
     }
 
-    /// Handles a change of the leader's own log: records were confirmed, or the log start moved.
+    /// Handles a change to the leader's own log: records were confirmed, or the log start moved.
     pub fn on_log_change(&mut self, log: &impl ReplicaLog, now_ms: i64) -> Effects {
         self.high_watermark = self.high_watermark.max(log.log_start());
         self.reevaluate(log, now_ms)
     }
 
-    /// Detects replicas that lag. Call it a few times per `replica_lag_time_max_ms`.
+    /// Detects lagging replicas. Call this a few times per `replica_lag_time_max_ms`.
     pub fn tick(&mut self, log: &impl ReplicaLog, now_ms: i64) -> Effects {
         self.reevaluate(log, now_ms)
     }
@@ -202,7 +203,7 @@ impl Leader {
         self.high_watermark
     }
 
-    /// All positions.
+    /// Returns the replica's log positions.
     pub fn positions(&self, log: &impl ReplicaLog) -> Positions {
         Positions::of(log, self.high_watermark)
     }
@@ -213,7 +214,7 @@ impl Leader {
         online.map(|(_, follower)| follower.log_start).fold(log.log_start(), Offset::min)
     }
 
-    /// Updates the high watermark and the ISR proposal after any change of the state.
+    /// Updates the high watermark and the ISR proposal after any state change.
     pub(super) fn reevaluate(&mut self, log: &impl ReplicaLog, now_ms: i64) -> Effects {
         let was_ready = self.is_ready();
         let high_watermark = self.advance_high_watermark(log, now_ms);
