@@ -22,7 +22,7 @@ pub struct AbortedFilter {
 }
 
 impl AbortedFilter {
-    /// Creates a filter for aborted transactions. Each is a producer and a first offset, in any
+    /// Creates a filter from aborted transactions, given as (producer, first offset) pairs in any
     /// order.
     pub fn new(aborted: impl IntoIterator<Item = (ProducerId, Offset)>) -> Self {
         let mut upcoming: Vec<_> = aborted.into_iter().map(|(producer, first)| (first, producer)).collect();

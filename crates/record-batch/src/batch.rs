@@ -5,9 +5,9 @@ use crate::{
     decompressor::decompression_memory_bytes, header::HEADER_BYTES_OUTSIDE_CRC,
 };
 
-/// A complete batch in borrowed bytes.
+/// A complete batch, borrowed from a byte slice.
 ///
-/// Its magic is 2 and no byte is missing. Call [`Batch::check_crc`] to verify the content.
+/// Its magic is 2 and no bytes are missing. Call [`Batch::check_crc`] to verify the content.
 #[derive(Debug, Clone, Copy)]
 pub struct Batch<'a> {
     header: BatchHeader,
@@ -54,7 +54,7 @@ impl<'a> Batch<'a> {
         self.bytes
     }
 
-    /// Compares the CRC-32C of the content with that in the header.
+    /// Verifies the content against the CRC-32C in the header.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let computed = crc32c::crc32c(self.bytes.get(HEADER_BYTES_OUTSIDE_CRC..).unwrap_or_default());
         if computed == self.header.crc {
@@ -64,7 +64,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Copies the batch with another producer id, epoch and sequence number.
+    /// Copies the batch with a different producer id, epoch and sequence number.
     pub fn with_producer(&self, stamp: ProducerStamp) -> Vec<u8> {
         let payload = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         let mut header = self.header;

@@ -18,7 +18,7 @@ pub enum BuildError {
     Compress {
         /// The codec.
         codec: Compression,
-        /// The error of the encoder.
+        /// The encoder's error.
         source: std::io::Error,
     },
 }
@@ -58,8 +58,7 @@ impl BatchBuilder {
         Self { header, payload: Vec::new(), count: 0 }
     }
 
-    /// Creates a marker for the end of a transaction. The leader of each partition of the
-    /// transaction appends one.
+    /// Creates a transaction marker. The leader of each partition in the transaction appends one.
     pub fn end_transaction(producer: ProducerStamp, control: ControlRecord, timestamp_ms: i64) -> Self {
         let mut builder =
             Self::default().producer(ProducerStamp { base_sequence: -1, ..producer }).transactional();
@@ -155,7 +154,7 @@ impl BatchBuilder {
     }
 }
 
-/// Encodes a batch. Sets the length and the CRC of the header.
+/// Encodes a batch, filling in the header's length and CRC.
 pub(crate) fn encode_batch(mut header: BatchHeader, payload: &[u8]) -> Result<Vec<u8>, BuildError> {
     let size = HEADER_BYTES + payload.len();
     header.length = i32::try_from(size - LENGTH_PREFIX_BYTES).map_err(|_| BuildError::TooLarge(size))?;

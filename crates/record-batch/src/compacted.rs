@@ -18,7 +18,7 @@ pub struct CompactedBatchBuilder {
     count: i32,
     max_timestamp_ms: i64,
     has_new_horizon: bool,
-    /// Buffer for a record whose timestamp is encoded again.
+    /// Scratch buffer for re-encoding a record's timestamp.
     buffer: Vec<u8>,
 }
 

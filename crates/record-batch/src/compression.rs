@@ -25,7 +25,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// Returns the codec for a code, which is in the lowest three bits of the attributes.
+    /// Returns the codec for a code, as stored in the lowest three bits of the attributes.
     pub fn from_code(code: i16) -> Result<Self, BatchError> {
         match code {
             0 => Ok(Self::None),

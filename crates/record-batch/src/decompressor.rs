@@ -34,7 +34,7 @@ pub(super) struct Decompressor<'a> {
     /// Number of bytes that may still be decompressed.
     left: usize,
     limit: usize,
-    /// Compresses all consumed bytes again. See [`Self::copy_to`].
+    /// Recompresses all consumed bytes. See [`Self::copy_to`].
     copy: Option<Compressor>,
     /// The error that stopped `copy`. It also stops decompression.
     copy_error: Option<io::Error>,
@@ -113,13 +113,13 @@ impl<'a> Decompressor<'a> {
         (self.copy, self.copied) = (Some(compressor), self.start);
     }
 
-    /// Returns the consumed bytes after compression.
+    /// Finishes the copy and returns the recompressed bytes.
     pub(super) fn finish_copy(&mut self) -> io::Result<Vec<u8>> {
         self.write_copy()?;
         self.copy.take().map_or_else(|| Ok(Vec::new()), Compressor::finish)
     }
 
-    /// Returns the error of the compressor, if it stopped decompression.
+    /// Returns the compressor's error, if that is what stopped decompression.
     pub(super) fn take_copy_error(&mut self) -> Option<io::Error> {
         self.copy_error.take()
     }
@@ -142,8 +142,8 @@ impl<'a> Decompressor<'a> {
         self.window.bytes().get(self.start..self.end).unwrap_or_default()
     }
 
-    /// Decompresses until `needed` bytes are ready. Returns `false` if there are fewer. The window
-    /// grows only as bytes arrive, so a forged length does not allocate memory.
+    /// Decompresses until `needed` bytes are ready. Returns `false` if the input ends first. The
+    /// window grows only as bytes arrive, so a forged length does not allocate memory.
     pub(super) fn fill(&mut self, needed: usize) -> Result<bool, BatchError> {
         while self.end - self.start < needed {
             if !self.decompress(needed)? {
@@ -153,7 +153,7 @@ impl<'a> Decompressor<'a> {
         Ok(true)
     }
 
-    /// Decompresses another part. Returns `false` at the end.
+    /// Decompresses the next chunk. Returns `false` at the end of the input.
     fn decompress(&mut self, needed: usize) -> Result<bool, BatchError> {
         if self.decoder.is_none() {
             return Ok(false);
@@ -216,7 +216,8 @@ impl<'a> Decompressor<'a> {
         self.window.bytes().get(range).unwrap_or_default()
     }
 
-    /// Consumes `len` bytes without keeping them in memory. Returns `false` if there are fewer.
+    /// Consumes `len` bytes without keeping them in memory. Returns `false` if the input ends
+    /// first.
     pub(super) fn skip(&mut self, mut len: usize) -> Result<bool, BatchError> {
         loop {
             len -= self.consume(len).len();
@@ -287,7 +288,7 @@ fn zstd_window_bytes(compressed: &[u8]) -> Option<u64> {
         let base = 1_u64 << (10 + (window >> 3));
         return Some(base + base / 8 * u64::from(window & 7));
     }
-    // A single-segment frame: the window has the size of the content.
+    // In a single-segment frame, the window size equals the content size.
     let dictionary_id_bytes = match descriptor & 3 {
         3 => 4,
         bytes => usize::from(bytes),

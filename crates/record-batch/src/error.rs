@@ -1,4 +1,4 @@
-//! Errors in the bytes of a batch.
+//! Errors for malformed batches.
 
 use common::Offset;
 
@@ -15,10 +15,10 @@ pub enum BatchError {
         /// Number of bytes that are present.
         have: usize,
     },
-    /// The version of the format is not 2.
+    /// The format version (magic) is not 2.
     #[error("the batch has magic {0}; only magic 2 is supported")]
     UnsupportedMagic(i8),
-    /// The length field is smaller than the header.
+    /// The length field is too small to cover the header.
     #[error("the batch's length field is {0}; the minimum is 49")]
     InvalidLength(i32),
     /// The checksum does not match: the bytes are damaged.
@@ -45,7 +45,7 @@ pub enum BatchError {
     Decompress {
         /// The codec.
         codec: Compression,
-        /// The error of the decoder.
+        /// The decoder's error.
         reason: String,
     },
     /// The decompressed records exceed the caller's limit.
@@ -61,12 +61,12 @@ pub enum BatchError {
     RecordTooLarge {
         /// Offset of the record.
         offset: Offset,
-        /// Size of its key, value and headers.
+        /// Size of the record's key, value and headers.
         size: usize,
         /// The maximum size.
         limit: usize,
     },
-    /// A record is invalid, or the number of records differs from that in the header.
+    /// A record is invalid, or the record count does not match the header.
     #[error("record {index} is invalid: {reason}")]
     InvalidRecord {
         /// Zero-based index of the record in the batch.

@@ -16,10 +16,10 @@ pub(crate) const LENGTH_PREFIX_BYTES: usize = 12;
 /// the CRC itself.
 pub(crate) const HEADER_BYTES_OUTSIDE_CRC: usize = 21;
 
-/// The only version of the format that is supported.
+/// The only supported format version.
 const MAGIC: i8 = 2;
 
-/// Smallest value of the length field: that of a batch without records.
+/// The minimum value of the length field, which is that of an empty batch.
 const LENGTH_MIN: i32 = 49;
 
 /// The source of the timestamps in a partition (`message.timestamp.type`).
@@ -132,12 +132,12 @@ pub struct BatchHeader {
     /// Offset of the last record minus the base offset. It does not change when compaction removes
     /// records.
     pub last_offset_delta: i32,
-    /// Timestamp in ms to which the records' timestamps are relative. See
+    /// The timestamp, in ms, that record timestamps are relative to. See
     /// [`Attributes::has_delete_horizon`].
     pub base_timestamp_ms: i64,
     /// Largest timestamp of the records, in ms.
     pub max_timestamp_ms: i64,
-    /// Id of the producer; -1 if the producer is not idempotent. See [`BatchHeader::producer`].
+    /// The producer id; -1 if the producer is not idempotent. See [`BatchHeader::producer`].
     pub producer_id: i64,
     /// Epoch of the producer; -1 if there is none.
     pub producer_epoch: i16,

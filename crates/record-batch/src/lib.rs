@@ -11,8 +11,9 @@
 //! - `producer`, `control`, `aborted`: idempotent producers and transactions.
 //! - `compacted`: copy a batch without some of its records, for compaction.
 //!
-//! All input is untrusted. A length is compared with the bytes that are left before it is used, and
-//! decompression stops at a limit. Format: <https://kafka.apache.org/documentation/#recordbatch>.
+//! All input is untrusted. Every length is checked against the remaining bytes before it is used,
+//! and decompression stops at a limit. Format:
+//! <https://kafka.apache.org/documentation/#recordbatch>.
 
 pub mod binary;
 

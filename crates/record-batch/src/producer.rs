@@ -4,15 +4,15 @@ use std::fmt;
 
 use serde::Serialize;
 
-/// The id of an idempotent producer, assigned by InitProducerId. Ids are not negative; batches of
-/// other producers have no id.
+/// The id of an idempotent producer, assigned by InitProducerId. Ids are non-negative; batches from
+/// non-idempotent producers have no id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct ProducerId(pub i64);
 
 impl ProducerId {
-    /// InitProducerId never assigns this id or higher ones. Each belongs to one REST request with
-    /// an idempotency key.
+    /// The first id of the range that InitProducerId never assigns. Each id in this range belongs
+    /// to one REST request with an idempotency key.
     const OF_REQUESTS: i64 = 1 << 62;
 
     /// Returns the id for a request that writes one batch per partition. `number` is a hash that
@@ -21,7 +21,7 @@ impl ProducerId {
         Self(Self::OF_REQUESTS | i64::try_from(number >> 2).unwrap_or(i64::MAX))
     }
 
-    /// Whether the id belongs to a request, so that this producer writes only one batch per
+    /// Whether the id belongs to a single REST request. Such a producer writes only one batch per
     /// partition.
     pub fn is_of_request(self) -> bool {
         self.0 >= Self::OF_REQUESTS

@@ -15,11 +15,11 @@ use crate::{
 pub struct TargetCodec {
     /// The codec. [`Compression::None`] stores batches uncompressed.
     pub codec: Compression,
-    /// The level, in the range of the codec. `None` selects the default.
+    /// The compression level, within the codec's range. `None` selects the default.
     pub level: Option<i32>,
 }
 
-/// Compresses the records of a batch with another codec.
+/// Recompresses a batch's records with a different codec.
 ///
 /// An incorrect maximum timestamp is corrected. Memory use is limited to the new batch, which is at
 /// most [`BatchRules::max_bytes`], and a small part of the decompressed records.

@@ -68,8 +68,8 @@ impl<'a> Payload<'a> {
         Ok(Self { header: *header, bytes })
     }
 
-    /// Iterates over the records. Their number matches the header, and their offsets ascend within
-    /// the batch. Otherwise, the last item is an error.
+    /// Iterates over the records. Yields an error as the last item if the record count does not
+    /// match the header or the offsets are not increasing.
     pub fn records(&self) -> Records<'_> {
         Records {
             header: &self.header,
@@ -137,8 +137,8 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Parses the fields. `next_delta` is the smallest valid offset delta of this record and is set
-    /// to that of the next record.
+    /// Parses the fields. `next_delta` is this record's smallest valid offset delta, and is updated
+    /// for the next record.
     pub(super) fn parse(
         body: &mut Reader<'_>,
         header: &BatchHeader,

@@ -15,14 +15,14 @@ const NUMBER_BYTES_MAX: usize = 10;
 /// Maximum size of the fields before the key: attributes, timestamp and offset.
 const HEAD_BYTES_MAX: usize = 1 + 2 * NUMBER_BYTES_MAX;
 
-/// Longer records are validated without keeping them in memory.
+/// Records longer than this are validated without being kept in memory.
 const IN_MEMORY_BYTES_MAX: usize = 32 * 1024;
 
 /// The records of a batch, decompressed while they are read. Only a small window and one record are
 /// in memory.
 ///
-/// The number of records matches the header, and their offsets ascend within the batch. Otherwise,
-/// the last item is an error.
+/// The stream ends with an error if the record count does not match the header or the offsets are
+/// not increasing.
 #[derive(Debug)]
 pub struct RecordStream<'a> {
     header: BatchHeader,

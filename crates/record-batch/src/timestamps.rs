@@ -3,7 +3,7 @@
 //! Retention and searches by time use the maximum timestamp in the header. Clients set it, and some
 //! set a wrong one: old versions of sarama leave it at -1, and librdkafka writes 0 for records
 //! without a timestamp. Kafka always computes it from the records, which requires decompression.
-//! This module does so only if the header is contradictory or implausible.
+//! This module computes it only if the header is contradictory or implausible.
 
 use crate::{
     Batch, BatchError, BatchHeader, Compression, HEADER_BYTES, InvalidBatch, LeaderTime, TimestampType,
@@ -24,7 +24,7 @@ impl BatchHeader {
     }
 
     /// Whether a stored batch has records that are newer than the maximum timestamp in its header.
-    /// Batches that were appended before this was checked can have such a header.
+    /// Batches that were appended before this check was introduced can have such a header.
     pub fn understates_max_timestamp(&self) -> bool {
         self.max_timestamp_ms < self.base_timestamp_ms
             && self.record_count > 0

@@ -2,7 +2,7 @@
 
 use crate::{Batch, BatchError, RecordStream, TimestampType};
 
-/// Maximum number of records without a key that an error lists. Validation stops there.
+/// The maximum number of keyless records that an error lists. Validation stops at that count.
 const NULL_KEYS_MAX: usize = 100;
 
 /// The settings of a topic that apply to its batches.
@@ -92,12 +92,12 @@ pub enum InvalidBatch {
 pub struct LeaderTime {
     /// The time as Unix milliseconds.
     pub ms: i64,
-    /// Whether the clock is known to be correct. Otherwise, all timestamps are accepted.
+    /// Whether the clock is known to be correct. If not, all timestamps are accepted.
     pub is_confirmed: bool,
 }
 
 impl From<i64> for LeaderTime {
-    /// Creates the time of a clock that is known to be correct.
+    /// Treats `ms` as the time of a clock that is known to be correct.
     fn from(ms: i64) -> Self {
         Self { ms, is_confirmed: true }
     }
@@ -188,8 +188,8 @@ fn check_timestamp(timestamp_ms: i64, rules: &BatchRules, now: LeaderTime) -> Re
     }
 }
 
-/// Validates the number and offsets of the records and, depending on the rules, their keys and
-/// timestamps. Returns the maximum timestamp. Memory does not grow with the size of the records.
+/// Validates the record count and offsets and, depending on the rules, the keys and timestamps.
+/// Returns the maximum timestamp. Memory does not grow with the size of the records.
 pub(super) fn check_records(
     records: &mut RecordStream<'_>,
     rules: &BatchRules,
