@@ -1,4 +1,4 @@
-//! The settings of this broker, with Kafka's names. They come from the command line
+//! This broker's settings, under their Kafka names. They come from the command line
 //! (`--set num.partitions=4`) and from the controllers. Values from the controllers take precedence
 //! and can change at any time.
 
@@ -119,7 +119,7 @@ impl LiveConfig {
         TopicConfig::of(topic, &self.topic_defaults())
     }
 
-    /// Returns all values of a setting with their sources. The first one is in use.
+    /// Returns all values of a setting with their sources. The first value is the one in effect.
     pub fn values_by_source(&self, setting: &BrokerSetting) -> Vec<(ConfigSource, String)> {
         let name = setting.setting.name;
         self.image.read(|state| {

@@ -30,7 +30,7 @@ pub struct Changes {
     /// Topics whose deletion was committed. Data is removed only for these, and only if they cannot
     /// be restored.
     pub deleted: BTreeSet<(TopicName, TopicId)>,
-    /// Replicas that a completed move removed.
+    /// Replicas that were removed by a completed reassignment.
     pub removed: BTreeSet<(TopicId, PartitionId, BrokerId)>,
 }
 
@@ -85,7 +85,7 @@ impl Changes {
     }
 }
 
-/// The subscription of one task.
+/// One task's subscription to metadata changes.
 #[derive(Debug)]
 pub struct ChangeFeed {
     pending: Arc<Pending>,

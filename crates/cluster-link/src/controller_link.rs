@@ -42,7 +42,7 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between attempts to register a new directory stamp.
 const STAMP_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The link of a running broker to its controller. Clones share it.
+/// A running broker's link to the controller. Clones share the same link.
 #[derive(Debug, Clone)]
 pub struct ControllerLink {
     shared: Arc<Shared>,
@@ -53,7 +53,7 @@ struct Shared {
     machine: Mutex<LinkStateMachine>,
     key: BrokerKey,
     controller_proof: BrokerProof,
-    /// Notified when the state machine may have work that the task does not know of.
+    /// Notified when the state machine may have new work for the task.
     wake: Notify,
     origin: Instant,
     metrics: LinkMetrics,
@@ -97,8 +97,8 @@ impl ControllerLink {
         self.shared.wake.notify_one();
     }
 
-    /// Handles a push from the controller as a hint. Returns whether the broker will ask the
-    /// controllers because of it.
+    /// Handles a push from the controller as a hint. Returns whether it causes the broker to query
+    /// the controllers.
     pub fn push(&self, push: &MetadataPush) -> bool {
         let applied = self.machine().push(push);
         self.shared.metrics.push(applied);
@@ -128,7 +128,7 @@ impl ControllerLink {
         self.machine().status()
     }
 
-    /// Returns the time that has passed since a time in [`LinkStatus`].
+    /// Returns the time elapsed since a timestamp from [`LinkStatus`].
     pub fn ago(&self, time: Time) -> Duration {
         self.now().saturating_sub(time)
     }
@@ -153,7 +153,7 @@ impl ControllerLink {
     }
 }
 
-/// The task of a link, with everything that it needs.
+/// The task that runs a link, with its dependencies.
 #[derive(Debug, Clone)]
 pub struct ControllerLinkTask {
     /// The link to run.
@@ -229,8 +229,8 @@ impl ControllerLinkTask {
         (job.id, result)
     }
 
-    /// Registers with the controller at `url`. A controller of an earlier version refuses newer
-    /// fields, so the request is repeated without them.
+    /// Registers with the controller at `url`. If an older controller rejects the newer fields, the
+    /// request is retried without them.
     async fn register(&self, url: &str) -> Result<RegisterBrokerResponse, CallError> {
         let timeout = self.config.session_timeout / 2;
         let send = async |request| {
@@ -258,7 +258,7 @@ impl ControllerLinkTask {
             );
         }
         if new_stamp.is_some() {
-            // The first data directory may not respond.
+            // Do not touch the first data directory, because it may be unresponsive.
             self.link.shared.registered_stamp.send_replace(new_stamp);
         } else {
             let stamps = self.stamps.clone();
@@ -273,8 +273,8 @@ impl ControllerLinkTask {
         url: &str,
         since: Option<MetadataVersion>,
     ) -> Result<(PullKind, PulledMetadata), PullFailure> {
-        // The controllers send the secrets of users only to registered brokers. An image from
-        // before the registration lacks them, and later deltas would not add them.
+        // The controllers send user secrets only to registered brokers. An image from before the
+        // registration lacks them, and later deltas would not add them.
         let since = since.filter(|_| !self.image.read(|state| state.access().users().lack_secrets()));
         let proof = self.link.controller_proof();
         let answer = match since {
@@ -325,7 +325,7 @@ impl ControllerLinkTask {
     }
 }
 
-/// The maximum number of deltas that are applied at once.
+/// The maximum number of deltas that are applied inline rather than on another thread.
 const SMALL_DELTAS: usize = 256;
 
 fn pull_failure(error: ImageError) -> PullFailure {

@@ -3,8 +3,8 @@
 //!
 //! At each start, the broker creates a stamp and writes it to disk before it registers. The
 //! controllers store the stamp of the last registration. If the next registration lacks that stamp,
-//! the directory was copied before the stamp was written, and all records that were acknowledged
-//! since are missing.
+//! the directory was copied before the stamp was written, and all records acknowledged since then
+//! are missing.
 //!
 //! A process can exit after it sends the registration but before it receives the response. The file
 //! therefore contains the last confirmed stamp and all later ones.
@@ -51,8 +51,8 @@ impl DirectoryStamps {
         });
         let mut stamps = found.map_or_else(Vec::new, |text| parse(&String::from_utf8_lossy(&text)));
         if stamps.len() >= DIRECTORY_STAMPS_MAX {
-            // The first stamp is the confirmed one. Of the others, the controllers may know only
-            // one of the latest.
+            // The first stamp is the confirmed one. Of the rest, only the most recent ones can be
+            // known to the controllers.
             stamps.drain(1..=stamps.len() - DIRECTORY_STAMPS_MAX + 1);
         }
         stamps.push(new);
@@ -74,7 +74,8 @@ impl DirectoryStamps {
         }
     }
 
-    /// Returns the stamps for the registration. They are empty only if none could be written yet.
+    /// Returns the stamps for the registration. The list is empty only if no stamp could be written
+    /// yet.
     pub fn all(&self) -> &[DirectoryStamp] {
         &self.stamps
     }

@@ -28,7 +28,7 @@ pub enum ImageError {
     /// The metadata belongs to another cluster.
     #[error("received metadata of cluster `{received}`, but this broker belongs to cluster `{own}`")]
     WrongCluster {
-        /// The cluster of the metadata.
+        /// The cluster that the metadata came from.
         received: ClusterId,
         /// The cluster of this broker.
         own: ClusterId,
@@ -92,8 +92,8 @@ impl MetadataImage {
         abort_if_poisoned(self.inner.read()).version
     }
 
-    /// Returns a number that increases with each change. A copy of the metadata that was read after
-    /// this call is current until the number changes. This takes no lock.
+    /// Returns a counter that increases with each change. Metadata that is read after this call
+    /// remains current until the counter changes. Takes no lock.
     pub fn change_count(&self) -> u64 {
         self.change_count.load(Ordering::Acquire)
     }
@@ -116,8 +116,8 @@ impl MetadataImage {
         self.read(|state| state.broker(broker)?.inter_broker_address())
     }
 
-    /// Returns the maximum number of replicas of a new partition: one on each registered broker,
-    /// even if it is offline. `configured` is the number of brokers in `services.json`.
+    /// Returns the maximum replication factor for a new partition: one replica per registered
+    /// broker, including offline ones. `configured` is the number of brokers in `services.json`.
     pub fn replicas_max(&self, configured: usize) -> i16 {
         let brokers = self.read(|state| {
             let registered = state.broker_count();
@@ -157,7 +157,7 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// Replaces the state with a full image, unless that is older.
+    /// Replaces the state with a full image, unless that image is older.
     fn replace(&self, image: ClusterImage) -> Result<Changes, ImageError> {
         if image.cluster_id != self.cluster_id {
             return Err(ImageError::WrongCluster {
@@ -175,7 +175,7 @@ impl MetadataImage {
         let previous = std::mem::replace(&mut *inner, Inner { version, state });
         self.change_count.fetch_add(1, Ordering::Release);
         drop(inner);
-        // Dropped without the lock, because that is slow if there are many partitions.
+        // Drop the old state outside the lock, because that is slow with many partitions.
         drop(previous);
         Ok(Changes { full: true, ..Changes::default() })
     }

@@ -1,4 +1,4 @@
-//! The file with the private key of this broker, see [`common::broker_key`].
+//! The file that stores this broker's private key; see [`common::broker_key`].
 
 use std::path::Path;
 
@@ -13,8 +13,9 @@ const FORMAT_VERSION: u32 = 1;
 
 /// Reads the key of the broker that owns this data directory, or creates it.
 ///
-/// A full or damaged disk does not stop the broker. It then uses a new key until it stops. The
-/// controllers accept this key if the broker responds at its known address.
+/// A full or damaged disk does not stop the broker. In that case, the broker uses a temporary key
+/// for the lifetime of the process. The controllers accept this key if the broker responds at its
+/// known address.
 pub fn load(data_dir: &Path) -> BrokerKey {
     let path = data_dir.join(KEY_FILE);
     match atomic_file::read(&path, FORMAT_VERSION) {

@@ -1,13 +1,13 @@
-//! The link of a broker to the controllers: registration, heartbeats and the cluster metadata.
+//! A broker's link to the controllers: registration, heartbeats and the cluster metadata.
 //! `OVERVIEW.md` explains how the parts work together.
 //!
 //! - [`controller_link`] runs the link. [`state_machine`] decides what it does next.
 //! - [`image`] is the broker's copy of the cluster metadata. [`changes`] notifies subscribers.
 //! - [`key_file`] and [`directory_stamps`] identify the broker and its disk when it registers.
-//! - [`broker_config`] has the settings of this broker, with Kafka's names.
+//! - [`broker_config`] provides this broker's settings, under their Kafka names.
 //! - [`producer_ids`] allocates ids for idempotent producers.
 //! - [`wall_clock`] compares the wall clock with the clocks of the controllers.
-//! - [`metrics`] has the metrics of the link.
+//! - [`metrics`] defines the link's metrics.
 
 pub mod broker_config;
 pub mod changes;

@@ -32,7 +32,7 @@ pub enum PullKind {
     Full,
     /// Deltas, possibly none.
     Delta,
-    /// No metadata.
+    /// The pull failed.
     Failed,
 }
 

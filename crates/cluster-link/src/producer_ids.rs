@@ -22,7 +22,7 @@ pub enum ProducerIdError {
     Refused(#[from] CallError),
 }
 
-/// Returns a unique id for each producer. Clones share the ids.
+/// Allocates a unique id for each producer. Clones share the same block of ids.
 #[derive(Debug, Clone)]
 pub struct ProducerIds {
     shared: Arc<Shared>,
@@ -34,7 +34,7 @@ struct Shared {
     link: ControllerLink,
     metadata: MetadataClient,
     /// The unused ids of the current block. The lock is held during the request for the next block,
-    /// so that concurrent callers share it.
+    /// so that concurrent callers share one request.
     unused: Mutex<Range<i64>>,
 }
 
@@ -44,7 +44,7 @@ impl ProducerIds {
         Self { shared: Arc::new(Shared { broker_id, link, metadata, unused: Mutex::new(0..0) }) }
     }
 
-    /// Returns an id that no other producer has or had.
+    /// Returns an id that has never been assigned to another producer.
     ///
     /// # Errors
     /// Returns [`ProducerIdError`].

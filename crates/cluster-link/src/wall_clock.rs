@@ -31,19 +31,19 @@ const DIFFERENCE_MAX_MS: i64 = 120_000;
 /// The time between two checks of the local clocks.
 const TICK: Duration = Duration::from_secs(1);
 
-/// The controllers are asked after this many ticks while the clocks agree ...
+/// The number of ticks between queries to the controllers while the clocks agree.
 const TICKS_CONFIRMED: u32 = 30;
 
-/// ... and after this many while they do not.
+/// The number of ticks between queries while the clock is unconfirmed.
 const TICKS_UNCONFIRMED: u32 = 2;
 
-/// The timeout of a request to a controller. Half of it is the maximum error of a comparison.
+/// The timeout for a request to a controller. A comparison is off by at most half of this.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The value of [`Shared::offset_ms`] before a majority of the controllers has responded ...
+/// The value of [`Shared::offset_ms`] until a majority of the controllers has responded.
 const UNKNOWN: i64 = i64::MIN;
 
-/// ... and while their clocks disagree.
+/// The value of [`Shared::offset_ms`] while the controllers' clocks disagree with each other.
 const DISPUTED: i64 = i64::MIN + 1;
 
 /// The wall time, and whether it is confirmed.
@@ -73,7 +73,7 @@ impl From<WallTime> for LeaderTime {
 /// The result of comparing the wall clock with the controllers' clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockState {
-    /// No majority of the controllers has responded since the process started.
+    /// A majority of the controllers has not yet responded since the process started.
     Unknown,
     /// The controllers' clocks disagree with each other.
     Disputed,
@@ -125,7 +125,7 @@ pub struct WallClock {
 struct Shared {
     /// The controllers' time minus the monotonic time in ms, or [`UNKNOWN`] or [`DISPUTED`].
     offset_ms: AtomicI64,
-    /// The number of controllers that agree on it.
+    /// The number of controllers that agree on `offset_ms`.
     agreeing: AtomicU32,
 }
 
@@ -246,9 +246,9 @@ fn compare(wall_ms: i64, controllers_ms: Option<i64>) -> ClockState {
     }
 }
 
-/// Returns the most likely time. If the clocks disagree, two controllers with the same time outvote
-/// this machine. One controller does not. The later time is then used, because records with a time
-/// that is too early expire too early.
+/// Returns the most likely time. If the clocks disagree, two controllers that agree with each other
+/// outvote this machine. With only one such controller, the later of the two times is used, because
+/// records stamped too early would expire too early.
 fn likely_time(wall_ms: i64, controllers_ms: Option<i64>, agreeing: u32) -> WallTime {
     let is_confirmed = compare(wall_ms, controllers_ms).is_confirmed();
     let ms = match controllers_ms {

@@ -30,13 +30,13 @@ pub(super) struct Catchup {
     failures: u32,
     /// The error of the last pull, if none has succeeded since.
     last_error: Option<String>,
-    /// The time of the next pull if no change is known.
+    /// When to pull next if no change is known.
     next_refresh: Time,
     /// Whether the next pull requests a full image, because deltas could not be applied.
     full: bool,
     /// Whether a push has named a newer version since the last pull started.
     is_hinted: bool,
-    /// Limits the pulls that hints cause.
+    /// Rate-limits pulls triggered by hints.
     hint_limit: RateLimit,
 }
 
@@ -101,7 +101,7 @@ impl Catchup {
         Some(next.max(self.not_before))
     }
 
-    /// Starts a pull. Returns the version to request deltas for, or `None` for a full image.
+    /// Starts a pull. Returns the version from which to request deltas, or `None` for a full image.
     pub(super) fn begin(&mut self, now: Time, job: JobId) -> Option<MetadataVersion> {
         self.job = Some(job);
         if std::mem::take(&mut self.is_hinted) {
@@ -110,7 +110,7 @@ impl Catchup {
         if self.full { None } else { self.have }
     }
 
-    /// Abandons the pull in progress, because the broker follows another controller.
+    /// Abandons the pull in progress because the broker has switched controllers.
     pub(super) fn give_up(&mut self, now: Time) {
         self.job = None;
         self.not_before = now;

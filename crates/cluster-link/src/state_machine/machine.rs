@@ -218,7 +218,7 @@ impl LinkStateMachine {
         };
     }
 
-    /// Searches for the controller again. A broker that is leaving does not wait for that.
+    /// Searches for the controller again. A broker that is leaving ends the link instead.
     pub(super) fn rediscover(&mut self, now: Time) {
         if self.leaving.is_some() {
             return self.end(LinkEnd::Left { handed_over: false });
@@ -259,7 +259,8 @@ impl LinkStateMachine {
                 // pause does not cause a burst.
                 let scheduled = *next_heartbeat + interval;
                 *next_heartbeat = if scheduled > now { scheduled } else { now + interval };
-                // A following link always has a registration, see `switch_to` and `registered`.
+                // In the `Following` phase, the link always has a registration; see `switch_to` and
+                // `registered`.
                 let broker_epoch = self.registration?.epoch;
                 let request = HeartbeatRequest {
                     broker_epoch,

@@ -1,5 +1,5 @@
 //! Decides how a broker follows the controller, as a state machine without I/O. Time, random seeds
-//! and responses are arguments, requests are return values. [`crate::controller_link`] sends them.
+//! and responses are passed in, and requests are returned for [`crate::controller_link`] to send.
 //!
 //! ```text
 //!              found                       registered

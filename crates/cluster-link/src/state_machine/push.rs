@@ -13,14 +13,14 @@ use super::{
     types::{JobId, Phase, Time},
 };
 
-/// The average time between two requests while there are many pushes.
+/// The average interval between requests during a sustained stream of pushes.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The burst allowance: after an idle period, requests skip their pauses until the skipped pauses
 /// add up to this duration.
 const BURST: Duration = Duration::from_millis(500);
 
-/// Limits the requests that pushes cause. The first ten are sent immediately, and then 20 per
+/// Rate-limits requests triggered by pushes. The first ten are sent immediately, then 20 per
 /// second.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct RateLimit {
@@ -73,12 +73,12 @@ impl ControllerSearch {
 }
 
 impl LinkStateMachine {
-    /// Handles a push as a hint. Returns whether the broker will ask the controllers because of it.
+    /// Handles a push as a hint. Returns whether it causes the broker to query the controllers.
     pub fn push(&mut self, push: &MetadataPush) -> bool {
         if push.controller_term < self.term || matches!(self.phase, Phase::Ended(_)) {
             return false;
         }
-        // The term of a controller that another node named is 0 until that controller responds.
+        // A controller learned from another node's hint has term 0 until it responds.
         let names_newer_controller =
             self.controller().is_none_or(|followed| followed.term < push.controller_term);
         let names_newer_version = push.version > self.catchup.known();
@@ -89,12 +89,12 @@ impl LinkStateMachine {
         names_newer_controller || names_newer_version
     }
 
-    /// Pulls newer metadata soon, because another broker seems to have some.
+    /// Pulls metadata soon, because another broker seems to have a newer version.
     pub fn refresh_metadata(&mut self) {
         self.catchup.hint();
     }
 
-    /// Applies the result of a search that a push caused.
+    /// Applies the result of a search triggered by a push.
     pub(super) fn apply_search(&mut self, now: Time, found: Controller) {
         let is_newer = self.controller().is_none_or(|followed| followed.term < found.term);
         if is_newer && found.term >= self.term && !matches!(self.phase, Phase::Ended(_)) {

@@ -1,5 +1,4 @@
-//! Seeded jitter. Brokers that lost the same controller at the same time must not reconnect at the
-//! same time.
+//! Seeded jitter. Brokers that lost the same controller together must not all reconnect at once.
 
 use std::time::Duration;
 

@@ -114,9 +114,10 @@ impl LinkStateMachine {
         }
     }
 
-    /// Handles a broker id that another process uses. After a start, that may be the previous
-    /// process of this broker, which the controller still considers alive, so the broker waits for
-    /// a limited time. A process whose registration was replaced exits and never reclaims the id.
+    /// Handles a broker id that is in use by another process. Right after startup, that may be this
+    /// broker's previous process, which the controller still considers alive, so the broker waits
+    /// for a limited time. A process whose registration was replaced exits and never reclaims the
+    /// id.
     fn handle_duplicate_id(&mut self, now: Time, detail: String) {
         if self.was_replaced {
             return self.end(LinkEnd::Fenced { detail });
@@ -209,8 +210,8 @@ impl LinkStateMachine {
         }
     }
 
-    /// Follows the controller that another node named. It also counts as a failure, so that two
-    /// nodes that name each other do not cause an endless loop.
+    /// Follows the controller that another node named. The redirect also counts as a failure, so
+    /// that two nodes that name each other do not cause an endless loop.
     fn follow_hint(&mut self, now: Time, leader: LeaderHint) {
         self.failed(now, format!("the controller is now {}", leader.url));
         match &mut self.phase {

@@ -9,19 +9,19 @@ use metadata_client::{CallError, Controller, DiscoveryError};
 /// A time on the monotonic clock, since the start of the process.
 pub type Time = Duration;
 
-/// The settings of the link of one broker.
+/// Settings for a broker's link to the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LinkConfig {
     /// The id of this broker.
     pub broker_id: BrokerId,
-    /// The time between two heartbeats.
+    /// The interval between heartbeats.
     pub heartbeat_interval: Duration,
-    /// The controller considers the broker dead after this time without a heartbeat.
+    /// The controller considers the broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
     /// The timeout of a heartbeat. It is at most half of the session timeout, so that two
     /// heartbeats fit into a session (KAFKA-14392).
     pub request_timeout: Duration,
-    /// The time after which metadata is pulled even if no change is known.
+    /// The interval at which metadata is pulled even if no change is known.
     pub metadata_refresh: Duration,
     /// The maximum time that a shutdown waits for other brokers to take over this broker's
     /// partitions.
@@ -44,7 +44,7 @@ pub struct Job {
 /// The request of a [`Job`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Ask all metadata nodes for the controller.
+    /// Ask all metadata nodes which one is the controller.
     Discover,
     /// Register with this node.
     Register {
@@ -87,8 +87,8 @@ pub struct PulledMetadata {
     pub version: MetadataVersion,
     /// The number of partitions that this broker leads.
     pub led_partitions: usize,
-    /// Whether the registration of this broker lacks its key or its listeners, although the cluster
-    /// can store them.
+    /// Whether this broker's registration lacks its key or listeners even though the cluster can
+    /// store them.
     pub is_registration_outdated: bool,
 }
 
@@ -112,7 +112,7 @@ pub enum PullFailure {
     },
 }
 
-/// The reason why the link ended. The process ends with it.
+/// The reason why the link ended. The process exits when this happens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkEnd {
     /// The broker left the cluster as requested.
@@ -125,7 +125,7 @@ pub enum LinkEnd {
         /// The error that the controller returned.
         detail: String,
     },
-    /// Another process uses this broker id, and stayed alive while this one waited.
+    /// Another process is using this broker id and was still alive when this one stopped waiting.
     DuplicateId {
         /// The error that the controller returned.
         detail: String,
@@ -198,7 +198,7 @@ pub struct LinkStatus {
     pub broker_epoch: Option<BrokerEpoch>,
     /// The last status of this broker that the controller reported.
     pub broker_status: Option<BrokerStatus>,
-    /// Whether the broker sends heartbeats. The last ones may have failed.
+    /// Whether the broker is sending heartbeats. The most recent ones may have failed.
     pub following: bool,
     /// The newest metadata version that a controller reported.
     pub known_version: MetadataVersion,
@@ -209,9 +209,9 @@ pub struct LinkStatus {
     /// The time of the last successful heartbeat or registration.
     pub last_success: Option<Time>,
     /// The time at which that request was sent. The controller received it later, so the session
-    /// lasts at least until a session timeout after this.
+    /// lasts for at least one session timeout from this time.
     pub last_success_sent: Option<Time>,
-    /// The number of failures since then.
+    /// The number of failures since the last success.
     pub consecutive_failures: u32,
     /// The number of times that the broker had to search for the controller again.
     pub rediscoveries: u64,
