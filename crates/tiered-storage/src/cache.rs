@@ -27,7 +27,7 @@ const PROTECTED: Duration = Duration::from_secs(10);
 /// The interval between attempts to find room.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The name of a cached value.
+/// The key of a cached value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CacheKey {
     /// A manifest, by its id.
@@ -52,7 +52,7 @@ pub(crate) enum CachedValue {
 pub(crate) struct Cache {
     bytes_max: usize,
     state: Mutex<CacheState>,
-    /// Notified when memory may be free.
+    /// Notified when memory may have been freed.
     released: Notify,
 }
 
@@ -61,7 +61,7 @@ struct CacheState {
     entries: BTreeMap<CacheKey, Entry>,
     /// The size of all entries and reservations.
     used: usize,
-    /// The number of uses so far.
+    /// A counter of accesses, used for least-recently-used eviction.
     uses: u64,
 }
 
@@ -121,7 +121,8 @@ impl Cache {
         Some((*key, Arc::clone(batches)))
     }
 
-    /// Waits for free memory. Returns `None` if clients do not read what is in the cache.
+    /// Waits for free memory and reserves it. Returns `None` on timeout, which happens if clients
+    /// do not read the cached batches.
     pub(crate) async fn reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         let deadline = Instant::now() + PROTECTED;
         loop {
@@ -173,7 +174,7 @@ impl Cache {
         keys.iter().for_each(|key| state.remove(key));
     }
 
-    /// Ends the protection of batches that a client has read.
+    /// Makes batches evictable once a client has read them.
     pub(crate) fn release(&self, key: &CacheKey) {
         if let Some(entry) = self.lock().entries.get_mut(key) {
             entry.protected_until = None;

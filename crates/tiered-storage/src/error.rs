@@ -21,7 +21,7 @@ pub enum TierError {
     #[error("no object contains offset {0}")]
     NoObject(Offset),
     /// The local log cannot be read.
-    #[error("local log: {0}")]
+    #[error("cannot read the local log: {0}")]
     Log(String),
     /// The controllers refused the new pointer.
     #[error("the controllers refused the copied records: {0}")]

@@ -28,7 +28,7 @@ pub struct TierManifest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TierObject {
-    /// Distinguishes the attempts to write an object.
+    /// Distinguishes different attempts to write the same object.
     pub id: Uuid,
     /// The leader epoch in which the object was written.
     pub leader_epoch: LeaderEpoch,
@@ -57,7 +57,7 @@ impl TierObject {
     }
 }
 
-/// The limits for all records of a partition.
+/// The retention limits for a whole partition, local and copied records combined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TierRetention {
     /// The maximum age in ms (`retention.ms`). `None` keeps records forever.
@@ -69,7 +69,7 @@ pub struct TierRetention {
 }
 
 impl TierManifest {
-    /// Creates the manifest of these objects.
+    /// Creates a manifest that lists these objects.
     pub const fn new(objects: Vec<TierObject>) -> Self {
         Self { format: FORMAT, objects }
     }
@@ -84,7 +84,7 @@ impl TierManifest {
     /// Parses a manifest.
     ///
     /// # Errors
-    /// Returns the reason if it is not valid, or if a newer version wrote it.
+    /// Returns an error message if the manifest is invalid or was written by a newer release.
     pub fn parse(bytes: &[u8]) -> Result<Self, String> {
         #[derive(Deserialize)]
         struct Version {
@@ -115,7 +115,7 @@ impl TierManifest {
         self.objects.get(index).filter(|object| object.start <= offset)
     }
 
-    /// Returns the end of the objects that exceed the limits, if there are any.
+    /// Returns the end offset of the last object that exceeds the retention limits, if any does.
     pub fn expired_end(&self, retention: &TierRetention, now_ms: i64) -> Option<Offset> {
         let copied = self.objects.iter().map(|object| object.data_bytes);
         let mut left = copied.fold(retention.local_bytes, u64::saturating_add);

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::manifest::TierObject;
 
-/// The directory of the topics that have objects.
+/// The directory that lists the topics that have objects.
 pub(crate) const TOPICS: &str = "tier-topics";
 
 /// A partition in object storage.

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Returns the topics that may have objects, with the names that they had when the first record was
-/// copied. Topics of other clusters can be among them.
+/// copied. The result can include topics from other clusters.
 ///
 /// # Errors
 /// Returns [`TierError`].
@@ -29,10 +29,10 @@ pub async fn stored_topics(
     Ok(topics)
 }
 
-/// Deletes all objects of a topic, and returns their number. Only call this if the deletion of the
-/// topic is committed and it can no longer be restored.
+/// Deletes all objects of a topic, and returns how many were deleted. Only call this if the
+/// deletion of the topic is committed and it can no longer be restored.
 ///
-/// An upload can finish after its topic was deleted. The topic is therefore listed until a later
+/// An upload can finish after its topic was deleted. The topic therefore stays listed until a later
 /// call finds no more objects.
 ///
 /// # Errors

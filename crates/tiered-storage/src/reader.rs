@@ -40,7 +40,7 @@ const SEARCHES_MAX: usize = 4;
 /// The maximum size of a batch after decompression, when it is searched for a timestamp.
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
-/// An offset that a client reads.
+/// The position at which a client is reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TierPosition {
     /// The partition.
@@ -79,7 +79,7 @@ struct Loads {
 
 #[derive(Debug)]
 struct Failure {
-    /// The manifest that was used. Another one may be complete.
+    /// The manifest that the failed load used. A different manifest may still work.
     manifest: Uuid,
     at: Instant,
     error: TierError,
@@ -122,11 +122,11 @@ impl TierReader {
         &self.shared.storage
     }
 
-    /// Returns the batches at a position if they are in memory. Otherwise a task loads them, and
-    /// calls `on_loaded` when the caller should try again. Does not block.
+    /// Returns the batches at a position if they are in memory. Otherwise, a background task loads
+    /// them and calls `on_loaded` when the caller should try again. Does not block.
     ///
     /// # Errors
-    /// The error of the last attempt to load them.
+    /// Returns the error from the last attempt to load the batches.
     pub fn read(
         &self,
         position: &TierPosition,
@@ -145,7 +145,7 @@ impl TierReader {
             return Err(failure.error.clone());
         }
         if !loads.running.insert(partition) {
-            // The running task calls back the other reader; this reader retries.
+            // The running task notifies only the reader that started it; this one must retry.
             return Ok(None);
         }
         drop(loads);
@@ -174,7 +174,7 @@ impl TierReader {
         }
     }
 
-    /// Tries again to delete objects whose deletion has failed.
+    /// Retries deletions that failed earlier.
     ///
     /// # Errors
     /// Returns a [`TierError`] if an object still cannot be deleted.
@@ -187,7 +187,7 @@ impl TierReader {
                     abort_if_poisoned(self.shared.leftovers.lock()).remove(&name);
                 }
                 Err(error) if error.is_temporary() => return Err(error.into()),
-                // The storage refuses this object, but may delete others.
+                // The store refuses to delete this object, but may still delete the others.
                 Err(error) => result = Err(error.into()),
             }
         }
@@ -257,7 +257,7 @@ impl TierReader {
         Ok(true)
     }
 
-    /// Returns the manifest of a pointer.
+    /// Returns the manifest that a pointer refers to.
     pub(crate) async fn manifest(
         &self,
         partition: TierPartition,

@@ -9,7 +9,7 @@ use record_batch::BatchHeader;
 
 use crate::cache::{Cache, CacheKey};
 
-/// Consecutive batches of a log object in memory. Their checksums are correct.
+/// Consecutive batches of a log object in memory. Their checksums have been verified.
 #[derive(Debug)]
 pub(crate) struct CachedBatches {
     /// The offset after the last record.
@@ -19,7 +19,7 @@ pub(crate) struct CachedBatches {
     pub(crate) aborted: Vec<AbortedTransaction>,
 }
 
-/// Batches in the cache, which contain a requested offset.
+/// Cached batches that contain a requested offset.
 #[derive(Debug, Clone)]
 pub struct TierRecords {
     pub(crate) cached: Arc<CachedBatches>,

@@ -1,4 +1,4 @@
-//! Finds the copied records again after the cluster metadata was recovered from an older copy.
+//! Rediscovers copied records after the cluster metadata was recovered from an older copy.
 //!
 //! The recovered metadata can lack a partition's latest pointers. The local log cannot fill the
 //! gap, because leaders delete local records after copying them.
@@ -11,9 +11,9 @@ use object_storage::StorageError;
 use crate::{LocalLog, PointerStore, TierError, TierWriter, manifest::TierManifest, names::manifest_id};
 
 impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
-    /// Publishes the newest complete manifest of former leaders in two cases: the metadata has a
-    /// pointer to a manifest that was replaced, or the manifest has records that neither the
-    /// published one nor the local log has. `log` is the range of the local log.
+    /// Publishes the newest complete manifest written by a former leader, if needed. It is needed
+    /// if the metadata points to a manifest that was replaced, or if it has records that are in
+    /// neither the published manifest nor the local log. `log` is the range of the local log.
     ///
     /// Call this before [`remove_orphans`](Self::remove_orphans), which would delete the objects.
     ///

@@ -93,8 +93,8 @@ pub struct TierWriter<L, P> {
 
 impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// Copies the records from the end of the tier up to `limit`, but at most one object. The first
-    /// object begins at `log_start`, the start of the local log. Returns whether there were
-    /// records.
+    /// object begins at `log_start`, the start of the local log. Returns whether any records were
+    /// copied.
     ///
     /// # Errors
     /// Returns [`TierError`]. The published records are unchanged.
@@ -117,7 +117,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         objects.push(object);
         let first = self.pointer.filter(TierPointer::has_objects).map_or(start, |pointer| pointer.start);
         let published = self.replace(objects, first).await;
-        // If the manifest was written, only the next leader knows for sure that it is not in use.
+        // If the manifest was written, only the next leader can be sure that the object is unused.
         if let Err(TierError::Storage(_) | TierError::Damaged { .. }) = &published {
             self.discard([self.partition.log_object(&object)]).await;
         }
@@ -147,7 +147,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     pub async fn clear(&mut self, log: Range<Offset>) -> Result<(), TierError> {
         let deleted: Vec<_> = match self.manifest().await {
             Ok(manifest) => manifest.objects.iter().map(|it| self.partition.log_object(it)).collect(),
-            // The next leader finds the objects.
+            // The next leader deletes the objects as orphans.
             Err(TierError::Storage(StorageError::NotFound { .. }) | TierError::Damaged { .. }) => Vec::new(),
             Err(error) => return Err(error),
         };
@@ -159,7 +159,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         Ok(())
     }
 
-    /// Deletes the oldest objects that exceed the retention of the topic. Returns whether there
+    /// Deletes the oldest objects that exceed the topic's retention limits. Returns whether there
     /// were any.
     ///
     /// # Errors
@@ -179,11 +179,11 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         Ok(manifest.objects.iter().fold(0, |sum, object| sum.saturating_add(object.data_bytes)))
     }
 
-    /// Deletes the objects that former leaders have written but not published. Returns their
-    /// number.
+    /// Deletes the objects that former leaders wrote but never published. Returns how many were
+    /// deleted.
     ///
-    /// The pointer must come from metadata that contains the current leader epoch. Then no object
-    /// of an earlier epoch can be published any more.
+    /// The pointer must come from metadata that contains the current leader epoch. This guarantees
+    /// that no object from an earlier epoch can still be published.
     ///
     /// # Errors
     /// Returns [`TierError`].
