@@ -1,21 +1,21 @@
-//! Checks that a storage behaves as backups and tiered storage expect. The tests of this crate use
-//! it for all storages, and `dmq tier check` for the storage of an operator.
+//! Checks that an object store behaves as backups and tiered storage expect. This crate's tests run
+//! the check against every backend, and `dmq tier check` runs it against the operator's store.
 
 use bytes::Bytes;
 
 use crate::{ObjectStorage, PART_BYTES, StorageError};
 
 impl ObjectStorage {
-    /// Writes, reads, lists and deletes objects below `directory`, which must not have any. Needs
-    /// 70 MB of memory.
+    /// Writes, reads, lists and deletes objects under `directory`, which must be empty. Needs 70 MB
+    /// of memory.
     ///
     /// # Errors
-    /// Returns the first error, or the first difference from the expected behavior.
+    /// Returns the first error or the first deviation from the expected behavior.
     pub async fn check(&self, directory: &str) -> Result<(), String> {
         let listed = format!("{directory}/a");
         let names = [format!("{listed}/small"), format!("{listed}/large"), format!("{directory}/ab/other")];
         let mut result = self.check_objects(&listed, &names).await;
-        // Nothing remains after a failed check, either.
+        // Clean up even if the check failed.
         for name in &names {
             let deleted = self.delete(name).await;
             result = result.and_then(|()| deleted.map_err(|error| error.to_string()));

@@ -1,14 +1,14 @@
-//! Errors of object storage.
+//! Object storage errors.
 
-/// A request to the storage failed.
+/// A request to the object store failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StorageError {
-    /// The address is not valid, or an option for it is missing.
+    /// The address is invalid, or a required option is missing.
     #[error("invalid storage address `{url}`: {reason}")]
     InvalidUrl {
         /// The address.
         url: String,
-        /// The reason why it is not valid.
+        /// Why the address is invalid.
         reason: String,
     },
     /// The object does not exist.
@@ -17,15 +17,15 @@ pub enum StorageError {
         /// The name of the object.
         name: String,
     },
-    /// The storage refused the request, and would refuse it again.
+    /// The store rejected the request, and a retry would fail too.
     #[error("object `{name}`: {reason}")]
     Refused {
         /// The name of the object.
         name: String,
-        /// The answer of the storage.
+        /// The store's response.
         reason: String,
     },
-    /// The storage did not respond, or is overloaded. The request may have been carried out.
+    /// The store did not respond or is overloaded. The request may still have taken effect.
     #[error("object `{name}`: {reason}")]
     Unavailable {
         /// The name of the object.

@@ -7,8 +7,8 @@
 //! | [`SimulatedStorage`] | a storage in memory that fails like real ones, for tests |
 //!
 //! Objects are immutable: each name is written once, with the same content in each attempt. If the
-//! outcome of a write is unknown, the write can therefore be repeated. `OVERVIEW.md` explains the
-//! rules.
+//! outcome of a write is unknown, the write can therefore be retried safely. `OVERVIEW.md` explains
+//! the rules.
 
 mod check;
 mod error;

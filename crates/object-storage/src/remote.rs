@@ -1,4 +1,4 @@
-//! Real storages, through the library `object_store`.
+//! Real object stores, accessed through the `object_store` crate.
 
 use std::{ops::Range, path::Path as FilePath, sync::Arc};
 
@@ -13,10 +13,10 @@ use url::Url;
 
 use crate::{ObjectInfo, StorageError, web::StorageConnector};
 
-/// The option with the file of the CAs that are trusted instead of those of the operating system.
+/// The option that names a file of CA certificates to trust instead of the system's.
 const CA_FILE_OPTION: &str = "SSL_CERT_FILE";
 
-/// Creates a storage. The builders have the same methods, but no common trait.
+/// Builds a store. This is a macro because the builders have the same methods but no common trait.
 macro_rules! build {
     ($builder:ty, $url:expr, $options:expr, $connector:expr) => {{
         let mut builder = <$builder>::new().with_url($url.as_str()).with_http_connector($connector);
@@ -29,7 +29,7 @@ macro_rules! build {
     }};
 }
 
-/// A storage and the prefix of all names in it.
+/// An object store and the prefix applied to all object names.
 #[derive(Debug, Clone)]
 pub(crate) struct RemoteStorage {
     store: Arc<dyn ObjectStore>,
@@ -116,7 +116,7 @@ impl RemoteStorage {
     }
 }
 
-/// An upload in parts.
+/// A multipart upload.
 #[derive(Debug)]
 pub(crate) struct Upload {
     name: String,
@@ -124,7 +124,7 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    /// Uploads the next part. The library repeats this after temporary errors.
+    /// Uploads the next part. `object_store` retries on temporary errors.
     pub(crate) async fn put_part(&mut self, pieces: Vec<Bytes>) -> Result<(), StorageError> {
         let put = self.upload.put_part(PutPayload::from_iter(pieces)).await;
         put.map_err(|error| from_error(&self.name, &error))
@@ -135,13 +135,15 @@ impl Upload {
         completed.map(drop).map_err(|error| from_error(&self.name, &error))
     }
 
-    /// Deletes the parts. If this fails, the lifecycle rules of the storage delete them.
+    /// Aborts the upload and deletes its parts. If this fails, the store's lifecycle rules delete
+    /// them.
     pub(crate) async fn abort(mut self) {
         let _ = self.upload.abort().await;
     }
 }
 
-/// Returns the directory if the address is not a URL of another storage.
+/// Returns the local directory that the address names, or `None` if it is the URL of a remote
+/// store.
 fn directory(address: &str) -> Option<&FilePath> {
     match address.split_once("://") {
         Some(("file", path)) => Some(FilePath::new(path)),
@@ -150,7 +152,7 @@ fn directory(address: &str) -> Option<&FilePath> {
     }
 }
 
-/// The library has already repeated requests after temporary errors.
+/// Converts an `object_store` error. That crate has already retried on temporary errors.
 fn from_error(name: &str, error: &Error) -> StorageError {
     let (name, reason) = (name.to_owned(), error.to_string());
     match error {

@@ -1,5 +1,5 @@
-//! A storage in memory that fails like real ones. Each test chooses the request that fails. Like
-//! the library `object_store`, the storage repeats requests after temporary errors.
+//! An in-memory object store that fails like a real one. Each test chooses which request fails.
+//! Like `object_store`, it retries on temporary errors.
 
 use std::{
     collections::BTreeMap,
@@ -20,12 +20,12 @@ pub enum Fault {
     Before,
     /// The request takes effect, but its response is lost.
     After,
-    /// This request and all later ones have no effect, until [`SimulatedStorage::recover`]. For
-    /// crashes of the client and outages of the storage.
+    /// This request and all later ones have no effect until [`SimulatedStorage::recover`] is
+    /// called. Simulates client crashes and store outages.
     FromHere,
 }
 
-/// The storage. Clones share the objects.
+/// The simulated store. Clones share the same objects.
 #[derive(Debug, Clone, Default)]
 pub struct SimulatedStorage {
     shared: Arc<Mutex<Shared>>,
@@ -53,7 +53,7 @@ impl SimulatedStorage {
         self.lock().requests
     }
 
-    /// Lets request number `request` fail. The first one has number 0.
+    /// Makes request number `request` fail. Requests are numbered from 0.
     pub fn fail_at(&self, request: u64, fault: Fault) {
         self.lock().fault = Some((request, fault));
     }
@@ -68,7 +68,7 @@ impl SimulatedStorage {
         self.lock().read_latency = latency;
     }
 
-    /// Waits as long as a read takes.
+    /// Sleeps for the configured read latency.
     pub(crate) async fn delay_read(&self) {
         let latency = self.lock().read_latency;
         if !latency.is_zero() {
@@ -81,7 +81,7 @@ impl SimulatedStorage {
         self.lock().objects.keys().cloned().collect()
     }
 
-    /// Changes the content of an object, as bit rot does. Returns whether it exists.
+    /// Alters an object's content to simulate bit rot. Returns whether the object exists.
     pub fn damage(&self, name: &str, change: impl FnOnce(&mut Vec<u8>)) -> bool {
         let mut shared = self.lock();
         let Some(bytes) = shared.objects.get_mut(name) else { return false };
@@ -91,7 +91,7 @@ impl SimulatedStorage {
         true
     }
 
-    /// Removes an object, as an administrator can do by mistake. Returns whether it existed.
+    /// Removes an object to simulate an accidental deletion. Returns whether it existed.
     pub fn lose(&self, name: &str) -> bool {
         self.lock().objects.remove(name).is_some()
     }
@@ -136,7 +136,7 @@ impl SimulatedStorage {
         })
     }
 
-    /// Carries out a request, and repeats it once after a temporary error.
+    /// Executes a request, retrying once after a temporary error.
     fn request<R>(
         &self,
         name: &str,
@@ -148,7 +148,7 @@ impl SimulatedStorage {
         }
     }
 
-    /// Counts a request and carries it out, unless it has to fail.
+    /// Counts a request and executes it unless a fault is injected.
     fn attempt<R>(
         &self,
         name: &str,

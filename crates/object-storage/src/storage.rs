@@ -1,5 +1,4 @@
-//! The handle of a storage. The library `object_store` repeats requests after temporary errors, for
-//! up to 3 minutes.
+//! The handle to an object store. `object_store` retries on temporary errors for up to 3 minutes.
 
 use std::ops::Range;
 
@@ -10,13 +9,13 @@ use crate::{ObjectWriter, SimulatedStorage, StorageError, remote::RemoteStorage}
 /// An object in a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectInfo {
-    /// The name, without the prefix in the address of the storage.
+    /// The object's name, relative to the prefix in the store's address.
     pub name: String,
     /// The size in bytes.
     pub bytes: u64,
 }
 
-/// A storage. Names are paths such as `backups/1/manifest.json`. Clones are cheap.
+/// An object store. Names are paths such as `backups/1/manifest.json`. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ObjectStorage {
     pub(crate) backend: Backend,
@@ -35,10 +34,10 @@ impl From<SimulatedStorage> for ObjectStorage {
 }
 
 impl ObjectStorage {
-    /// Opens a storage: a directory, `s3://bucket/prefix`, `gs://bucket/prefix` or
-    /// `az://container/prefix`. A missing directory is created. `options` are the settings of the
-    /// storage, with the names of its environment variables, such as `AWS_ACCESS_KEY_ID`. Unknown
-    /// ones are ignored. `SSL_CERT_FILE` is a PEM file with CAs that replace those of the system.
+    /// Opens an object store: a directory, `s3://bucket/prefix`, `gs://bucket/prefix` or
+    /// `az://container/prefix`. A missing directory is created. `options` are the store's settings,
+    /// named after its environment variables, such as `AWS_ACCESS_KEY_ID`. Unknown options are
+    /// ignored. `SSL_CERT_FILE` is a PEM file with CAs that replace those of the system.
     ///
     /// # Errors
     /// Returns [`StorageError::InvalidUrl`].
@@ -52,7 +51,7 @@ impl ObjectStorage {
     /// Writes an object. Use an [`ObjectWriter`] for more than a few MiB.
     ///
     /// # Errors
-    /// Returns [`StorageError`]. If it is temporary, the object may exist.
+    /// Returns [`StorageError`]. After a temporary error, the object may have been written.
     pub async fn put(&self, name: &str, bytes: Bytes) -> Result<(), StorageError> {
         match &self.backend {
             Backend::Remote(remote) => remote.put(name, vec![bytes]).await,
@@ -71,7 +70,7 @@ impl ObjectStorage {
     /// Reads a part of an object.
     ///
     /// # Errors
-    /// Returns [`StorageError`], also if the object is shorter.
+    /// Returns [`StorageError`], including when the object is shorter than the range.
     pub async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, StorageError> {
         self.get_part(name, Some(range)).await
     }
@@ -108,7 +107,7 @@ impl ObjectStorage {
         }
     }
 
-    /// Creates a writer for a large object. The object exists after [`ObjectWriter::finish`].
+    /// Creates a writer for a large object. The object is created only by [`ObjectWriter::finish`].
     pub fn writer(&self, name: &str) -> ObjectWriter {
         ObjectWriter::new(self.clone(), name)
     }

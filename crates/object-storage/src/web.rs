@@ -1,4 +1,4 @@
-//! The HTTP client of `object_store`. Its connections come from the crate `transport`.
+//! The HTTP client for `object_store`. It makes connections through the `transport` crate.
 
 use std::{
     error::Error,
@@ -38,15 +38,15 @@ use tokio::time::{Sleep, sleep, timeout};
 use tower::{Service, ServiceExt as _};
 use transport::{Stream, WebConnector};
 
-/// The name of this program in requests.
+/// The `User-Agent` that is sent with requests.
 const AGENT: &str = concat!("dmq/", env!("CARGO_PKG_VERSION"));
 
-/// Creates the HTTP clients of a storage.
+/// Creates the HTTP clients for an object store.
 #[derive(Debug, Clone)]
 pub(crate) struct StorageConnector(WebConnector);
 
 impl StorageConnector {
-    /// Trusts the CAs in `ca_file`, or without it the same CAs as the operating system.
+    /// Trusts the CAs in `ca_file`, or the operating system's CAs if no file is given.
     pub(crate) fn new(ca_file: Option<&Path>) -> Result<Self, String> {
         let connector = match ca_file {
             Some(file) if !file.exists() => return Err(format!("{} does not exist", file.display())),
@@ -84,14 +84,14 @@ impl HttpConnector for StorageConnector {
     }
 }
 
-/// Parses a time limit such as `30s`. Without a value, the time is not limited.
+/// Parses a time limit such as `30s`. No value means no limit.
 fn limit(text: Option<String>) -> object_store::Result<Duration> {
     let Some(text) = text else { return Ok(Duration::MAX) };
     humantime::parse_duration(&text)
         .map_err(|error| object_store::Error::Generic { store: "HTTP client", source: Box::new(error) })
 }
 
-/// Accepts the same words as `object_store`.
+/// Parses a boolean, accepting the same spellings as `object_store`.
 fn is_true(text: &str) -> bool {
     ["1", "true", "on", "yes", "y"].iter().any(|word| text.eq_ignore_ascii_case(word))
 }
@@ -102,7 +102,7 @@ struct Connector {
     tcp: TcpConnector,
     tls: WebConnector,
     proxies: Arc<Matcher>,
-    /// The maximum time to open a connection, with the TLS handshake.
+    /// The timeout for opening a connection, including the TLS handshake.
     timeout: Duration,
 }
 
@@ -155,7 +155,7 @@ struct StorageClient {
     client: Client<Connector, HttpRequestBody>,
     /// Whether requests can be sent without TLS.
     allows_http: bool,
-    /// The maximum time of a request, until its response has been read.
+    /// The timeout for a request, including reading its response.
     timeout: Duration,
 }
 
@@ -176,7 +176,7 @@ impl HttpService for StorageClient {
     }
 }
 
-/// The body of a response, which must arrive before the deadline of the request.
+/// A response body that must arrive before the request's deadline.
 struct TimedBody {
     body: Incoming,
     deadline: Pin<Box<Sleep>>,
@@ -209,7 +209,8 @@ fn timed_out() -> HttpError {
     HttpError::new(HttpErrorKind::Timeout, io::Error::from(io::ErrorKind::TimedOut))
 }
 
-/// Describes an error with its causes. Its kind determines whether the request is sent again.
+/// Converts an error, including its causes. The resulting kind determines whether the request is
+/// retried.
 fn http_error(error: &(dyn Error + 'static)) -> HttpError {
     let causes = || successors(Some(error), |&error| error.source());
     let kind = causes().find_map(retry_kind).unwrap_or(HttpErrorKind::Unknown);

@@ -1,13 +1,14 @@
-//! Writes a large object in parts, so that memory holds only one of them.
+//! Writes a large object in parts, keeping only one part in memory at a time.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::{ObjectStorage, StorageError, remote::Upload, storage::Backend};
 
-/// The size of a part. S3 needs at least 5 MiB, and at most 10,000 parts.
+/// The size of a part. S3 requires at least 5 MiB per part and allows at most 10,000 parts.
 pub const PART_BYTES: usize = 16 << 20;
 
-/// Writes an object. If it is dropped before [`finish`](Self::finish), the object does not exist.
+/// Writes an object. If the writer is dropped before [`finish`](Self::finish), no object is
+/// created.
 #[derive(Debug)]
 pub struct ObjectWriter {
     storage: ObjectStorage,
@@ -18,7 +19,7 @@ pub struct ObjectWriter {
     buffer: BytesMut,
     /// The size of the next part so far.
     part_bytes: usize,
-    /// Started with the first full part.
+    /// The multipart upload, started once the first part is full.
     upload: Option<Upload>,
 }
 
@@ -37,7 +38,7 @@ impl ObjectWriter {
     /// Appends bytes to the object.
     ///
     /// # Errors
-    /// Returns [`StorageError`]. The object then has to be written again, with another name.
+    /// Returns [`StorageError`]. The object must then be rewritten under a different name.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), StorageError> {
         while !bytes.is_empty() {
             let (now, later) = bytes.split_at(bytes.len().min(PART_BYTES - self.part_bytes));
@@ -49,7 +50,7 @@ impl ObjectWriter {
         Ok(())
     }
 
-    /// Like [`write`](Self::write), but without a copy. Use it for large pieces.
+    /// Like [`write`](Self::write), but without copying the bytes. Use it for large pieces.
     ///
     /// # Errors
     /// Returns the same errors as [`write`](Self::write).
