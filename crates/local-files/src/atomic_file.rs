@@ -1,6 +1,6 @@
 //! Small files that a crash cannot damage, such as checkpoints and the identity of a broker.
 //!
-//! [`replace`] writes any content. [`write`] adds a header, with which [`read`] detects damage.
+//! [`replace`] writes arbitrary content. [`write`] adds a header that lets [`read`] detect damage.
 //!
 //! # Format
 //!
@@ -13,18 +13,17 @@
 //! # Crash safety
 //!
 //! Both functions write `<name>.tmp`, sync it, rename it to `<name>` and sync the directory, in
-//! this order. A crash of the process, of the system or of the power supply has one of these
-//! results:
+//! this order. A process crash, system crash or power failure has one of these outcomes:
 //!
 //! | crash | result of [`read`] |
 //! |---|---|
 //! | before the rename is durable | the old file; the next write replaces the `.tmp` file |
 //! | after the rename is durable | the new file, whose content was synced before the rename |
 //!
-//! They return after the directory has been synced, because the rename is not durable earlier.
-//! Each file has a single owner: two threads must not write it at the same time. A failed fsync is
-//! returned and never retried, because the kernel may have dropped the dirty pages and a second
-//! fsync would succeed.
+//! Both functions return only after syncing the directory, because the rename is not durable until
+//! then. Each file has a single owner: two threads must not write it at the same time. A failed
+//! fsync is returned and never retried, because the kernel may have dropped the dirty pages and a
+//! second fsync would succeed.
 //!
 //! The checksum detects bit rot and changes by other programs.
 
@@ -45,7 +44,7 @@ pub const PAYLOAD_BYTES_MAX: usize = 16 * 1024 * 1024;
 const MAGIC: &str = "dmq";
 const HEADER_BYTES_MAX: usize = 64;
 
-/// The reason why a file was not written. The old file is still in place.
+/// The reason why a file could not be written. The old file is still in place.
 #[derive(Debug, Error)]
 pub enum WriteError {
     /// The system returned an error.
@@ -55,7 +54,7 @@ pub enum WriteError {
         path: PathBuf,
         /// The operation that failed.
         action: &'static str,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The payload is too large.
@@ -68,7 +67,7 @@ pub enum WriteError {
     },
 }
 
-/// The reason why a file was not read.
+/// The reason why a file could not be read.
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The system returned an error.
@@ -76,7 +75,7 @@ pub enum ReadError {
     Io {
         /// The file.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The content differs from what was written.
@@ -84,7 +83,7 @@ pub enum ReadError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// The difference.
+        /// A description of the damage.
         detail: String,
     },
     /// Another version of this program wrote the file.
@@ -121,7 +120,7 @@ pub fn write(path: &Path, format_version: u32, payload: &[u8]) -> Result<(), Wri
     write_with_mode(path, format_version, payload, 0o666)
 }
 
-/// Like [`write()`], for a secret. Only the user of this process can read the file.
+/// Like [`write()`], but for secrets: only the user that runs this process can read the file.
 ///
 /// # Errors
 /// Returns [`WriteError`].
@@ -138,8 +137,8 @@ fn write_with_mode(path: &Path, format_version: u32, payload: &[u8], mode: u32) 
 
 fn replace_in_directory(path: &Path, content: &[u8], mode: u32) -> Result<(), WriteError> {
     let temporary = temporary_path(path);
-    // The file of an interrupted write would keep its mode. If it cannot be removed, the next call
-    // fails.
+    // A file left by an interrupted write would keep its old mode, so remove it. If that fails, the
+    // `open` below fails too.
     let _ = fs::remove_file(&temporary);
     let mut file = OpenOptions::new()
         .write(true)
@@ -155,7 +154,7 @@ fn replace_in_directory(path: &Path, content: &[u8], mode: u32) -> Result<(), Wr
     File::open(directory).and_then(|handle| handle.sync_all()).map_err(fail(directory, "sync"))
 }
 
-/// Returns a function that adds the path and the failed operation to an error of the system.
+/// Returns a closure that wraps an I/O error with the path and the failed operation.
 fn fail(path: &Path, action: &'static str) -> impl FnOnce(io::Error) -> WriteError {
     let path = path.to_owned();
     move |source| WriteError::Io { path, action, source }
@@ -164,7 +163,7 @@ fn fail(path: &Path, action: &'static str) -> impl FnOnce(io::Error) -> WriteErr
 /// Returns the payload of the file at `path`, or `None` if the file does not exist.
 ///
 /// # Errors
-/// Returns [`ReadError`], also for a damaged file.
+/// Returns [`ReadError`] if the file cannot be read, is damaged or has a different format version.
 pub fn read(path: &Path, format_version: u32) -> Result<Option<Vec<u8>>, ReadError> {
     let bytes = match fs::metadata(path).and_then(|metadata| {
         let limit = PAYLOAD_BYTES_MAX + HEADER_BYTES_MAX;

@@ -6,7 +6,7 @@ use std::{fs::DirBuilder, io, os::unix::fs::DirBuilderExt as _, path::Path};
 /// mode.
 ///
 /// # Errors
-/// Returns the error of the system.
+/// Returns the underlying I/O error.
 pub fn create(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
