@@ -18,7 +18,7 @@ pub enum StorageError {
         name: String,
     },
     /// The store rejected the request, and a retry would fail too.
-    #[error("object `{name}`: {reason}")]
+    #[error("the request for object `{name}` was refused: {reason}")]
     Refused {
         /// The name of the object.
         name: String,
@@ -26,7 +26,7 @@ pub enum StorageError {
         reason: String,
     },
     /// The store did not respond or is overloaded. The request may still have taken effect.
-    #[error("object `{name}`: {reason}")]
+    #[error("the request for object `{name}` failed: {reason}")]
     Unavailable {
         /// The name of the object.
         name: String,
