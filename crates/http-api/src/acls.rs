@@ -19,7 +19,7 @@ pub struct AclList {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AlterAclsRequest {
-    /// ACLs to add. Those that exist already stay.
+    /// ACLs to add. ACLs that already exist are left unchanged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub add: Vec<AclBinding>,
     /// Filters for ACLs to remove.
@@ -33,6 +33,7 @@ pub struct AlterAclsRequest {
 pub struct AlterAclsResponse {
     /// For each filter, the ACLs that it matched.
     pub removed: Vec<Vec<AclBinding>>,
-    /// Metadata version after the change. A broker with this version enforces it.
+    /// Metadata version after the change. A broker enforces the change once it reaches this
+    /// version.
     pub metadata_version: MetadataVersion,
 }

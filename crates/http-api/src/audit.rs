@@ -1,7 +1,7 @@
-//! `POST /api/v1/audit`: nodes send logins, refused requests and changes of the metadata to the
-//! broker that leads the audit log.
+//! `POST /api/v1/audit`: nodes send logins, refused requests and metadata changes to the broker
+//! that leads the audit log.
 //!
-//! Entries have no fields for records, values of settings, or credentials.
+//! Entries have no fields for records, setting values, or credentials.
 
 use std::net::IpAddr;
 
@@ -15,7 +15,7 @@ use crate::HistoryEntry;
 /// The version of the Open Cybersecurity Schema Framework that [`AuditEntry::to_ocsf`] uses.
 const OCSF_VERSION: &str = "1.3.0";
 
-/// The maximum number of ACLs or roles in the description of a change.
+/// The maximum number of ACLs or roles listed in a change description.
 const ITEMS_MAX: usize = 10;
 
 /// The kind of an entry.
@@ -26,23 +26,23 @@ pub enum AuditActivity {
     Login,
     /// A login was refused.
     LoginRefused,
-    /// A request was refused, because the user lacks a permission.
+    /// A request was refused because the user lacks a permission.
     RequestRefused,
     /// A request would be refused if permissions were enforced.
     RequestReported,
-    /// The metadata of the cluster has changed.
+    /// The cluster metadata has changed.
     Change,
-    /// There were too many entries, and some are missing.
+    /// Some entries were dropped because there were too many.
     EntriesLost,
 }
 
-/// One or several equal events in the audit log.
+/// An audit log entry, which represents one or more identical events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AuditEntry {
     /// The kind of the events.
     pub activity: AuditActivity,
-    /// The process that has recorded them, such as `broker-101`.
+    /// The process that recorded the events, such as `broker-101`.
     pub process: String,
     /// Time of the first event.
     pub time: u64,
@@ -50,7 +50,7 @@ pub struct AuditEntry {
     pub end_time: u64,
     /// Number of events.
     pub count: u64,
-    /// The user, or the node that has made a change by itself.
+    /// The user, or the node if it made the change automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// Address of the client.
@@ -72,7 +72,7 @@ pub struct AppendAuditRequest {
     pub entries: Vec<AuditEntry>,
 }
 
-/// The number of entries that are in the audit log now.
+/// The number of entries that the request wrote to the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppendAuditResponse {
@@ -80,7 +80,7 @@ pub struct AppendAuditResponse {
     pub written: usize,
 }
 
-/// The numbers of an activity in OCSF.
+/// The numeric OCSF identifiers of an activity.
 struct OcsfClass {
     category: u32,
     class: u32,
@@ -90,7 +90,7 @@ struct OcsfClass {
 }
 
 impl AuditActivity {
-    /// The name in the log.
+    /// Returns the name used in the audit log.
     pub fn name(self) -> &'static str {
         match self {
             Self::Login => "LOGIN",
@@ -104,7 +104,7 @@ impl AuditActivity {
 
     fn ocsf(self) -> OcsfClass {
         let authentication = OcsfClass { category: 3, class: 3002, activity: 1, severity: 1, status: 1 };
-        // The activity 99 is "other", 3 is "update".
+        // Activity 99 is "other" and activity 3 is "update".
         let api = OcsfClass { category: 6, class: 6003, activity: 99, severity: 1, status: 99 };
         match self {
             Self::Login => authentication,
@@ -118,7 +118,7 @@ impl AuditActivity {
 }
 
 impl AuditEntry {
-    /// Describes a change of the metadata. `process` copies it into the audit log.
+    /// Creates the entry for a metadata change. `process` is the process that records it.
     pub fn of_change(change: &HistoryEntry, process: &str) -> Self {
         let (user, address) = parse_author(&change.author);
         let mut detail = format!("{} {}", change.kind, change.subject);
@@ -140,8 +140,8 @@ impl AuditEntry {
         }
     }
 
-    /// Returns the entry in the format of the Open Cybersecurity Schema Framework: the classes
-    /// Authentication and API Activity.
+    /// Converts the entry to an Open Cybersecurity Schema Framework event of class Authentication
+    /// or API Activity.
     pub fn to_ocsf(&self) -> Value {
         let OcsfClass { category, class, activity, severity, status } = self.activity.ocsf();
         let user = self.user.as_deref().unwrap_or("unknown");
@@ -183,7 +183,8 @@ impl AuditEntry {
 /// Splits the author of a change, such as `User:alice at 10.0.0.7 via broker 101`, into the user
 /// and the address. Nodes such as `broker:101` have no address.
 fn parse_author(author: &str) -> (&str, Option<IpAddr>) {
-    // A user name can contain the same words, but the node adds the last ones.
+    // Split from the right: a user name can contain the same separators, but the node appends its
+    // own last.
     let direct = match author.rsplit_once(" via broker ") {
         Some((direct, broker)) if broker.bytes().all(|byte| byte.is_ascii_digit()) => direct,
         _ => author,
@@ -194,8 +195,8 @@ fn parse_author(author: &str) -> (&str, Option<IpAddr>) {
     }
 }
 
-/// Describes changes of permissions: the ACLs, the roles of the user, or the clients with a quota.
-/// `after` is the event.
+/// Describes a permission change: the affected ACLs, user roles or quota entity. `after` is the
+/// event.
 fn details(kind: &str, after: &Value) -> Vec<(&'static str, String)> {
     let list = |items: Option<&Value>, describe: fn(&Value) -> String| {
         items.and_then(Value::as_array).map(|items| describe_list(items, describe)).unwrap_or_default()

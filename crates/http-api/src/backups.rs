@@ -1,4 +1,4 @@
-//! Requests of `dmq backup` and `dmq mirror`.
+//! Requests used by `dmq backup` and `dmq mirror`.
 
 use common::{LeaderEpoch, Offset, Revision};
 use serde::{Deserialize, Serialize};
@@ -13,15 +13,15 @@ pub struct HoldMarkersRequest {
     pub limit_ms: u64,
 }
 
-/// The maximum of [`HoldMarkersRequest::limit_ms`].
+/// The maximum value of [`HoldMarkersRequest::limit_ms`].
 pub const HOLD_MS_MAX: u64 = 1_000;
 
 /// The result of a hold.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HoldMarkersResponse {
-    /// Whether the markers of all earlier transactions are written. For a request that ends a hold:
-    /// whether the hold was still in effect.
+    /// Whether the markers of all earlier transactions have been written. For a request that ends a
+    /// hold: whether the hold was still in effect.
     pub complete: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct PauseCompactionRequest {
     pub limit_ms: u64,
 }
 
-/// The maximum of [`PauseCompactionRequest::limit_ms`].
+/// The maximum value of [`PauseCompactionRequest::limit_ms`].
 pub const PAUSE_MS_MAX: u64 = 60_000;
 
 /// The state of a pause before the request.
@@ -50,7 +50,7 @@ pub struct PauseCompactionResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KeyRevision {
-    /// All later changes of the key-value store have a higher revision.
+    /// All later changes to the key-value store have a higher revision.
     pub revision: Revision,
 }
 
@@ -59,11 +59,11 @@ pub struct KeyRevision {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ImportQuery {
-    /// The expected end of the log. If the log ends elsewhere, nothing is appended.
+    /// The expected log end offset. If the actual one differs, nothing is appended.
     pub end: Offset,
     /// Ends the import. The next record gets a higher offset than this one.
     pub finish_at: Option<Offset>,
-    /// The new first offset of the log. Without `finishAt`, only committed records are deleted.
+    /// The new log start offset. Without `finishAt`, only committed records are deleted.
     pub start: Option<Offset>,
 }
 

@@ -1,6 +1,6 @@
 //! Broker settings in the cluster metadata: `/api/v1/metadata/broker-configs` for all brokers,
-//! `/api/v1/metadata/brokers/{id}/configs` for one broker. They do not include options from the
-//! start of a broker.
+//! `/api/v1/metadata/brokers/{id}/configs` for one broker. They do not include a broker's startup
+//! options.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +17,14 @@ pub struct BrokerConfigsInfo {
     /// Broker id. Absent if the settings apply to all brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_id: Option<BrokerId>,
-    /// Settings by their Kafka names.
+    /// Settings, keyed by their Kafka names.
     #[schema(value_type = BTreeMap<String, String>)]
     pub configs: Configs,
     /// Metadata version of this response.
     pub metadata_version: MetadataVersion,
 }
 
-/// Changes some settings.
+/// Changes the given settings and leaves the others unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AlterBrokerConfigsRequest {

@@ -26,27 +26,28 @@ pub struct RegisterBrokerRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = 19092)]
     pub kafka_port: Option<u16>,
-    /// The Kafka listeners with their advertised addresses. The first one is for other brokers.
-    /// Controllers of feature level 3 reject this field.
+    /// The Kafka listeners with their advertised addresses. The first one is used for inter-broker
+    /// traffic. Controllers at feature level 3 reject this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
     /// Failure domain for replica placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
-    /// Whether the broker has an object store for tiered topics. Controllers of feature level 4
+    /// Whether the broker has an object store for tiered topics. Controllers at feature level 4
     /// reject this field if it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub remote_storage: bool,
-    /// Random id of this run of the process.
+    /// Random ID that identifies this run of the process.
     pub incarnation_id: IncarnationId,
-    /// Random id of the data directory, created with it. If it differs from the id in the last
-    /// registration, the broker has lost its data. Its replicas are then not in sync.
+    /// Random id assigned to the data directory when it is created. If it differs from the id in
+    /// the last registration, the broker has lost its data. Its replicas are then treated as out of
+    /// sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory_id: Option<DirectoryId>,
     /// Stamps of the data directory, oldest first: the last stamp that a controller confirmed, then
-    /// all newer ones. If the stamp that the controllers know is missing, the directory is an older
-    /// copy. The broker's replicas are then not in sync. Controllers of feature level 2 reject this
-    /// field.
+    /// all newer ones. If the list lacks the stamp known to the controllers, the directory is an
+    /// older copy. The broker's replicas are then treated as out of sync. Controllers at feature
+    /// level 2 reject this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub directory_stamps: Vec<DirectoryStamp>,
 }
@@ -68,7 +69,7 @@ impl RegisterBrokerRequest {
 pub struct RegisterBrokerResponse {
     /// Id of the registered broker.
     pub broker_id: BrokerId,
-    /// Epoch of the registration. All later requests of the broker contain it.
+    /// Epoch of the registration. The broker includes it in all later requests.
     pub broker_epoch: BrokerEpoch,
     /// Whether the broker registered with a different disk, or an older copy of its disk. Its
     /// replicas are then not in sync until they have caught up.
@@ -80,7 +81,7 @@ pub struct RegisterBrokerResponse {
     pub controller_info: ControllerInfo,
 }
 
-/// A broker in responses of the API.
+/// A broker, as returned by the API.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerInfo {
@@ -96,7 +97,7 @@ pub struct BrokerInfo {
     /// Epoch of the last registration with a different disk, or an older copy of the disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_lost_at: Option<BrokerEpoch>,
-    /// The public key that verifies requests of this broker, if it registered one.
+    /// The public key used to verify requests from this broker, if it registered one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_key: Option<BrokerPublicKey>,
     /// Host name or address.
@@ -105,8 +106,8 @@ pub struct BrokerInfo {
     pub port: u16,
     /// Port of the first Kafka listener, if there is one.
     pub kafka_port: Option<u16>,
-    /// The Kafka listeners with their advertised addresses. The first one is for other brokers.
-    /// Absent below feature level 4.
+    /// The Kafka listeners with their advertised addresses. The first one is used for inter-broker
+    /// traffic. Absent below feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
     /// Failure domain.
@@ -128,8 +129,8 @@ pub struct BrokerInfo {
     /// controller returns it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_caught_up: Option<u64>,
-    /// Number of partitions that the broker leads. Like the replicas, only those of visible topics
-    /// count without the permission Describe on the cluster.
+    /// Number of partitions that the broker leads. Without Describe permission on the cluster, this
+    /// and the replica count cover only the topics visible to the caller.
     pub leader_partitions: usize,
     /// Number of replicas on the broker.
     pub replica_partitions: usize,

@@ -29,9 +29,10 @@ pub struct ClusterImage {
     pub controller_leader_id: Option<NodeId>,
     /// The Raft leader with its URL and term, if it is known.
     pub controller_info: Option<ControllerInfo>,
-    /// All brokers, sorted by id, without `lastHeartbeat`. An image depends only on its version.
+    /// All brokers, sorted by id, without `lastHeartbeat`, so that an image depends only on its
+    /// version.
     pub brokers: Vec<BrokerInfo>,
-    /// Settings of brokers.
+    /// Broker settings.
     #[serde(default)]
     pub broker_configs: AllBrokerConfigs,
     /// Settings of consumer groups, by group id.
@@ -41,12 +42,12 @@ pub struct ClusterImage {
     /// ACLs, users and quotas.
     #[serde(default, skip_serializing_if = "AccessImage::is_empty")]
     pub access: AccessImage,
-    /// The current feature level. Older nodes do not send it, which is read as 0.
+    /// The current feature level. Defaults to 0 for older nodes, which do not send it.
     #[serde(default)]
     pub feature_level: u16,
     /// All topics, sorted by name.
     pub topics: Vec<TopicInfo>,
-    /// Deleted topics that can be restored. The oldest deletion comes first.
+    /// Deleted topics that can be restored, oldest deletion first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deleted_topics: Vec<DeletedTopic>,
     /// Total number of partitions.
@@ -55,7 +56,7 @@ pub struct ClusterImage {
     pub active_metadata_nodes: Vec<RaftMember>,
 }
 
-/// ACLs, users and quotas. Only brokers receive the secrets of users.
+/// ACLs, users and quotas. Only brokers receive user secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessImage {
@@ -69,21 +70,21 @@ pub struct AccessImage {
     /// Quotas, sorted by entity.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quotas: Vec<QuotaInfo>,
-    /// The secret for logins of unknown users.
+    /// The secret used to derive decoy credentials when an unknown user tries to log in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(ignore)]
     pub secret: Option<DecoyKey>,
 }
 
 impl AccessImage {
-    /// Returns the image for readers other than brokers.
+    /// Returns the image without its secrets, for readers other than brokers.
     #[must_use]
     pub fn without_secrets(mut self) -> Self {
         self.users.values_mut().for_each(|user| *user = user.without_secrets());
         Self { secret: None, ..self }
     }
 
-    /// Whether the cluster has neither ACLs, nor users, nor quotas.
+    /// Whether the cluster has no ACLs, users or quotas.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

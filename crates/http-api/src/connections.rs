@@ -10,7 +10,7 @@ use crate::records::ClientInfo;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectedClients {
-    /// The clients, the one with the latest request first. Brokers are omitted.
+    /// The clients, most recently active first. Brokers are omitted.
     pub clients: Vec<ConnectedClient>,
     /// Brokers that did not respond. Their clients are missing.
     pub missing_brokers: Vec<BrokerId>,
@@ -26,7 +26,7 @@ pub struct ConnectedClient {
     pub brokers: Vec<BrokerId>,
     /// The number of connections.
     pub connections: usize,
-    /// The number of these connections without TLS. Brokers of earlier releases do not report it.
+    /// The number of those connections that do not use TLS. Older brokers do not report it.
     #[serde(default)]
     pub plain_connections: usize,
     /// When the oldest connection was opened, in Unix milliseconds.

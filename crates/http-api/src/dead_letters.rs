@@ -24,7 +24,7 @@ pub struct DeadLettersQuery {
     /// Maximum number of dead letters: 1 to 1,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
-    /// Where to continue: the `next` value from a response, or a dead letter id.
+    /// Pagination cursor: the `next` value from the previous response, or a dead letter id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
 }
@@ -33,13 +33,13 @@ pub struct DeadLettersQuery {
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DeadLetters {
-    /// The topic that contains them. Absent if the group has no dead letters.
+    /// The dead letter topic. Absent if the group has no dead letters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
-    /// The dead letters, by partition and offset.
+    /// The dead letters, sorted by partition and offset.
     pub dead_letters: Vec<DeadLetter>,
-    /// The value of `after` for the next request. Absent at the end. Dead letters that are written
-    /// after the first request are not included.
+    /// The value of `after` for the next request. Absent on the last page. Dead letters that are
+    /// written after the first request are not included.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
@@ -50,15 +50,16 @@ pub struct DeadLetters {
 pub struct DeadLetter {
     /// Its partition and offset in the dead letter topic, such as `0:17`.
     pub id: String,
-    /// The topic of the record.
+    /// The topic of the original record.
     pub topic: String,
-    /// The partition of the record.
+    /// The partition of the original record.
     pub partition: PartitionId,
-    /// The offset of the record.
+    /// The offset of the original record.
     pub offset: Offset,
     /// Number of times the record was delivered.
     pub delivery_count: i16,
-    /// Why the group gave up: the `error` of the rejection, or the number of deliveries.
+    /// Why the group gave up on the record: the `error` given when it was rejected, or the number
+    /// of deliveries.
     pub error: String,
     /// When the dead letter was written, in Unix milliseconds.
     pub timestamp: i64,
@@ -93,10 +94,10 @@ pub struct RedriveRequest {
     /// Redrive only dead letters whose `error` contains this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_contains: Option<String>,
-    /// Where to continue: the `next` value from a response, or a dead letter id.
+    /// Pagination cursor: the `next` value from the previous response, or a dead letter id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// Whether to show the result without changing anything. Default: `true`.
+    /// Whether to preview the result without changing anything. Default: `true`.
     #[serde(default = "yes")]
     pub dry_run: bool,
 }
@@ -113,8 +114,8 @@ pub struct RedriveResponse {
     pub dry_run: bool,
     /// The selected dead letters, at most 1,000.
     pub dead_letters: Vec<RedrivenLetter>,
-    /// The value of `after` for the next request. Absent at the end. Dead letters that are written
-    /// after the first request are not included.
+    /// The value of `after` for the next request. Absent on the last page. Dead letters that are
+    /// written after the first request are not included.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
@@ -132,7 +133,7 @@ pub struct RedrivenLetter {
     /// The new offset of the record. Absent in a dry run and after an error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offset: Option<Offset>,
-    /// Why the record was not sent. The dead letter remains.
+    /// Why the record was not redriven. The dead letter is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
 }

@@ -1,12 +1,12 @@
-//! `GET` and `POST /api/v1/metadata/features`: the feature level. It disables new commands while
-//! the cluster contains nodes of an older version.
+//! `GET` and `POST /api/v1/metadata/features`: the feature level. It keeps new commands disabled
+//! while some nodes still run an older version.
 
 use common::MetadataVersion;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Name of the feature level for Kafka clients. It is not Kafka's `metadata.version`, whose numbers
-/// have other meanings.
+/// The name under which Kafka clients see the feature level. It is distinct from Kafka's
+/// `metadata.version`, whose numbers have different meanings.
 pub const FEATURE_NAME: &str = "dmq.feature.level";
 
 /// The current feature level.

@@ -1,24 +1,24 @@
-//! [`ForwardedUser`]: the user for whom a broker sends a request to a controller or another broker.
+//! [`ForwardedUser`]: the user on whose behalf a broker sends a request to a controller or another
+//! broker.
 
 use std::{fmt, net::IpAddr};
 
 use access::RoleName;
 use common::PrincipalName;
 
-/// The user for whom a broker sends a request, in the header
+/// The user on whose behalf a broker sends a request, in the header
 /// [`ON_BEHALF_OF`](crate::headers::ON_BEHALF_OF). The text form is `10.0.0.7 User:alice`, or
 /// `10.0.0.7 ["Role:staff"] User:alice` with roles.
 ///
-/// Any client can send this header. Servers believe it only if the request proves that it comes
-/// from a broker.
+/// Any client can send this header. Servers trust it only if the request proves that it comes from
+/// a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedUser {
     /// The user, as authenticated by the broker.
     pub principal: PrincipalName,
     /// The address from which the user is connected to the broker.
     pub address: IpAddr,
-    /// The roles from the OIDC token of the user. The receiver reads all other roles from the
-    /// metadata.
+    /// The roles from the user's OIDC token. The receiver reads all other roles from the metadata.
     pub roles: Vec<RoleName>,
 }
 
@@ -31,7 +31,8 @@ impl ForwardedUser {
     }
 }
 
-/// Parses a JSON array, and returns the text after it and a space.
+/// Parses the leading JSON array of roles. Returns the roles and the text after the following
+/// space.
 fn parse_roles(text: &str) -> Option<(Vec<RoleName>, &str)> {
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<Vec<RoleName>>();
     let roles = values.next()?.ok()?;

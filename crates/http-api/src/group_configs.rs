@@ -13,14 +13,14 @@ use utoipa::ToSchema;
 pub struct GroupConfigsInfo {
     /// Group id.
     pub group_id: String,
-    /// Settings by their Kafka names.
+    /// Settings, keyed by their Kafka names.
     #[schema(value_type = BTreeMap<String, String>)]
     pub configs: Configs,
     /// Metadata version of this response.
     pub metadata_version: MetadataVersion,
 }
 
-/// Changes some settings.
+/// Changes the given settings and leaves the others unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AlterGroupConfigsRequest {

@@ -1,4 +1,4 @@
-//! Reading as a share group without being a member: poll, process, acknowledge. Any HTTP client can
+//! Consuming from a share group without joining it: poll, process, acknowledge. Any HTTP client can
 //! do this on any broker.
 
 use common::{Offset, PartitionId};
@@ -19,7 +19,7 @@ const POLL_RECORDS: usize = 100;
 /// Maximum number of topics in one poll.
 pub const POLL_TOPICS_MAX: usize = 100;
 
-/// Maximum number of partitions in one poll, over all topics.
+/// Maximum number of partitions in one poll, across all topics.
 pub const POLL_PARTITIONS_MAX: usize = 1_000;
 
 /// Allowed lease durations in ms.
@@ -77,15 +77,15 @@ pub enum PollStart {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PollResponse {
-    /// The lease, which acknowledges the records. Clients send it back unchanged. Absent without
-    /// records.
+    /// The lease token. Clients send it back unchanged to acknowledge the records. Absent if no
+    /// records were returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<String>,
-    /// Time at which unacknowledged records become available again, in Unix milliseconds. Absent
-    /// without records.
+    /// Time at which unacknowledged records become available again, in Unix milliseconds. Absent if
+    /// no records were returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<i64>,
-    /// The records. Those of the same partition are in order.
+    /// The records, in offset order within each partition.
     pub records: Vec<PolledRecord>,
 }
 
@@ -95,7 +95,7 @@ pub struct PollResponse {
 pub struct PolledRecord {
     /// Name of the topic.
     pub topic: String,
-    /// How often the record was delivered, including this time.
+    /// Number of times the record has been delivered, including this delivery.
     #[serde(default)]
     pub delivery_count: i16,
     /// The record.
@@ -112,17 +112,17 @@ pub struct AckRequest {
     /// The processed records, at most 1,000. Default: all records of the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records: Option<Vec<TopicPartitionOffset>>,
-    /// Whether the records cannot be processed. They are not delivered again and become dead
-    /// letters.
+    /// Whether to reject the records as unprocessable. Rejected records become dead letters and are
+    /// not delivered again.
     #[serde(default)]
     pub reject: bool,
     /// The reason for a rejection, at most 1,000 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// Whether to release the other records of the lease immediately.
+    /// Whether to release the lease's remaining records immediately.
     #[serde(default)]
     pub release: bool,
-    /// New duration of the lease for the other records, in ms from now: 100 to 43,200,000.
+    /// New lease duration for the remaining records, in ms from now: 100 to 43,200,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<i64>,
 }
@@ -154,10 +154,10 @@ pub struct RefusedRecord {
 }
 
 impl RefusedRecord {
-    /// The field of the problem LEASE_EXPIRED with all records of the request.
+    /// The field of a `LEASE_EXPIRED` problem that lists all records in the request.
     pub const FIELD: &str = "refused";
 
-    /// Returns the records in a problem. Brokers of earlier releases list none.
+    /// Returns the refused records listed in a problem. Older brokers list none.
     pub fn in_problem(problem: &Problem) -> Vec<Self> {
         let refused = problem.fields.get(Self::FIELD).and_then(|refused| Vec::deserialize(refused).ok());
         refused.unwrap_or_default()
@@ -168,10 +168,10 @@ impl RefusedRecord {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum AckRefusal {
-    /// The record was finished before, possibly by an earlier attempt of the request. It is not
+    /// The record was already finished, possibly by an earlier attempt of the request. It is not
     /// delivered again.
     Finished,
-    /// The lease of the record has expired, and another reader has received it.
+    /// The record's lease has expired, and the record was delivered to another reader.
     LeaseExpired,
     /// The group was reset or deleted after the poll.
     GroupReset,
@@ -179,7 +179,7 @@ pub enum AckRefusal {
     NotLeased,
     /// The group has too many gaps between its finished records. Repeat the request later.
     TooManyGaps,
-    /// A reason of a later version.
+    /// A reason that was added in a later version.
     #[serde(other)]
     Unknown,
 }
@@ -190,17 +190,18 @@ pub enum AckRefusal {
 pub struct AckResponse {
     /// Number of records that this request acknowledged or rejected.
     pub acknowledged: usize,
-    /// The other records of the request, with the reasons. Absent if there are none.
+    /// The records in the request that were refused, each with its reason. Absent if there are
+    /// none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RefusedRecord>,
     /// Number of unacknowledged records that remain in the lease.
     pub left: usize,
-    /// The group's new offsets. An offset advances over acknowledged records without a gap.
+    /// The group's new offsets. An offset advances only past contiguous acknowledged records.
     pub committed: Vec<TopicPartitionOffset>,
 }
 
 impl AckResponse {
-    /// Adds the result for other partitions.
+    /// Merges the result for other partitions into this one.
     pub fn add(&mut self, other: Self) {
         self.acknowledged += other.acknowledged;
         self.refused.extend(other.refused);
@@ -209,36 +210,37 @@ impl AckResponse {
     }
 }
 
-/// `POST /api/v1/groups/{group}/partitions`: requests of a broker to the coordinator of a group, or
-/// to the leaders of partitions.
+/// `POST /api/v1/groups/{group}/partitions`: requests from a broker to a group coordinator or a
+/// partition leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum GroupPartitionsRequest {
-    /// The coordinator lets the group start in these topics.
+    /// The coordinator initializes the group's start offsets in these topics.
     Start(GroupStart),
     /// The leader waits until one of its partitions has records. Returns [`Availability`].
     Wait(RecordWait),
     /// The leader leases records of its partitions. Returns a [`PollResponse`].
     Lease(PollRequest),
-    /// The leader undoes a lease that the reader has not received.
+    /// The leader releases a lease that never reached the reader.
     GiveBack(UnusedLease),
     /// The leader acknowledges records of its partitions. Returns an [`AckResponse`].
     Acknowledge(AckRequest),
-    /// The leader notes that dead letters were sent back or belong to other groups.
+    /// The leader marks dead letters as finished because they were redriven or belong to other
+    /// groups.
     FinishDeadLetters(FinishedDeadLetters),
 }
 
-/// Topics in which a group starts.
+/// The topics that a group starts consuming.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GroupStart {
     /// The topics.
     pub topics: Vec<String>,
-    /// Where to start without a committed offset.
+    /// Where to start in partitions that have no committed offset.
     pub start: PollStart,
 }
 
-/// A wait for records.
+/// A request to wait until records are available.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RecordWait {
@@ -256,7 +258,7 @@ pub struct Availability {
     pub available: bool,
 }
 
-/// A lease that the reader has not received.
+/// A lease that never reached the reader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UnusedLease {

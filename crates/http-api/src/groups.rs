@@ -13,7 +13,7 @@ pub struct GroupSummary {
     pub group_id: String,
     /// Rebalance protocol of the group: `classic`, `consumer` or `share`.
     pub group_type: String,
-    /// Kafka's name of the group state: `Stable`, `Empty`, `PreparingRebalance`, ...
+    /// Kafka's name for the group state: `Stable`, `Empty`, `PreparingRebalance`, ...
     pub state: String,
     /// Protocol type, such as `consumer` or `connect`. Empty if the group never had members.
     pub protocol_type: String,
@@ -47,8 +47,8 @@ pub struct GroupListEntry {
     /// group's partitions, for example because the group has not committed an offset there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
-    /// Age of the oldest of these records in ms. If it is unknown in some partitions, the age in
-    /// the others, unless that is 0.
+    /// Age of the oldest unconsumed record in ms. If the age is unknown for some partitions, the
+    /// remaining ones determine it; a result of 0 is then omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_ms: Option<i64>,
 }
@@ -57,12 +57,12 @@ pub struct GroupListEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupInfo {
-    /// The fields that lists of groups contain, too.
+    /// The fields that also appear in group listings.
     #[serde(flatten)]
     pub summary: GroupSummary,
     /// Description of the state: `rebalancing for 2.1 s, waiting for member x`.
     pub state_text: String,
-    /// The assignor or protocol of the current generation. Empty without a generation.
+    /// The assignor or protocol of the current generation. Empty if the group has no generation.
     pub protocol: String,
     /// Generation of a classic group, or epoch of a group with the consumer protocol.
     pub generation: i32,
@@ -73,15 +73,15 @@ pub struct GroupInfo {
     pub members: Vec<GroupMember>,
     /// Partitions that have a committed offset or are assigned to a member.
     pub offsets: Vec<GroupOffset>,
-    /// Total number of committed records that the group has not consumed. Partitions with an
-    /// unknown end are not counted.
+    /// Total number of committed records that the group has not consumed. Partitions whose end
+    /// offset is unknown are not counted.
     pub lag: i64,
     /// Whether the group keeps up, and the reason if it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<GroupExplanation>,
 }
 
-/// The state of a group in a sentence.
+/// A one-sentence explanation of a group's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupExplanation {
@@ -89,7 +89,7 @@ pub struct GroupExplanation {
     pub healthy: bool,
     /// The sentence, without a full stop.
     pub text: String,
-    /// Shell commands that solve the problem or show its details, the best one first.
+    /// Shell commands that solve the problem or show its details, most useful first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub next: Vec<String>,
 }
@@ -107,7 +107,7 @@ pub struct GroupMember {
     pub client_id: String,
     /// Address of the client.
     pub client_host: String,
-    /// Assigned partitions. Empty if the protocol type uses a format of its own.
+    /// Assigned partitions. Empty if the protocol type uses its own assignment format.
     pub assignment: Vec<AssignedTopic>,
 }
 
@@ -142,21 +142,21 @@ pub struct GroupOffset {
     /// Time of the commit in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed_at: Option<i64>,
-    /// Time since which all commits had this offset, in Unix milliseconds. It can be later after a
-    /// change of the coordinator.
+    /// When the group first committed this offset, in Unix milliseconds. After a coordinator
+    /// change, a later time may be reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchanged_since: Option<i64>,
     /// First offset of the partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_start_offset: Option<i64>,
-    /// End of the partition for consumers.
+    /// End offset of the partition, as visible to consumers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_end_offset: Option<i64>,
-    /// Number of records from the committed offset to the end that are not acknowledged. Never
+    /// Number of unacknowledged records between the committed offset and the end offset. Never
     /// negative.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
-    /// Age of the first of these records in ms. 0 if there are none.
+    /// Age of the first unacknowledged record in ms. 0 if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_ms: Option<i64>,
     /// The member that the partition is assigned to.
@@ -164,8 +164,8 @@ pub struct GroupOffset {
     pub member_id: Option<String>,
 }
 
-/// `POST /api/v1/groups/{group}/offsets`: resets the offsets of a group without members, or shows
-/// the result of a reset.
+/// `POST /api/v1/groups/{group}/offsets`: resets the offsets of a group without members, or
+/// previews the reset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ResetGroupRequest {
@@ -174,7 +174,7 @@ pub struct ResetGroupRequest {
     /// Partitions to reset. Default: all partitions with a committed offset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<ResetTopic>>,
-    /// Whether to only show the result without changing anything. Default: `true`.
+    /// Whether to preview the result without changing anything. Default: `true`.
     #[serde(default = "yes")]
     pub dry_run: bool,
 }
@@ -191,13 +191,13 @@ pub enum ResetTo {
     Earliest,
     /// After the last record.
     Latest,
-    /// At the first record with this time or a later one, in Unix milliseconds. After the last
-    /// record if there is none.
+    /// At the first record whose timestamp is at or after this time, in Unix milliseconds. After
+    /// the last record if no such record exists.
     Timestamp(i64),
     /// At this offset, or at the nearest existing one.
     Offset(i64),
-    /// Forward by this number of records, or back if it is negative. The position stays within the
-    /// partition.
+    /// Forward by this number of records, or backward if negative. The result is clamped to the
+    /// partition's offset range.
     Shift(i64),
 }
 
@@ -237,7 +237,7 @@ pub struct ResetPartition {
     pub from: Option<i64>,
     /// New committed offset.
     pub to: i64,
-    /// Number of records that the group skips, or reads again if it is negative. Absent if unknown.
+    /// Number of records that the group skips, or rereads if negative. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<i64>,
 }

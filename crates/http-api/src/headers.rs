@@ -1,5 +1,5 @@
-//! HTTP headers that the project defines or sends, in the lower case that
-//! `http::HeaderName::from_static` requires.
+//! HTTP headers that the project defines or sends, in lowercase as `http::HeaderName::from_static`
+//! requires.
 
 /// Id of the Raft leader. Nodes that are not the leader send it with their responses.
 pub const CONTROLLER_LEADER: &str = "x-controller-leader";
@@ -13,9 +13,10 @@ pub const CLUSTER_ID: &str = "x-cluster-id";
 /// Id of the broker that forwarded a request to the partition leader. A request is forwarded only
 /// once.
 pub const FORWARDED_BY: &str = "x-forwarded-by-broker";
-/// Proof that the sender is the broker that the request names: a [`common::BrokerProof`] as text.
+/// Proof that the sender is the broker named in the request: a [`common::BrokerProof`] as text.
 pub const BROKER_PROOF: &str = "x-broker-proof";
-/// The user for whom a broker sends a request: a [`ForwardedUser`](crate::ForwardedUser) as text.
+/// The user on whose behalf a broker sends a request: a [`ForwardedUser`](crate::ForwardedUser) as
+/// text.
 pub const ON_BEHALF_OF: &str = "x-on-behalf-of";
 /// The offset of the next page, in responses that contain one record per line.
 pub const NEXT_OFFSET: &str = "x-next-offset";

@@ -14,8 +14,10 @@ pub enum ProcessRole {
     Broker,
 }
 
-/// `GET /livez`: the process runs. With `?watch=true`, the response starts with this line and stays
-/// open until the process ends. A client therefore detects a crash immediately.
+/// `GET /livez`: reports that the process is alive.
+///
+/// With `?watch=true`, the response starts with this object and stays open until the process exits,
+/// so a client detects a crash immediately.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Livez {
@@ -27,7 +29,7 @@ pub struct Livez {
     pub id: u64,
     /// Identifies this run of the process. It changes with each start.
     pub incarnation_id: IncarnationId,
-    /// The public key that verifies requests of this broker.
+    /// The public key used to verify requests from this broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_key: Option<BrokerPublicKey>,
     /// The highest feature level that this process supports. Earlier releases do not send it.
@@ -35,8 +37,8 @@ pub struct Livez {
     pub max_feature_level: Option<u16>,
 }
 
-/// `GET /readyz?verbose`: whether the process can do its work, with the reasons if it cannot. The
-/// status is 503 if it cannot.
+/// `GET /readyz?verbose`: whether the process is ready, and if not, why. The status is 503 if it is
+/// not ready.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Readiness {
@@ -69,8 +71,8 @@ impl Readiness {
         Self { ready: checks.iter().all(|check| check.ok), checks }
     }
 
-    /// Removes the details for users without the permission Describe on the cluster. They can name
-    /// partitions and hosts, and everyone may send the request.
+    /// Removes the details, for users who lack Describe permission on the cluster. Details can name
+    /// partitions and hosts, and anyone may send the request.
     pub fn hide_details(&mut self) {
         for check in &mut self.checks {
             check.detail = "viewing the reason requires Describe permission on the cluster".to_owned();

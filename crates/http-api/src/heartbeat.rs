@@ -1,10 +1,10 @@
-//! `POST /api/v1/metadata/heartbeat/{brokerId}`: periodic heartbeats of brokers.
+//! `POST /api/v1/metadata/heartbeat/{brokerId}`: periodic heartbeats from brokers.
 
 use common::{BrokerEpoch, BrokerStatus, MetadataVersion, NodeId, PartitionId, Term, TopicName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A heartbeat. An empty body stands for a heartbeat with the current epoch.
+/// A heartbeat. An empty body is treated as a heartbeat with the current epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HeartbeatRequest {

@@ -1,5 +1,5 @@
 //! `GET /api/v1/metadata/history`: metadata events from the SQL database; `/diff`: the differences
-//! between two moments.
+//! between two points in time.
 
 use common::MetadataVersion;
 use metadata_core::RequestId;
@@ -29,7 +29,7 @@ pub struct HistoryEntry {
     pub after: serde_json::Value,
 }
 
-/// The differences between the metadata at two moments.
+/// Differences in the metadata between two points in time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MetadataDiff {
@@ -39,27 +39,27 @@ pub struct MetadataDiff {
     pub to: MetadataVersion,
     /// The changed values, sorted by subject.
     pub changes: Vec<ChangedValue>,
-    /// Number of further changed values that are not in the response.
+    /// Number of additional changed values omitted from the response.
     pub omitted: usize,
 }
 
-/// A value that differs between two moments.
+/// A value that differs between two points in time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChangedValue {
     /// The changed object, such as `topic:orders`, `broker:101` or `cluster`.
     pub subject: String,
-    /// Position of the value in the object, such as `configs.retention.ms`. Empty if the object is
+    /// Path to the value within the object, such as `configs.retention.ms`. Empty if the object is
     /// new or was removed.
     pub path: String,
     /// The earlier value. `null` if it did not exist.
     pub before: serde_json::Value,
-    /// The later value. `null` if it does not exist any more.
+    /// The later value. `null` if it no longer exists.
     pub after: serde_json::Value,
-    /// Author of the last change of the object.
+    /// Author of the object's most recent change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
-    /// Time of this change, in Unix milliseconds.
+    /// Time of that change, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
 }

@@ -1,5 +1,4 @@
-//! `POST /api/v1/metadata/internal-topics`: creates an internal topic for the broker that needs it
-//! first.
+//! `POST /api/v1/metadata/internal-topics`: creates an internal topic when a broker first needs it.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +20,7 @@ pub struct CreateInternalTopicRequest {
     pub num_partitions: i32,
     /// Number of replicas per partition.
     pub replication_factor: i16,
-    /// Settings by their Kafka names.
+    /// Settings, keyed by their Kafka names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configs: BTreeMap<String, String>,
 }

@@ -1,5 +1,5 @@
-//! `POST /api/v1/metadata/isr`: compare-and-set changes of in-sync replicas (KIP-497). Partition
-//! leaders request them, and replicas whose disk failed.
+//! `POST /api/v1/metadata/isr`: compare-and-set changes to the ISR (KIP-497). They are requested by
+//! partition leaders and by replicas whose disk has failed.
 
 use common::{BrokerEpoch, BrokerId, MetadataVersion};
 use metadata_core::command::IsrChange;
@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 
 use crate::PartitionChangeResult;
 
-/// A batch of changes. Each one succeeds or fails separately.
+/// A batch of changes. Each one succeeds or fails independently.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AlterIsrRequest {
@@ -20,7 +20,7 @@ pub struct AlterIsrRequest {
     pub changes: Vec<IsrChange>,
 }
 
-/// The results of the changes, in the order of the request.
+/// The results of the changes, in request order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AlterIsrResponse {

@@ -12,8 +12,8 @@ use crate::{ErrorCode, Problem, query::Consistency};
 
 /// Maximum time that a request can wait for a change, in ms.
 pub const WAIT_MS_MAX: u64 = 60_000;
-/// The beginning of the keys from which brokers read the clusters and topics that they copy.
-/// Brokers have all permissions, so only administrators can write these keys.
+/// Prefix of the keys that define the clusters and topics to mirror. Brokers act on these keys with
+/// full permissions, so only administrators can write them.
 pub const MIRROR_KEYS: &str = "_mirrors/";
 /// Maximum number of keys or changes in one response.
 pub const PAGE_MAX: usize = 1_000;
@@ -27,18 +27,19 @@ pub struct KeyInfo {
     /// The value: any JSON.
     #[schema(value_type = serde_json::Value)]
     pub value: JsonText,
-    /// Revision of the last write. It rises with each write, so it is a fencing token for locks.
+    /// Revision of the last write. It increases with each write, so it can serve as a fencing token
+    /// for locks.
     pub revision: Revision,
     /// Revision at which the key was created.
     pub created_revision: Revision,
-    /// Session with which the key is deleted.
+    /// The session that owns the key. The key is deleted when the session ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionId>,
-    /// Time after the last write at which the key is deleted, in ms.
+    /// Time to live in ms, measured from the last write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// Upper bound of the age of this response, in ms: it contains every change that was
-    /// acknowledged earlier. Absent in lists, and if the age is not known.
+    /// Upper bound on the staleness of this response, in ms: it reflects every change acknowledged
+    /// longer ago than that. Absent in lists or if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_ms: Option<u64>,
 }
@@ -64,12 +65,12 @@ impl KeyInfo {
 pub struct KeyList {
     /// The keys in ascending order.
     pub keys: Vec<KeyInfo>,
-    /// `after` for the next page. Absent on the last page.
+    /// The value of `after` for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
     /// Revision of the store. Changes after it are not in the list.
     pub revision: Revision,
-    /// Upper bound of the age of this response, in ms. Absent if it is not known.
+    /// Upper bound on the staleness of this response, in ms. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_ms: Option<u64>,
 }
@@ -84,13 +85,13 @@ pub struct PutKeyRequest {
     /// Write only if the key has this revision. 0: only if it does not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_revision: Option<Revision>,
-    /// Session with which the key is deleted.
+    /// The session that owns the key. The key is deleted when the session ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionId>,
     /// Delete the key this long after its last write, in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// With `ifRevision: 0`, wait until the key does not exist, for at most this time in ms (up to
+    /// With `ifRevision: 0`, how long to wait for an existing key to be deleted, in ms (up to
     /// 60,000).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_wait_ms: Option<u64>,
@@ -126,17 +127,17 @@ pub struct DeleteResult {
     pub revision: Revision,
 }
 
-/// Several operations: all of them take effect at one revision, or none.
+/// A batch of operations that take effect atomically, at a single revision.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BatchRequest {
     /// Conditions. All of them must hold.
     #[serde(rename = "if", default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<BatchCondition>,
-    /// Operations if all conditions hold, in this order.
+    /// Operations to run, in order, if all conditions hold.
     #[serde(rename = "do", default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<BatchOperation>,
-    /// Operations if a condition does not hold.
+    /// Operations to run if any condition fails.
     #[serde(rename = "else", default, skip_serializing_if = "Vec::is_empty")]
     pub otherwise: Vec<BatchOperation>,
 }
@@ -147,10 +148,10 @@ pub struct BatchRequest {
 pub struct BatchCondition {
     /// Key.
     pub key: String,
-    /// Revision of the key. 0: the key does not exist.
+    /// Expected revision of the key. 0: the key must not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<Revision>,
-    /// Value of the key. Its JSON text must be the same, apart from white space.
+    /// Expected value of the key. The JSON text must match exactly, ignoring whitespace.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     #[schema(value_type = Option<serde_json::Value>)]
     pub value: Option<Box<RawValue>>,
@@ -166,7 +167,7 @@ pub enum BatchOperation {
     Add(AddOperation),
     /// Delete a key, if it exists.
     Delete(KeyOperation),
-    /// Read a key, with the effect of the previous operations.
+    /// Read a key. The result reflects earlier operations in the batch.
     Get(KeyOperation),
 }
 
@@ -179,7 +180,7 @@ pub struct PutOperation {
     /// New value: any JSON of at most 64 KiB.
     #[schema(value_type = serde_json::Value)]
     pub value: Box<RawValue>,
-    /// Session with which the key is deleted.
+    /// The session that owns the key. The key is deleted when the session ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionId>,
     /// Delete the key this long after its last write, in ms.
@@ -197,7 +198,7 @@ pub struct AddOperation {
     pub by: i64,
 }
 
-/// An operation without arguments.
+/// An operation whose only argument is the key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KeyOperation {
@@ -209,11 +210,11 @@ pub struct KeyOperation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchResult {
-    /// Whether all conditions held. If not, the results belong to `else`.
+    /// Whether all conditions held. If not, the results are those of the `else` operations.
     pub succeeded: bool,
     /// One result per operation.
     pub results: Vec<WriteResult>,
-    /// Revision of the change. Without a change, the current revision of the store.
+    /// Revision of the change. If nothing changed, the current revision of the store.
     pub revision: Revision,
 }
 
@@ -221,7 +222,7 @@ pub struct BatchResult {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StartSessionRequest {
-    /// Time without a renewal after which the session ends, in ms: 1,000 to 86,400,000.
+    /// The session ends if it is not renewed within this time, in ms: 1,000 to 86,400,000.
     pub ttl_ms: u64,
 }
 
@@ -231,11 +232,11 @@ pub struct StartSessionRequest {
 pub struct SessionInfo {
     /// Id of the session.
     pub session: SessionId,
-    /// Time without a renewal after which the session ends, in ms.
+    /// The session ends if it is not renewed within this time, in ms.
     pub ttl_ms: u64,
 }
 
-/// A change of a key.
+/// A change to a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyChangeInfo {
@@ -256,12 +257,12 @@ pub struct KeyChangeInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChangeList {
-    /// Whether changes are missing, because `since` is too old. Read all keys again, and continue
-    /// with the revision of that response.
+    /// Whether changes are missing because `since` is too old. If so, read all keys again, and
+    /// continue with the revision of that response.
     pub reset: bool,
     /// The changes, oldest first.
     pub changes: Vec<KeyChangeInfo>,
-    /// `since` for the next request.
+    /// The value of `since` for the next request.
     pub revision: Revision,
 }
 
@@ -271,20 +272,21 @@ pub struct ChangeList {
 pub struct KvStatus {
     /// Revision of the last change.
     pub revision: Revision,
-    /// Number of keys. Like the other sizes, absent without the permission Describe on the cluster.
+    /// Number of keys. Like the other sizes, it is absent unless the caller has Describe permission
+    /// on the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<usize>,
     /// Maximum number of keys.
     pub keys_max: usize,
-    /// Length of all keys and values, in bytes.
+    /// Total size of all keys and values, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<usize>,
-    /// Maximum length of all keys and values, in bytes.
+    /// Maximum total size of all keys and values, in bytes.
     pub bytes_max: usize,
     /// Number of sessions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sessions: Option<usize>,
-    /// Upper bound of the age of this response, in ms. Absent if it is not known.
+    /// Upper bound on the staleness of this response, in ms. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_ms: Option<u64>,
 }
@@ -298,17 +300,17 @@ pub struct KeyQuery {
     #[serde(default)]
     #[param(inline, required = false)]
     pub consistency: Consistency,
-    /// Maximum age of the response in ms. The node waits until it has a newer state.
+    /// Maximum staleness of the response in ms. The node waits until its state is recent enough.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness_ms: Option<u64>,
-    /// Wait until the node has this revision, for example that of your own last write.
+    /// Wait until the node has reached this revision, for example that of your own last write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_revision: Option<Revision>,
     /// Wait until the key has changed after this revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_revision: Option<Revision>,
-    /// Maximum time to wait for the change, in ms: at most 60,000. Then, the response is the
-    /// current value.
+    /// Maximum time to wait for the change, in ms: at most 60,000. On timeout, the current value is
+    /// returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_wait_ms: Option<u64>,
 }
@@ -332,7 +334,7 @@ pub struct KeysQuery {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[param(required = false)]
     pub prefix: String,
-    /// Return only keys above this one, for the next page.
+    /// Return only keys that sort after this one, for pagination.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[param(required = false)]
     pub after: String,
@@ -343,10 +345,10 @@ pub struct KeysQuery {
     #[serde(default)]
     #[param(inline, required = false)]
     pub consistency: Consistency,
-    /// Maximum age of the response in ms. The node waits until it has a newer state.
+    /// Maximum staleness of the response in ms. The node waits until its state is recent enough.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness_ms: Option<u64>,
-    /// Wait until the node has this revision.
+    /// Wait until the node has reached this revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_revision: Option<Revision>,
 }
@@ -356,7 +358,7 @@ pub struct KeysQuery {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ChangesQuery {
-    /// Return only changes of keys that begin with this text.
+    /// Return only changes to keys that begin with this text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[param(required = false)]
     pub prefix: String,
@@ -373,7 +375,7 @@ pub struct ChangesQuery {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct KvStreamQuery {
-    /// Send only changes of keys that begin with this text.
+    /// Send only changes to keys that begin with this text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[param(required = false)]
     pub prefix: String,
@@ -382,10 +384,10 @@ pub struct KvStreamQuery {
     pub since: Option<Revision>,
 }
 
-/// Checks the key of a request.
+/// Parses and validates a key from a request.
 ///
 /// # Errors
-/// Returns INVALID_PARAMETER.
+/// Returns `INVALID_PARAMETER` if the key is invalid.
 pub fn parse_key(text: &str) -> Result<Key, Problem> {
     Key::new(text).map_err(|error| {
         let problem = Problem::new(ErrorCode::InvalidParameter, error.to_string()).with("parameter", "key");
@@ -396,10 +398,10 @@ pub fn parse_key(text: &str) -> Result<Key, Problem> {
     })
 }
 
-/// Checks a value of a request.
+/// Validates a value from a request.
 ///
 /// # Errors
-/// Returns PAYLOAD_TOO_LARGE or INVALID_REQUEST.
+/// Returns `PAYLOAD_TOO_LARGE` or `INVALID_REQUEST`.
 pub fn parse_value(json: &RawValue) -> Result<JsonText, Problem> {
     JsonText::new(json.get()).map_err(|error| {
         let code = match error {

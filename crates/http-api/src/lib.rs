@@ -1,8 +1,8 @@
-//! Types of both REST APIs: the API of the metadata nodes and the API of the brokers.
+//! Request and response types for the REST APIs of metadata nodes and brokers.
 //!
 //! Each resource has its own file. Request types reject unknown fields. Response types accept them,
 //! so an older client understands a newer server. Types such as `Partition`, `Event` and ids come
-//! from `common` and `metadata-core` and are part of the contract without changes.
+//! from `common` and `metadata-core` and are exposed unchanged as part of the API contract.
 //!
 //! JSON names are in camelCase, times are Unix milliseconds, and ids are numbers. An error is a
 //! [`Problem`] with a stable [`ErrorCode`]. The code determines the HTTP status and whether a retry

@@ -9,13 +9,13 @@ use utoipa::{IntoParams, ToSchema};
 /// The maximum number of lines in a response.
 pub const LOGS_LIMIT_MAX: u32 = 10_000;
 
-/// The level of a log line. The most important one comes first.
+/// The level of a log line, ordered from most to least severe.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
 )]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum LogLevel {
-    /// The process cannot do a part of its work.
+    /// The process cannot do part of its work.
     Error,
     /// A problem that the process can handle.
     Warn,
@@ -43,9 +43,9 @@ pub struct LogLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "raft.leader")]
     pub event: Option<String>,
-    /// The event in words.
+    /// Human-readable description of the event.
     pub message: String,
-    /// Further values.
+    /// Additional structured fields.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(value_type = Object)]
     pub fields: BTreeMap<String, Value>,
@@ -66,11 +66,11 @@ impl LogLine {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct LogsQuery {
-    /// Return only lines of this level or a more important one.
+    /// Return only lines at this level or a more severe one.
     #[serde(default)]
     #[param(inline, required = false)]
     pub level: LogLevel,
-    /// Return only lines of this event.
+    /// Return only lines with this event name.
     pub event: Option<String>,
     /// Return only lines since this time, in Unix milliseconds.
     pub from: Option<u64>,
@@ -82,7 +82,7 @@ pub struct LogsQuery {
 }
 
 impl LogsQuery {
-    /// Whether the response contains a line, if there are not too many.
+    /// Whether a line matches the filters. `limit` is not considered.
     pub fn selects(&self, line: &LogLine) -> bool {
         line.level <= self.level
             && self.event.as_ref().is_none_or(|event| line.event.as_ref() == Some(event))

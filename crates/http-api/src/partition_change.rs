@@ -1,4 +1,4 @@
-//! The result of a change of one partition, in responses to requests with several changes.
+//! The per-partition result in responses to requests that change several partitions.
 
 use common::{Partition, PartitionId, TopicName};
 use metadata_core::outcome::PartitionResult;
@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use crate::Problem;
 
-/// The result of a change of one partition. It has either `state` or `problem`.
+/// The result of changing one partition. It has either `state` or `problem`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionChangeResult {
@@ -18,7 +18,7 @@ pub struct PartitionChangeResult {
     /// State of the partition after the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<Partition>,
-    /// Reason for a rejected change.
+    /// Why the change was rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
 }

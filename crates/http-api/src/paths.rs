@@ -36,37 +36,37 @@ pub const CONFIGS_OF_GROUP: &str = "/api/v1/metadata/groups/{group}/configs";
 pub const ACLS: &str = "/api/v1/metadata/acls";
 /// All users with passwords or API tokens.
 pub const USERS: &str = "/api/v1/metadata/users";
-/// One user, without `User:`.
+/// One user. The name is given without the `User:` prefix.
 pub const USER: &str = "/api/v1/metadata/users/{user}";
 /// The password of one user.
 pub const USER_PASSWORD: &str = "/api/v1/metadata/users/{user}/password";
-/// The keys of one user's password, for brokers.
+/// The SCRAM keys derived from a user's password. Used by brokers.
 pub const USER_CREDENTIALS: &str = "/api/v1/metadata/users/{user}/credentials";
-/// The password of one user for one SCRAM mechanism.
+/// A user's password for one SCRAM mechanism.
 pub const USER_CREDENTIAL: &str = "/api/v1/metadata/users/{user}/credentials/{mechanism}";
 /// The API tokens of one user.
 pub const USER_TOKENS: &str = "/api/v1/metadata/users/{user}/tokens";
 /// One API token.
 pub const USER_TOKEN: &str = "/api/v1/metadata/users/{user}/tokens/{token}";
-/// One role of one user, without `Role:`.
+/// One of a user's roles. The name is given without the `Role:` prefix.
 pub const USER_ROLE: &str = "/api/v1/metadata/users/{user}/roles/{role}";
 /// Quotas of users, client ids and addresses.
 pub const QUOTAS: &str = "/api/v1/metadata/quotas";
-/// Heartbeats of one broker.
+/// Heartbeats from one broker.
 pub const HEARTBEAT: &str = "/api/v1/metadata/heartbeat/{brokerId}";
-/// Changes of in-sync replicas.
+/// ISR changes.
 pub const ISR: &str = "/api/v1/metadata/isr";
-/// Reports of brokers that may have crashed.
+/// Reports about brokers that may have crashed.
 pub const SUSPICIONS: &str = "/api/v1/metadata/suspicions";
-/// Leader epochs of topics that receive the records of another log.
+/// Leader epochs of topics into which another log is imported.
 pub const LEADER_EPOCHS: &str = "/api/v1/metadata/leader-epochs";
 /// Pointers to the records of partitions in object storage.
 pub const TIERS: &str = "/api/v1/metadata/tiers";
-/// The complete metadata with the secrets of users, for backups.
+/// The complete metadata including user secrets, for backups.
 pub const SNAPSHOT: &str = "/api/v1/metadata/snapshot";
 /// All keys of the key-value store at one revision, for backups.
 pub const KEY_SNAPSHOT: &str = "/api/v1/metadata/key-snapshot";
-/// The revision of the key-value store, which a restoration raises.
+/// The revision of the key-value store, which a restore raises.
 pub const KEY_REVISION: &str = "/api/v1/metadata/key-revision";
 /// Partition leader elections.
 pub const ELECTIONS: &str = "/api/v1/metadata/elections";
@@ -80,16 +80,16 @@ pub const PRODUCER_IDS: &str = "/api/v1/metadata/producer-ids";
 pub const FEATURES: &str = "/api/v1/metadata/features";
 /// The history of metadata events.
 pub const HISTORY: &str = "/api/v1/metadata/history";
-/// The differences between the metadata at two moments.
+/// Differences in the metadata between two points in time.
 pub const DIFF: &str = "/api/v1/metadata/diff";
 
 /// The Raft state of the node that responds.
 pub const RAFT_STATUS: &str = "/api/v1/raft/status";
 /// The Raft log.
 pub const RAFT_LOG: &str = "/api/v1/raft/log";
-/// The last elections, as seen by the node that responds.
+/// Recent election events, as seen by the responding node.
 pub const RAFT_EVENTS: &str = "/api/v1/raft/events";
-/// The terms of the last leaders, as seen by the node that responds.
+/// Recent leader terms, as seen by the responding node.
 pub const RAFT_TERMS: &str = "/api/v1/raft/terms";
 /// Members of the Raft quorum.
 pub const RAFT_MEMBERS: &str = "/api/v1/raft/members";
@@ -104,9 +104,9 @@ pub const AUDIT: &str = "/api/v1/audit";
 pub const STORAGE_METADATA: &str = "/api/v1/storage/metadata";
 /// Broker API: the state of the broker and its replicas.
 pub const STORAGE_STATUS: &str = "/api/v1/storage/status";
-/// Broker API: the logs on the disk of the broker, for a recovery of the metadata.
+/// Broker API: the logs on the broker's disk, for metadata recovery.
 pub const STORAGE_LOGS: &str = "/api/v1/storage/logs";
-/// Broker API: the broker's copy of the metadata, with the secrets of users.
+/// Broker API: the broker's copy of the metadata, including user secrets.
 pub const STORAGE_SNAPSHOT: &str = "/api/v1/storage/snapshot";
 
 /// Broker API: the connected Kafka clients.
@@ -125,9 +125,9 @@ pub const STREAM: &str = "/api/v1/topics/{topic}/stream";
 /// Broker API: write records to several topics in a transaction.
 pub const TRANSACTIONS: &str = "/api/v1/transactions";
 
-/// Broker API: delay the markers of transactions for a moment.
+/// Broker API: briefly hold back transaction markers.
 pub const MARKER_HOLD: &str = "/api/v1/transactions/hold";
-/// Broker API: pause the compaction of logs during a backup.
+/// Broker API: pause log compaction during a backup.
 pub const COMPACTION_PAUSE: &str = "/api/v1/compaction/pause";
 /// Broker API: import records with their offsets.
 pub const IMPORT: &str = "/api/v1/topics/{topic}/partitions/{partition}/import";
@@ -143,7 +143,7 @@ pub const GROUP_OFFSETS: &str = "/api/v1/groups/{group}/offsets";
 pub const GROUP_POLL: &str = "/api/v1/groups/{group}/poll";
 /// Broker API: acknowledge leased records.
 pub const GROUP_ACK: &str = "/api/v1/groups/{group}/ack";
-/// Broker API: requests of other brokers about a share group.
+/// Broker API: inter-broker requests about a share group.
 pub const GROUP_PARTITIONS: &str = "/api/v1/groups/{group}/partitions";
 /// Broker API: the dead letters of a share group.
 pub const GROUP_DEAD: &str = "/api/v1/groups/{group}/dead";
@@ -166,7 +166,7 @@ pub const TAKE_JOBS: &str = "/api/v1/queues/{queue}/take";
 pub const ACK_JOBS: &str = "/api/v1/queues/{queue}/ack";
 /// Broker API: report failed attempts.
 pub const FAIL_JOBS: &str = "/api/v1/queues/{queue}/fail";
-/// Broker API: send dead jobs back.
+/// Broker API: redrive dead jobs.
 pub const REDRIVE_JOBS: &str = "/api/v1/queues/{queue}/redrive";
 /// Broker API: the schedules of a queue.
 pub const SCHEDULES: &str = "/api/v1/queues/{queue}/schedules";
@@ -183,11 +183,11 @@ pub const KV_KEY: &str = "/api/v1/kv/keys/{key}";
 pub const KV_KEY_ROUTE: &str = "/api/v1/kv/keys/{*key}";
 /// Several operations with conditions.
 pub const KV_BATCH: &str = "/api/v1/kv/batch";
-/// Recent changes of keys.
+/// Recent changes to keys.
 pub const KV_CHANGES: &str = "/api/v1/kv/changes";
-/// Changes of keys as server-sent events.
+/// Changes to keys, as server-sent events.
 pub const KV_STREAM: &str = "/api/v1/kv/stream";
-/// Start of a session.
+/// Starts a session.
 pub const KV_SESSIONS: &str = "/api/v1/kv/sessions";
 /// One session.
 pub const KV_SESSION: &str = "/api/v1/kv/sessions/{session}";

@@ -13,7 +13,8 @@ pub enum Retry {
     Never,
     /// The same request may succeed later. It changed nothing.
     Later,
-    /// Another node must process the request. The headers name it, or the client has to find it.
+    /// Another node must process the request. The headers identify that node if it is known;
+    /// otherwise the client must discover it.
     OtherNode,
     /// The request may have taken effect. Retry it only with the same `Idempotency-Key`, or read
     /// the state first.
@@ -77,7 +78,7 @@ error_codes! {
     /// A path segment, query parameter or header is invalid.
     InvalidParameter = 400, "Invalid parameter", Never;
     /// The topic name has an invalid character or length, or collides with another name: `.` and
-    /// `_` are equal in metric names.
+    /// `_` are indistinguishable in metric names.
     InvalidTopicName = 400, "Invalid topic name", Never;
     /// The number of partitions is out of range, or lower than the current number.
     InvalidPartitions = 400, "Invalid number of partitions", Never;
@@ -99,7 +100,7 @@ error_codes! {
     InvalidCredential = 400, "Invalid credential", Never;
     /// The quota has an invalid entity, name or value.
     InvalidQuota = 400, "Invalid quota", Never;
-    /// The change of the quorum's members is invalid.
+    /// The quorum membership change is invalid.
     InvalidMembership = 400, "Invalid change of membership", Never;
     /// The record cannot be written.
     InvalidRecord = 400, "Invalid record", Never;
@@ -107,9 +108,10 @@ error_codes! {
     NotAuthenticated = 401, "Not authenticated", Never;
     /// The user lacks a permission.
     PermissionDenied = 403, "Permission denied", Never;
-    /// A web page of another site sent the request, or the `Host` header has an unknown name.
+    /// The request came from a web page on another site, or the `Host` header names an unknown
+    /// host.
     CrossSite = 403, "Request from another site", Never;
-    /// The request does not prove that it comes from the broker that it names.
+    /// The request lacks proof that it comes from the broker it names.
     BrokerNotAuthenticated = 403, "Broker is not authenticated", Never;
     /// The console does not accept changes.
     ReadOnly = 403, "Read-only console", Never;
@@ -117,7 +119,7 @@ error_codes! {
     InternalTopic = 403, "Internal topic", Never;
     /// The topic has `deletion.protection=true`.
     TopicDeletionDisabled = 403, "Topic is protected from deletion", Never;
-    /// The topic has `read.only=true`, or does not have it although the request needs it.
+    /// The topic has `read.only=true`, or the request requires that setting and the topic lacks it.
     ReadOnlyTopic = 403, "Topic is read-only, or must be", Never;
     /// The path does not exist.
     NotFound = 404, "No such resource", Never;
@@ -135,11 +137,11 @@ error_codes! {
     UnknownGroup = 404, "Unknown group", Never;
     /// The key does not exist in the key-value store.
     UnknownKey = 404, "Unknown key", Never;
-    /// The session of the key-value store does not exist, or has ended.
+    /// The key-value store session does not exist or has ended.
     UnknownSession = 404, "Unknown session", Never;
     /// The job queue does not exist.
     UnknownQueue = 404, "Unknown queue", Never;
-    /// The job does not exist, or is over.
+    /// The job does not exist or has ended.
     UnknownJob = 404, "Unknown job", Never;
     /// The schedule does not exist.
     UnknownSchedule = 404, "Unknown schedule", Never;
@@ -157,7 +159,7 @@ error_codes! {
     StaleBrokerEpoch = 409, "Stale broker epoch", Never;
     /// The broker still has replicas.
     BrokerHoldsReplicas = 409, "Broker holds replicas", Never;
-    /// The broker is running. It would register again after its removal.
+    /// The broker is still running and would register again if it were removed.
     BrokerRunning = 409, "Broker is running", Never;
     /// The caller is not the partition leader, or has an old leader epoch.
     FencedLeaderEpoch = 409, "Fenced leader epoch", Never;
@@ -170,21 +172,21 @@ error_codes! {
     IneligibleReplica = 409, "Replica may not join the ISR", Never;
     /// The partition has no reassignment to cancel.
     NoReassignmentInProgress = 404, "No reassignment in progress", Never;
-    /// The console runs another drill.
+    /// The console is already running another drill.
     DrillRunning = 409, "A drill is running", Later;
-    /// Another change of the quorum's members is in progress.
+    /// Another quorum membership change is in progress.
     MembershipChangeInProgress = 409, "Membership change in progress", Later;
     /// The group has members. Its offsets can be changed only when all of them have left.
     GroupNotEmpty = 409, "Group has members", Never;
     /// The lease has expired, and other readers have received its records.
     LeaseExpired = 409, "Lease has ended", Never;
-    /// Another job with another body has the id.
+    /// A job with the same id but a different body already exists.
     JobExists = 409, "Job exists", Never;
-    /// The key of the key-value store has another revision or value than the request requires.
+    /// The key's revision or value differs from the one that the request requires.
     RevisionMismatch = 409, "Revision mismatch", Never;
     /// The value of the key is not an integer, so it cannot be a counter.
     NotANumber = 409, "Not a number", Never;
-    /// The metadata of this time cannot be restored.
+    /// The metadata as of the requested time can no longer be reconstructed.
     HistoryGone = 410, "Metadata is too old", Never;
     /// No broker remembers which client wrote the record.
     TraceGone = 410, "Writer of the record is unknown", Never;
@@ -202,12 +204,12 @@ error_codes! {
     WrongCluster = 421, "Wrong cluster", Never;
     /// The idempotency key was already used for a different request.
     IdempotencyKeyReused = 422, "Idempotency key was used before", Never;
-    /// The client has exhausted a quota. The `Retry-After` header and `retryAfterMs` contain the
-    /// time until it can retry. Nothing changed.
+    /// The client has exhausted a quota. The `Retry-After` header and `retryAfterMs` indicate how
+    /// long to wait before retrying. Nothing changed.
     QuotaExceeded = 429, "Quota exceeded", Later;
     /// The change would exceed a limit of the cluster.
     LimitExceeded = 422, "Limit exceeded", Never;
-    /// The server has a defect. Its log contains details.
+    /// The server encountered a bug. See its log for details.
     Internal = 500, "Internal error", Later;
     /// The node is not the controller.
     NotController = 503, "Not the controller", OtherNode;
@@ -219,12 +221,12 @@ error_codes! {
     Overloaded = 503, "Overloaded", Later;
     /// Fewer replicas than `min.insync.replicas` are in sync. Nothing was written.
     NotEnoughReplicas = 503, "Not enough in-sync replicas", Later;
-    /// The group's coordinator is not available or still loads its state.
+    /// The group's coordinator is not available or is still loading its state.
     CoordinatorNotAvailable = 503, "Group coordinator is not available", Later;
-    /// The partition leader does not respond. Nothing was written.
+    /// The partition leader is not responding. Nothing was written.
     LeaderUnreachable = 503, "Partition leader does not answer", Later;
-    /// The node's database does not respond, or the partition leader's disk accepts no records.
-    /// Nothing was written.
+    /// The node's database is not responding, or the partition leader's disk is not accepting
+    /// writes. Nothing was written.
     StorageUnavailable = 503, "Storage unavailable", Later;
     /// The process is shutting down.
     ShuttingDown = 503, "Shutting down", OtherNode;
@@ -278,7 +280,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// The member with the partition of an internal topic that a coordinator cannot load.
+    /// The member that names the internal topic partition that a coordinator cannot load.
     pub const CANNOT_BE_LOADED: &str = "cannotBeLoaded";
 
     /// Creates a problem without additional members.
@@ -305,8 +307,8 @@ impl Problem {
         self
     }
 
-    /// Whether the same request may succeed within seconds, at this node or at another one, because
-    /// a leader or a coordinator changes or loads its state. The request changed nothing.
+    /// Whether the error is transient because a leader or coordinator is changing or loading its
+    /// state. The request changed nothing and may succeed within seconds, on this node or another.
     pub fn is_temporary(&self) -> bool {
         let is_unavailable = self.status == 503 || self.code == ErrorCode::LeaderNotAvailable;
         is_unavailable

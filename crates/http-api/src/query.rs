@@ -34,7 +34,7 @@ pub struct ReadQuery {
 pub struct ClusterQuery {
     /// Return only the changes after this version, if they are still available.
     pub since: Option<MetadataVersion>,
-    /// Return the full image of this version, which can be an earlier one.
+    /// Return the full image as of this version, which can be in the past.
     pub version: Option<MetadataVersion>,
     /// Return the full image at this time, in Unix milliseconds.
     pub at: Option<u64>,
@@ -103,7 +103,7 @@ pub struct RaftLogQuery {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct RaftEventsQuery {
-    /// Return only events after the one with this id. Default: all that the node keeps.
+    /// Return only events after the one with this id. Default: all events that the node retains.
     #[serde(default)]
     #[param(required = false)]
     pub since: u64,
@@ -122,7 +122,8 @@ pub struct RaftTermsQuery {
 /// Maximum number of terms in one response.
 pub const RAFT_TERMS_LIMIT_MAX: u32 = 1000;
 
-/// Parameters of `GET /api/v1/metadata/diff`. Each moment is either a version or a time.
+/// Parameters of `GET /api/v1/metadata/diff`. Each side of the comparison is given as either a
+/// version or a time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]

@@ -15,10 +15,10 @@ use crate::{Problem, records::JsonBytes};
 /// Maximum priority of a job.
 pub const PRIORITY_MAX: u8 = 9;
 
-/// Maximum number of jobs in a request, except for those that enqueue jobs.
+/// Maximum number of jobs in any request other than an enqueue request.
 pub const JOBS_MAX: usize = 1_000;
 
-/// Maximum number of jobs in a request that enqueues them.
+/// Maximum number of jobs in an enqueue request.
 pub const NEW_JOBS_MAX: usize = 100_000;
 
 /// Maximum length of a job id in bytes.
@@ -54,8 +54,8 @@ pub struct PutQueueRequest {
     /// Whether the queue is paused. Workers receive no jobs from a paused queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
-    /// Makes the topic with the queue's name a delay topic: its records are written to this
-    /// topic when they are due.
+    /// Makes the topic with the queue's name a delay topic: its records are written to the topic
+    /// given here when they are due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub deliver_to: Option<TopicName>,
@@ -377,7 +377,7 @@ pub struct TakeResponse {
 pub struct TakenJob {
     /// The id.
     pub id: String,
-    /// The body. Absent if it is larger than 64 KiB: get it from `/jobs/{id}/body`.
+    /// The body. Absent if it is larger than 64 KiB: in that case, fetch it from `/jobs/{id}/body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     pub body: Option<JsonBytes>,
@@ -428,7 +428,7 @@ pub struct AckJobsResponse {
     /// Jobs that were deleted while the worker held them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cancelled: Vec<String>,
-    /// Jobs that other workers may have taken, because the lease had expired.
+    /// Jobs that other workers may have taken because the lease had expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
 }

@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 pub struct QuotaInfo {
     /// The clients to which the quotas apply.
     pub entity: QuotaEntity,
-    /// The quotas by their Kafka names.
+    /// The quotas, keyed by their Kafka names.
     #[schema(value_type = BTreeMap<String, f64>)]
     pub limits: QuotaLimits,
 }
@@ -34,13 +34,13 @@ pub struct QuotaList {
     pub metadata_version: MetadataVersion,
 }
 
-/// Changes some quotas of one entity.
+/// Changes the given quotas of one entity and leaves the others unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AlterQuotasRequest {
     /// The clients to which the quotas apply.
     pub entity: QuotaEntity,
-    /// New values by their Kafka names. `null` removes a quota.
+    /// New values, keyed by their Kafka names. `null` removes a quota.
     #[schema(value_type = BTreeMap<String, Option<f64>>)]
     pub limits: BTreeMap<QuotaKey, Option<QuotaValue>>,
 }

@@ -16,7 +16,7 @@ pub enum RaftState {
     Follower,
     /// A node that requests votes.
     Candidate,
-    /// A member without a vote, which receives the log.
+    /// A non-voting member that receives the log.
     Learner,
 }
 
@@ -130,13 +130,14 @@ pub enum RaftLogKind {
     Blank,
 }
 
-/// An event of an election, as seen by one node.
+/// An election event, as seen by one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RaftEvent {
-    /// The number of the event. Each node counts its own, from its start.
+    /// Sequence number of the event. Each node numbers its own events, starting over when it
+    /// restarts.
     pub id: u64,
-    /// The wall clock of the node in Unix microseconds.
+    /// The node's wall-clock time in Unix microseconds.
     pub time_us: u64,
     /// The node that observed the event.
     pub node_id: NodeId,
@@ -156,19 +157,19 @@ pub struct RaftEvent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum RaftEventKind {
-    /// The node noticed that the process of the leader `peer` has ended.
+    /// The node detected that the leader process, `peer`, has exited.
     LeaderLost,
-    /// The node asked `peer` whether it would vote for it.
+    /// The node requested a pre-vote from `peer`.
     PreVoteRequested,
-    /// The node would vote for `peer`.
+    /// The node granted `peer` a pre-vote.
     PreVoteGranted,
-    /// The node would not vote for `peer`.
+    /// The node rejected a pre-vote request from `peer`.
     PreVoteRejected,
     /// The node asked `peer` for its vote.
     VoteRequested,
     /// The node voted for `peer`, and the vote is on disk.
     VoteGranted,
-    /// The node did not vote for `peer`.
+    /// The node rejected a vote request from `peer`.
     VoteRejected,
     /// A majority voted for the node.
     Elected,
@@ -186,16 +187,16 @@ pub struct RaftTerm {
     pub term: Term,
     /// The leader.
     pub leader_id: NodeId,
-    /// Time at which the node knew the leader, in Unix milliseconds.
+    /// When the node learned of the leader, in Unix milliseconds.
     pub since: u64,
-    /// The time without a leader before this term, in milliseconds. Absent if the node did not
-    /// notice the end of the former leader.
+    /// How long the quorum had no leader before this term, in milliseconds. Absent if the node did
+    /// not detect the loss of the previous leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_ms: Option<f64>,
-    /// The former leader, if the node noticed its end.
+    /// The previous leader, if the node detected its loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_leader_id: Option<NodeId>,
-    /// The reason for the end of the former leader, if the node knows it.
+    /// Why the previous leader was lost, if the node knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

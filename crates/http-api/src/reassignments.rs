@@ -1,4 +1,4 @@
-//! `/api/v1/metadata/reassignments`: moves of replicas to other brokers (KIP-455).
+//! `/api/v1/metadata/reassignments`: moving replicas to other brokers (KIP-455).
 
 use common::{BrokerId, MetadataVersion, PartitionId, Reassignment, Topic, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::PartitionChangeResult;
 
-/// `POST`: reassignments to start or cancel. Each one succeeds or fails separately.
+/// `POST`: reassignments to start or cancel. Each one succeeds or fails independently.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReassignRequest {
@@ -27,7 +27,7 @@ pub struct ReassignmentRequest {
     pub replicas: Option<Vec<BrokerId>>,
 }
 
-/// The results of the reassignments, in the order of the request.
+/// The results of the reassignments, in request order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReassignResponse {
@@ -57,7 +57,7 @@ pub struct ReassignmentInfo {
 }
 
 impl ReassignmentInfo {
-    /// Returns the reassignments in progress of a topic.
+    /// Returns a topic's ongoing reassignments.
     pub fn of(topic: &Topic) -> impl Iterator<Item = Self> {
         topic.partitions.iter().filter_map(|partition| {
             Some(Self {

@@ -67,11 +67,11 @@ impl JsonBytes {
         let bytes = bytes?;
         let text = std::str::from_utf8(bytes).ok().filter(|_| requested == RequestedFormat::Auto);
         let json = text.filter(|text| text.starts_with(['{', '['])).and_then(|text| {
-            // JSON strings never contain a raw line feed, so this replacement is safe. Each record
-            // fits into one line.
+            // JSON strings never contain a raw line feed, so this replacement is safe. It keeps
+            // each record on one line.
             RawValue::from_string(text.trim_end().replace(['\n', '\r'], " ")).ok()
         });
-        // This object would decode to other bytes if a client sent it back.
+        // This object would decode to different bytes if a client sent it back.
         let json = json.filter(|json| !is_base64_object(json.get()));
         let (raw, format) = match (json, text) {
             (Some(json), _) => return Some((Self(json), DataFormat::Json)),
@@ -129,8 +129,8 @@ pub struct NewRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     pub key: Option<JsonBytes>,
-    /// Value of the record. `null` deletes the key from a compacted topic, so the field is
-    /// required.
+    /// Value of the record. `null` deletes the key from a compacted topic, so the field must be
+    /// given explicitly.
     #[serde(deserialize_with = "null_or_data")]
     #[schema(required = true, value_type = Option<serde_json::Value>)]
     pub value: Option<JsonBytes>,
@@ -151,7 +151,7 @@ fn null_or_data<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Jso
     Option::deserialize(deserializer)
 }
 
-/// Which replicas must store a record before the response.
+/// Which replicas must store a record before the broker responds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Acks {
@@ -170,7 +170,7 @@ pub enum Acks {
 pub struct ProduceRequest {
     /// The records. Records of the same partition are written in this order.
     pub records: Vec<NewRecord>,
-    /// Which replicas must store the records before the response.
+    /// Which replicas must store the records before the broker responds.
     #[serde(default)]
     pub acks: Acks,
 }
@@ -211,10 +211,10 @@ pub struct BulkProduceResponse {
     pub written: u64,
     /// Written records by partition.
     pub partitions: Vec<BulkPartition>,
-    /// The first problems. Each one belongs to a record that was not written, or whose result is
+    /// The first problems. Each one refers to a record that was not written, or whose result is
     /// unknown.
     pub problems: Vec<BulkProblem>,
-    /// Number of further problems.
+    /// Number of additional problems omitted from the response.
     pub problems_left_out: u64,
 }
 
@@ -298,12 +298,13 @@ pub struct RecordTrace {
     pub broker_id: BrokerId,
     /// The leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The replicas that have confirmed the record, in this order. By default, a replica confirms
-    /// records when they are on its disk. Empty if the leader has forgotten it.
+    /// The replicas that have confirmed the record, in order of confirmation. By default, a replica
+    /// confirms records once they are on its disk. Empty if the leader no longer has this
+    /// information.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confirmed_by: Vec<ReplicaConfirmation>,
     /// The time from the arrival of the record until it was committed, in microseconds. Producers
-    /// with `acks=all` are acknowledged then.
+    /// with `acks=all` are acknowledged at that point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed_after_us: Option<u64>,
 }
@@ -314,7 +315,7 @@ pub struct RecordTrace {
 pub struct ReplicaConfirmation {
     /// The broker with the replica.
     pub broker_id: BrokerId,
-    /// The time from the arrival of the record at the leader, in microseconds.
+    /// Time from the record's arrival at the leader until this confirmation, in microseconds.
     pub after_us: u64,
 }
 
@@ -322,7 +323,7 @@ pub struct ReplicaConfirmation {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientInfo {
-    /// The client id, which clients choose.
+    /// The client id, as chosen by the client.
     pub client_id: String,
     /// The address of the client.
     pub host: String,
@@ -337,7 +338,7 @@ pub struct ClientInfo {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TopicWriters {
-    /// The clients, the busiest first.
+    /// The clients, busiest first.
     pub writers: Vec<TopicWriter>,
     /// Leaders that did not respond. The records that they received are missing.
     pub missing_brokers: Vec<BrokerId>,
@@ -349,7 +350,7 @@ pub struct TopicWriters {
 pub struct TopicWriter {
     /// The client.
     pub producer: ClientInfo,
-    /// Average of the last minute.
+    /// Records per second, averaged over the last minute.
     pub records_per_second: f64,
     /// When the last record was received, in Unix milliseconds.
     pub last_received_at: u64,
@@ -363,7 +364,7 @@ pub struct TopicWriter {
 pub struct WrittenPartition {
     /// Partition id.
     pub partition: PartitionId,
-    /// The last record that the client wrote.
+    /// Offset of the last record that the client wrote.
     pub last_offset: Offset,
 }
 
@@ -404,14 +405,14 @@ pub struct ReadRecordsQuery {
     #[serde(default)]
     #[param(required = false)]
     pub max_wait_ms: u64,
-    /// Return only records with this key. A response covers about 1 MiB of the log, and can
-    /// therefore be empty. Continue at `nextOffset`.
+    /// Return only records with this key. Each request scans about 1 MiB of the log, so a response
+    /// can be empty. Continue at `nextOffset`.
     pub key: Option<String>,
     /// Return only records whose value contains this text. See `key`.
     pub contains: Option<String>,
     /// Return only records that meet this condition, such as `value.total>100`. It compares `key`,
-    /// `value`, a field of their JSON, or `header.NAME` with `=`, `!=`, `<`, `<=`, `>` or `>=`. See
-    /// `key`.
+    /// `value`, a JSON field within either, or `header.NAME` with `=`, `!=`, `<`, `<=`, `>` or
+    /// `>=`. See `key`.
     #[serde(rename = "where")]
     pub condition: Option<String>,
     /// Which transactional records to return.
@@ -457,8 +458,8 @@ pub enum StartOffset {
     Latest,
     /// At this offset.
     At(Offset),
-    /// At the first record with this time or a later one, in Unix milliseconds. After the last
-    /// record if there is none.
+    /// At the first record whose timestamp is at or after this time, in Unix milliseconds. After
+    /// the last record if no such record exists.
     Since(i64),
 }
 

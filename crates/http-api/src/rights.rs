@@ -1,5 +1,5 @@
-//! The permission that each request of both REST APIs needs. Only nodes can send requests to routes
-//! that are not listed.
+//! The permission required by each request in both REST APIs. Routes that are not listed are
+//! restricted to nodes.
 
 use access::Operation;
 
@@ -12,15 +12,16 @@ pub enum Right {
     Anyone,
     /// All users who have logged in may send the request.
     User,
-    /// Only processes of the cluster may send the request. They prove it with their certificate.
+    /// Only cluster processes may send the request. They authenticate with their certificate.
     Node,
     /// Describe and DescribeConfigs on the cluster, on all topics and on all groups, because the
     /// response shows them with their settings.
     Everything,
     /// An operation on the cluster.
     Cluster(Operation),
-    /// Alter on the cluster, to change users, ACLs or metadata nodes. The mode `report` enforces
-    /// it, too: otherwise, any client could give itself permissions that `enforce` accepts later.
+    /// Alter on the cluster, to change users, ACLs or metadata nodes. It is enforced even in
+    /// `report` mode; otherwise any client could grant itself permissions that `enforce` mode would
+    /// later honor.
     Access,
     /// Operations on the topic in the path. All of them are required.
     Topic(&'static [Operation]),
@@ -28,8 +29,8 @@ pub enum Right {
     Group(Operation),
     /// An operation on the key in the path.
     Key(Operation),
-    /// An operation on at least one key. The server also checks each key. All clients share the
-    /// sessions and the requests that wait for changes, so only users of the store can have them.
+    /// An operation on at least one key. The server also checks each key. Sessions and waiting
+    /// requests draw on limits shared by all clients, so they are restricted to users of the store.
     AnyKey(Operation),
     /// The server checks the names in the body, or omits everything that the user may not see.
     Contents,
@@ -37,7 +38,7 @@ pub enum Right {
 
 use Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
 
-/// All requests by method and path.
+/// The required permission for each method and path.
 pub static RIGHTS: &[(&str, &str, Right)] = &[
     ("GET", paths::LIVEZ, Right::Anyone),
     ("GET", paths::READYZ, Right::Anyone),
@@ -162,28 +163,28 @@ pub static RIGHTS: &[(&str, &str, Right)] = &[
     ("GET", paths::KV_STATUS, Right::User),
 ];
 
-/// The permission on the cluster, or on the topic, that creates topics.
+/// The operation, on the cluster or on the topic, that is required to create a topic.
 pub const CREATE_TOPICS: Operation = Create;
 
 /// Returns the permission for a request. `path` is the template of the route.
 pub fn find(method: &str, path: &str) -> Option<Right> {
-    // Servers respond to HEAD like to GET.
+    // HEAD is handled like GET.
     let method = if method == "HEAD" { "GET" } else { method };
     let path = if path == paths::KV_KEY_ROUTE { paths::KV_KEY } else { path };
     let found = RIGHTS.iter().find(|(known, template, _)| (*known, *template) == (method, path));
     found.map(|(_, _, right)| *right)
 }
 
-/// Returns the template and the permission of a request. `path` is the path of the request, whose
-/// segments are percent-encoded.
+/// Returns the route template and required permission for a request. `path` is the actual request
+/// path, with percent-encoded segments.
 pub fn find_request(method: &str, path: &str) -> Option<(&'static str, Right)> {
     let method = if method == "HEAD" { "GET" } else { method };
     let found = RIGHTS.iter().find(|(known, template, _)| *known == method && is_instance(path, template));
     found.map(|(_, template, right)| (*template, *right))
 }
 
-/// Whether `path` follows from `template` if each `{name}` is replaced with a segment. Keys of the
-/// key-value store can have several segments.
+/// Whether `path` matches `template`, where each `{name}` matches one segment. Keys in the
+/// key-value store can span several segments.
 fn is_instance(path: &str, template: &str) -> bool {
     if template == paths::KV_KEY {
         let key = path.strip_prefix(paths::KV_KEYS).and_then(|rest| rest.strip_prefix('/'));

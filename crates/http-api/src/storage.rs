@@ -144,27 +144,26 @@ pub struct ReplicaStatus {
 pub struct TierStatus {
     /// Size of the copied records in bytes.
     pub copied_bytes: u64,
-    /// Size of the segments without copied records in bytes.
+    /// Total size of the segments that have not been copied yet, in bytes.
     pub waiting_bytes: u64,
 }
 
-/// `GET /api/v1/storage/logs`: the information that a broker provides for a recovery of the
-/// metadata.
+/// `GET /api/v1/storage/logs`: the information that a broker provides for metadata recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredLogList {
     /// Id of the broker.
     pub broker_id: BrokerId,
-    /// Version of the broker's metadata. 0 if it has received none since its start.
+    /// Version of the broker's metadata. 0 if it has received none since it started.
     pub metadata_version: MetadataVersion,
-    /// Highest metadata version that a controller has reported since then.
+    /// Highest metadata version that a controller has reported since the broker started.
     pub known_version: MetadataVersion,
-    /// Highest term of a controller since then.
+    /// Highest controller term seen since the broker started.
     pub controller_term: Term,
     /// Node id of the last controller.
     pub controller_id: Option<NodeId>,
     /// All logs on the disk.
     pub logs: Vec<StoredLog>,
-    /// Directories of logs that cannot be read, with the reasons.
+    /// Log directories that cannot be read, each with the reason.
     pub unreadable: Vec<String>,
 }

@@ -4,7 +4,8 @@ use common::BrokerId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A report that a broker may have crashed. The controller checks the broker itself before it acts.
+/// A report that a broker may have crashed. The controller probes the broker before acting on the
+/// report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SuspicionRequest {

@@ -6,7 +6,7 @@ use metadata_core::command::TierChange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The new pointer of one partition.
+/// The new tier pointer for one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PublishTierRequest {

@@ -7,23 +7,23 @@ pub use metadata_core::DeletedTopic;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// `POST /api/v1/metadata/topics`. Number types are wider than the valid ranges, so a value out of
-/// range gets a specific error code instead of a type error.
+/// `POST /api/v1/metadata/topics`. Numeric types are wider than the valid ranges, so an
+/// out-of-range value gets a specific error code instead of a type error.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CreateTopicRequest {
     /// Name of the topic: 1 to 249 characters of `a-z A-Z 0-9 . _ -`.
     #[schema(example = "orders")]
     pub topic_name: String,
-    /// Number of partitions. Required without `assignments`. `partitionCount` is an alias.
+    /// Number of partitions. Required unless `assignments` is given. `partitionCount` is an alias.
     #[serde(default, alias = "partitionCount", skip_serializing_if = "Option::is_none")]
     #[schema(example = 3)]
     pub num_partitions: Option<i64>,
-    /// Number of replicas per partition. Required without `assignments`.
+    /// Number of replicas per partition. Required unless `assignments` is given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = 3)]
     pub replication_factor: Option<i64>,
-    /// Settings by their Kafka names. All values are strings.
+    /// Settings, keyed by their Kafka names. All values are strings.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configs: BTreeMap<String, String>,
     /// Replicas of each partition, preferred leader first. Default: automatic placement.
@@ -51,7 +51,7 @@ pub struct AlterTopicRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RestoreTopicRequest {
-    /// New name of the topic. Default: the name that it had.
+    /// New name of the topic. Default: its original name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "orders-old")]
     pub topic_name: Option<String>,
@@ -64,11 +64,11 @@ pub struct RaiseLeaderEpochsRequest {
     /// Name of the topic.
     #[schema(example = "orders")]
     pub topic_name: String,
-    /// New leader epoch of all partitions that have a lower one.
+    /// The new leader epoch. It applies to every partition whose current epoch is lower.
     pub leader_epoch: LeaderEpoch,
 }
 
-/// A topic in responses of the API.
+/// A topic, as returned by the API.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TopicInfo {
@@ -80,7 +80,8 @@ pub struct TopicInfo {
     pub num_partitions: usize,
     /// Number of replicas per partition when the topic was created.
     pub replication_factor: i16,
-    /// Settings that differ from the defaults. Missing without the permission DescribeConfigs.
+    /// Settings that differ from the defaults. Omitted unless the caller has `DescribeConfigs`
+    /// permission.
     #[serde(default)]
     pub configs: BTreeMap<String, String>,
     /// Partitions, sorted by id.

@@ -23,7 +23,7 @@ pub struct TopicRecords {
     pub records: Vec<NewRecord>,
 }
 
-/// The positions of the records, in the order of the request.
+/// The positions of the records, in request order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TransactionResponse {

@@ -2,7 +2,8 @@
 
 use crate::{ProcessRole, paths};
 
-/// The names that users expect in a path, with the process that serves the resource and its path.
+/// Resource names that users commonly try in a path, each with the serving process and the correct
+/// path.
 const RESOURCES: &[(&str, ProcessRole, &str)] = &[
     ("acls", ProcessRole::MetadataNode, paths::ACLS),
     ("brokers", ProcessRole::MetadataNode, paths::BROKERS),

@@ -42,7 +42,7 @@ pub struct TokenInfo {
     /// Name of the token.
     #[schema(example = "ci")]
     pub name: String,
-    /// End of its validity.
+    /// When the token expires, in Unix milliseconds.
     pub expires_at: u64,
 }
 
@@ -90,11 +90,12 @@ pub struct SetPasswordResponse {
     /// The generated password. It is shown only once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<Password>,
-    /// Metadata version after the change. A broker with this version accepts the password.
+    /// Metadata version after the change. A broker that has reached this version accepts the
+    /// password.
     pub metadata_version: MetadataVersion,
 }
 
-/// Sets the password of a user for one mechanism, as keys that a broker derived from it.
+/// Sets a user's password for one mechanism, given as the keys that a broker derived from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SetCredentialRequest {
@@ -125,17 +126,17 @@ fn default_days() -> u32 {
 pub struct CreateTokenResponse {
     /// The token. It is shown only once.
     pub token: Password,
-    /// End of its validity.
+    /// When the token expires, in Unix milliseconds.
     pub expires_at: u64,
-    /// Metadata version after the change. A broker with this version accepts the token.
+    /// Metadata version after the change. A broker that has reached this version accepts the token.
     pub metadata_version: MetadataVersion,
 }
 
-/// The response to a change of a user's roles.
+/// The response to a change to a user's roles.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RolesChanged {
-    /// Metadata version after the change. A broker with this version applies it.
+    /// Metadata version after the change. A broker that has reached this version applies it.
     pub metadata_version: MetadataVersion,
 }
 

@@ -6,18 +6,18 @@ use common::PrincipalName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The requests of the last 24 hours that were allowed only because permissions are not enforced
-/// yet. Each process has its own list.
+/// Requests in the last 24 hours that were allowed only because permissions are not enforced yet.
+/// Each process has its own list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WouldRefuse {
-    /// The missing permissions, the most frequent first.
+    /// The missing permissions, most frequent first.
     pub denials: Vec<ReportedDenial>,
-    /// Number of requests that are not in the list, because it was full.
+    /// Number of requests omitted because the list was full.
     pub omitted: u64,
 }
 
-/// Requests of a user that need the same permission.
+/// Requests from one user that require the same permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedDenial {
@@ -26,15 +26,15 @@ pub struct ReportedDenial {
     /// The missing permission.
     #[schema(example = "Write on Topic `orders`")]
     pub missing: String,
-    /// ACL that allows the requests. `null` if they need a login, the certificate of a node, or a
-    /// permission on any resource of a type.
+    /// An ACL that would allow the requests. `null` if they require a login, a node certificate, or
+    /// a permission on any resource of a given type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acl: Option<AclBinding>,
     /// Number of requests.
     pub count: u64,
     /// Time of the last request.
     pub last_at: u64,
-    /// Address of its client.
+    /// Client address of the last request.
     #[schema(example = "10.0.0.7")]
     pub last_address: String,
 }
