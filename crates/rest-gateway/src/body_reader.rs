@@ -1,4 +1,4 @@
-//! [`BodyReader`]: reads the bodies of requests, which share a memory limit.
+//! [`BodyReader`]: reads request bodies within a shared memory limit.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ use tokio::{
 /// Bodies below this size do not reserve memory.
 const SMALL_BODY_BYTES: usize = 16 << 10;
 
-/// Maximum transfer time of a body.
+/// Maximum time allowed for receiving a body.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Reads request bodies of one kind.
@@ -24,12 +24,14 @@ pub(crate) struct BodyReader {
 }
 
 impl BodyReader {
-    /// Creates a reader. `memory_max` is the total size of the large bodies in memory, in bytes.
+    /// Creates a reader. `memory_max` limits the total size of large bodies held in memory, in
+    /// bytes.
     pub(crate) fn new(memory_max: usize) -> Self {
         Self { memory: Arc::new(Semaphore::new(memory_max)) }
     }
 
-    /// Reads a body. Its memory is reserved as it arrives, until the permit is dropped.
+    /// Reads a body. Memory is reserved as the body arrives and released when the permit is
+    /// dropped.
     pub(crate) async fn read(
         &self,
         body: Body,

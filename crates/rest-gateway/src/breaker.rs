@@ -1,5 +1,5 @@
-//! Circuit breakers for partition leaders and metadata nodes. Requests to a server that keeps
-//! failing fail immediately for a while. The functions get the time as an argument.
+//! Circuit breakers for partition leaders and metadata nodes. After repeated failures, requests to
+//! a server are rejected immediately for a while. Callers pass the current time as an argument.
 
 use std::{
     collections::BTreeMap,
@@ -54,7 +54,7 @@ impl<K: Ord> CircuitBreakers<K> {
         self.lock().remove(&server);
     }
 
-    /// Records a request without a response.
+    /// Records that a request received no response.
     pub(crate) fn record_failure(&self, server: K, now: Instant) {
         let mut failing = self.lock();
         let server = failing.entry(server).or_insert(FailingServer { failures: 0, open_until: None });

@@ -11,9 +11,10 @@ use runtime::http::JsonBody;
 
 use super::context::Context;
 
-/// Pause the compaction of logs
+/// Pause log compaction
 ///
-/// The broker begins no compaction until the pause ends. A running one continues.
+/// The broker starts no new compaction until the pause ends. A compaction that is already running
+/// continues.
 #[utoipa::path(
     post,
     path = http_api::paths::COMPACTION_PAUSE,

@@ -18,8 +18,8 @@ const CLIENTS_MAX: usize = 10_000;
 
 /// List the connected Kafka clients
 ///
-/// Connections with the same client id, user, address and software are one entry. At most the
-/// 10,000 entries with the most recent requests are returned.
+/// Connections with the same client id, user, address and software are merged into one entry. At
+/// most the 10,000 most recently active entries are returned.
 #[utoipa::path(
     get,
     path = paths::CONNECTIONS,
@@ -54,7 +54,7 @@ pub(super) async fn list(
     Ok(Json(ConnectedClients { clients: merge(found), missing_brokers }))
 }
 
-/// Combines the entries of each client. Those with the most recent requests come first.
+/// Merges the entries for each client and sorts them, most recently active first.
 fn merge(found: Vec<ConnectedClient>) -> Vec<ConnectedClient> {
     let mut clients: BTreeMap<ClientInfo, ConnectedClient> = BTreeMap::new();
     for client in found {

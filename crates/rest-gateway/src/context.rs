@@ -53,9 +53,9 @@ pub struct Context {
     pub kv: KvGateway,
     /// The audit log, if this broker leads it.
     pub audit: AuditLog,
-    /// Starts tasks that end leases after a client has disconnected.
+    /// Spawns the tasks that release leases after a client disconnects.
     pub tasks: Tasks,
-    /// Polls of groups that wait for records at this broker.
+    /// Group polls that are waiting for records on this broker.
     pub wait_queues: WaitQueues,
     /// Groups whose polls were reported to their coordinators.
     pub reported_groups: ReportedGroups,

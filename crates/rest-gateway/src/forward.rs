@@ -1,5 +1,5 @@
 //! Forwards requests to the coordinator of a group or the owner of a queue: the broker that leads
-//! its partition of an internal topic. The code calls both of them coordinators.
+//! its partition of an internal topic. This module refers to both as the coordinator.
 //!
 //! Every broker accepts every request. If another broker is the coordinator, the request is
 //! forwarded to it once, and its response is returned.
@@ -37,7 +37,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum size of a problem in a response, in bytes.
 const PROBLEM_BYTES_MAX: usize = 64 << 10;
 
-/// Maximum time without data in a response. Metadata nodes send data at least every 15 s.
+/// Maximum time to wait for the next chunk of a response. Metadata nodes send data at least every
+/// 15 s.
 const SILENCE_MAX: Duration = Duration::from_secs(40);
 
 /// The response headers that are passed on to the client.
@@ -46,7 +47,7 @@ const RETURNED_HEADERS: [HeaderName; 3] = [header::CONTENT_TYPE, header::CACHE_C
 /// The response from this broker.
 type LocalResponse<'f> = BoxFuture<'f, Result<Response, Problem>>;
 
-/// The group or queue of a request.
+/// The group or queue that a request targets.
 #[derive(Debug, Clone, Copy)]
 enum Resource<'a> {
     Group(&'a str),
@@ -61,7 +62,7 @@ impl<'a> Resource<'a> {
         }
     }
 
-    /// Returns the internal topic with the state of the resource.
+    /// Returns the internal topic that stores the resource's state.
     fn topic(self, context: &Context) -> &CoordinatorTopic {
         match self {
             Self::Group(_) => context.groups.topic(),
@@ -102,8 +103,8 @@ pub(crate) struct CoordinatorRequest<'a> {
 }
 
 impl<'a> CoordinatorRequest<'a> {
-    /// Creates a request about a group. It is forwarded with the method, path, query and user of
-    /// the received one, but without a body. The coordinator responds immediately.
+    /// Creates a request about a group. It is forwarded with the original request's method, path,
+    /// query and user, but without a body. The coordinator is expected to respond immediately.
     pub(crate) fn for_group(context: &'a Context, group_id: &'a str, received: &'a Parts) -> Self {
         Self::as_received(context, Resource::Group(group_id), received)
     }
@@ -113,7 +114,7 @@ impl<'a> CoordinatorRequest<'a> {
         Self::as_received(context, Resource::Queue(queue), received)
     }
 
-    /// Creates a POST request about a group, for the user who sent a request with these headers.
+    /// Creates a POST request about a group, on behalf of the user identified by `headers`.
     pub(crate) fn post_to_group(
         context: &'a Context,
         group_id: &'a str,
@@ -139,7 +140,7 @@ impl<'a> CoordinatorRequest<'a> {
         Self { context, resource, method, path, headers, body: None, deadline, is_non_idempotent: false }
     }
 
-    /// Sets the body. It is created each time the request is forwarded.
+    /// Sets the function that builds the body each time the request is forwarded.
     pub(crate) fn with_body(mut self, body: impl Fn() -> Bytes + Send + Sync + 'a) -> Self {
         self.body = Some(Box::new(body));
         self
@@ -151,7 +152,7 @@ impl<'a> CoordinatorRequest<'a> {
         self.with_body(move || serde_json::to_vec(body).unwrap_or_default().into())
     }
 
-    /// Allows the coordinator to work until `deadline` before it responds.
+    /// Gives the coordinator until `deadline` to respond.
     pub(crate) fn wait_until(mut self, deadline: Instant) -> Self {
         self.deadline = deadline;
         self
@@ -167,8 +168,8 @@ impl<'a> CoordinatorRequest<'a> {
     /// Runs `local` if this broker is the coordinator. Otherwise, forwards the request. Retries in
     /// either case while the coordinator is not available.
     ///
-    /// The future of `local` is boxed, so that the retries are compiled once and not for each
-    /// handler.
+    /// The future returned by `local` is boxed so that the retry loop is compiled once instead of
+    /// once per handler.
     pub(crate) async fn run<'f, F>(&self, local: impl Fn() -> F + Sync) -> Result<Response, Problem>
     where
         F: Future<Output = Result<Response, Problem>> + Send + 'f,
@@ -193,7 +194,8 @@ impl<'a> CoordinatorRequest<'a> {
         check_metadata(context)?;
         let topic = resource.topic(context);
         if topic.partitions().is_none() {
-            // The sender already knows the topic, and this broker will receive it soon.
+            // The forwarding broker already knows the topic, so this broker's metadata will catch
+            // up soon.
             let is_outdated = self.headers.contains_key(headers::FORWARDED_BY);
             let outdated = || not_available(format!("this broker has no current metadata for {resource}"));
             return Err(if is_outdated { outdated() } else { resource.unknown() });
@@ -238,7 +240,7 @@ impl<'a> CoordinatorRequest<'a> {
 /// report existing groups, queues and topics as missing.
 ///
 /// # Errors
-/// Returns COORDINATOR_NOT_AVAILABLE, so that the request is repeated.
+/// Returns COORDINATOR_NOT_AVAILABLE, so that the request is retried.
 pub(crate) fn check_metadata(context: &Context) -> Result<(), Problem> {
     if context.image.version() > MetadataVersion(0) {
         return Ok(());
@@ -249,7 +251,7 @@ pub(crate) fn check_metadata(context: &Context) -> Result<(), Problem> {
 /// Retries a request while a coordinator changes or loads its state.
 ///
 /// # Errors
-/// Returns the last problem at `deadline`, or the first one that a retry does not solve.
+/// Returns the first non-retriable problem, or the last problem once `deadline` has passed.
 pub(crate) async fn retry_until<T, F>(deadline: Instant, attempt: impl Fn() -> F) -> Result<T, Problem>
 where
     F: Future<Output = Result<T, Problem>>,
@@ -280,8 +282,8 @@ async fn read_problem(mut response: OpenResponse) -> Option<Problem> {
     serde_json::from_slice(&body).ok()
 }
 
-/// Creates a request to another broker, which must not forward it again. `received` are the headers
-/// of the client's request. The other broker checks the permissions of the user as well.
+/// Creates a request to another broker, which must not forward it again. `received` holds the
+/// client's request headers. The other broker also checks the user's permissions.
 pub(crate) fn request(
     context: &Context,
     broker: BrokerId,
@@ -297,8 +299,8 @@ pub(crate) fn request(
     Ok(request)
 }
 
-/// Sends a GET request to another coordinator, for the user who sent the request with the headers
-/// `received`.
+/// Sends a GET request to another coordinator, on behalf of the user identified by the `received`
+/// headers.
 pub(crate) async fn get(
     context: &Context,
     coordinator: BrokerId,
@@ -315,7 +317,7 @@ pub(crate) fn relay(response: OpenResponse) -> Response {
     relay_until(response, Box::pin(pending()))
 }
 
-/// Returns the response like [`relay`], but cuts it off when `end` completes.
+/// Like [`relay`], but cuts the response off when `end` completes.
 pub(crate) fn relay_until(response: OpenResponse, end: BoxFuture<'static, ()>) -> Response {
     let (status, received) = (response.status, response.headers.clone());
     // An error closes the client's connection. Otherwise the client would not notice that the body

@@ -29,7 +29,7 @@ use super::context::Context;
 /// How long to wait for the file system. A failed disk may not respond at all.
 const DISK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Whether this broker can do its work
+/// Check whether this broker is ready
 ///
 /// With `?verbose`, the response describes the result of each check.
 #[utoipa::path(
@@ -177,7 +177,7 @@ fn replicas(directories: &DirectoryStatus) -> Check {
     }
 }
 
-/// The detail names only one log, because a failed disk affects all of them.
+/// Checks for failed logs. The detail names only one, because a disk failure affects all of them.
 fn logs(partitions: &Partitions) -> Check {
     let failed =
         |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.storage_error()?));
@@ -192,7 +192,7 @@ fn logs(partitions: &Partitions) -> Check {
     }
 }
 
-/// Names each data directory that has failed.
+/// Returns a check for each data directory that has failed.
 fn failed_data_dirs(partitions: &Partitions) -> Vec<Check> {
     let failed = |LogDir { path, error }: LogDir| {
         Some(explain::disk::failed_check(&path.display().to_string(), &error?))
@@ -226,8 +226,8 @@ async fn disk_of(dir: &LogDir, partitions: &Partitions) -> Check {
     }
 }
 
-/// Damage is reported and repaired, but the broker can still serve clients. The check therefore
-/// passes.
+/// Describes damaged logs. Damage does not fail the check, because the broker can still serve
+/// clients during the repair.
 fn damage(partitions: &Partitions) -> String {
     let damaged =
         |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.describe_damage()?));
@@ -243,7 +243,8 @@ fn damage(partitions: &Partitions) -> String {
     }
 }
 
-/// If new groups are refused, the broker can still serve clients. The check therefore passes.
+/// Checks the group coordinator. The check passes even if new groups are refused, because the
+/// broker can still serve clients.
 fn groups(groups: &Groups) -> Check {
     let errors = groups.load_errors();
     let check = coordinators("groups", CONSUMER_OFFSETS_TOPIC, groups.coordinated(), &errors);
@@ -259,8 +260,8 @@ fn groups(groups: &Groups) -> Check {
     Check { degraded: true, detail, ..check }
 }
 
-/// A transaction that stays open blocks some consumers, but the broker can still serve others. The
-/// check therefore passes.
+/// Checks the transaction coordinator. The check passes even if a long-running transaction blocks
+/// some consumers, because the broker can still serve others.
 fn transactions(transactions: &Transactions, partitions: &Partitions) -> Check {
     let (coordinated, errors) = (transactions.coordinated(), transactions.load_errors());
     let check = coordinators("transactions", TRANSACTION_STATE_TOPIC, coordinated, &errors);
@@ -285,8 +286,8 @@ fn jobs(queues: &JobQueues) -> Check {
     coordinators("jobs", JOBS_TOPIC, queues.coordinated(), &queues.load_errors())
 }
 
-/// If a partition of an internal topic cannot be loaded, the broker can still serve clients. The
-/// check therefore passes.
+/// Checks the partitions of an internal topic. The check passes even if one cannot be loaded,
+/// because the broker can still serve clients.
 fn coordinators(
     name: &str,
     topic: &str,

@@ -3,7 +3,7 @@
 //!
 //! Every metadata node accepts every request. Reads go to any of them, and writes to the controller
 //! if it is known. If a node does not respond or refuses the request with the status 503, the
-//! request is repeated at another one. This is safe, because each write has an idempotency key. A
+//! request is retried on another node. This is safe, because each write has an idempotency key. A
 //! [circuit breaker](crate::breaker) skips nodes that keep failing.
 
 use std::{
@@ -30,10 +30,10 @@ use uuid::Uuid;
 
 use crate::{body_reader::BodyReader, breaker::CircuitBreakers, context::Context, forward::relay_until};
 
-/// Maximum size of a request body in bytes: a full batch with white space.
+/// Maximum size of a request body in bytes: enough for a full batch, including whitespace.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// Total size of the large request bodies that are forwarded at the same time, in bytes.
+/// Maximum total size of the large request bodies that are forwarded at the same time, in bytes.
 const MEMORY_MAX: usize = 64 << 20;
 
 /// How long to keep trying to get a response, in addition to the client's requested wait time.
@@ -43,7 +43,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// respond sooner.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How often a write to the controller checks whether another node leads.
+/// How often a pending write checks whether another node has become the controller.
 const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Pause after all nodes have failed.
@@ -74,7 +74,8 @@ struct WaitTime {
 }
 
 impl KvGateway {
-    /// Creates a gateway without connections. `nodes` are the base URLs of all metadata nodes.
+    /// Creates a gateway, which opens no connections yet. `nodes` are the base URLs of all metadata
+    /// nodes.
     pub fn new(nodes: &[String], http: &HttpClient, link: &ControllerLink) -> Self {
         Self {
             http: http.clone(),
@@ -131,7 +132,7 @@ impl KvGateway {
                 let is_to_controller = !is_read && self.controller() == Some(node);
                 let response = tokio::select! {
                     response = self.http.open(attempt) => response,
-                    // The former controller may be paused or cut off.
+                    // Stop waiting, because the former controller may be paused or partitioned.
                     () = self.wait_for_successor(node), if is_to_controller => {
                         let detail = "another node is the controller now".to_owned();
                         Err(HttpError::Broken { url: base_url.clone(), detail })
@@ -158,7 +159,7 @@ impl KvGateway {
                     break;
                 }
             }
-            // A refusal says nothing about an earlier attempt.
+            // A refusal does not prove that an earlier attempt had no effect.
             if let Some(response) = refusal.filter(|_| !may_have_effect) {
                 return Ok(response);
             }
@@ -177,8 +178,8 @@ fn no_response(may_have_effect: bool, failure: Option<HttpError>) -> Problem {
     Problem::new(code, format!("no metadata node responded: {reason}"))
 }
 
-/// Forwards a request to a metadata node, which processes it for the user. The node cannot see the
-/// user's login, so this broker ends the response when the login ends.
+/// Forwards a request to a metadata node, which processes it on the user's behalf. The node cannot
+/// see the user's login, so this broker cuts off the response when the login is no longer valid.
 pub(crate) async fn forward(
     State(context): State<Arc<Context>>,
     permissions: Permissions,
@@ -196,7 +197,7 @@ pub(crate) async fn forward(
 fn wait_ms(parts: &Parts, body: &Bytes) -> u64 {
     let query = parts.uri.query().unwrap_or_default();
     let parameter = query.split('&').find_map(|pair| pair.strip_prefix("maxWaitMs=")?.parse().ok());
-    // The metadata node reports errors in the body.
+    // Ignore a malformed body here; the metadata node reports the error.
     let in_body = || serde_json::from_slice::<WaitTime>(body).unwrap_or_default().max_wait_ms;
     parameter.unwrap_or_else(in_body)
 }
@@ -220,7 +221,7 @@ fn prepare(context: &Context, parts: &Parts, body: Bytes) -> Result<HttpRequest,
     Ok(request)
 }
 
-/// Returns the headers that name this broker and its user.
+/// Returns the headers that identify this broker and the user that it acts for.
 fn own_headers(
     context: &Context,
     session: &ClientSession,

@@ -8,8 +8,8 @@ use runtime::http::{ProblemResponse, QueryParams};
 
 /// Get the recent log lines of this broker
 ///
-/// Returns the newest lines that the query selects, oldest first. The broker keeps up to 10,000
-/// lines in memory.
+/// Returns the newest lines that match the query, oldest first. The broker keeps up to 10,000 lines
+/// in memory.
 #[utoipa::path(
     get,
     path = http_api::paths::LOGS,

@@ -11,10 +11,10 @@ use runtime::http::JsonBody;
 
 use super::context::Context;
 
-/// Delay the markers of transactions
+/// Hold back transaction markers
 ///
-/// The response is sent when the markers of earlier transactions are written. Producers do not
-/// notice the delay, unless they begin another transaction.
+/// The response is sent once the markers of earlier transactions have been written. Producers do
+/// not notice the delay unless they begin another transaction.
 #[utoipa::path(
     post,
     path = http_api::paths::MARKER_HOLD,

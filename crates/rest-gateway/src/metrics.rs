@@ -16,11 +16,12 @@ use super::{
     jobs::JobMetrics,
 };
 
-/// Upper bounds of request durations in seconds: from a read of the metadata to a long poll.
+/// Histogram bucket bounds for request durations, in seconds. They range from a metadata read to a
+/// long poll.
 const LATENCY_BUCKETS: [f64; 12] =
     [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];
 
-/// Path label of requests without a matching route.
+/// The path label for requests that match no route.
 const NO_PATH: &str = "none";
 
 type Labels = [(&'static str, String); 3];
@@ -34,7 +35,7 @@ pub struct GatewayMetrics {
     pub(super) groups: GroupMetrics,
     /// Job queues on this broker.
     pub(super) jobs: JobMetrics,
-    /// Polls of groups that wait for records at this broker.
+    /// Group polls that are waiting for records on this broker.
     polls_waiting: Gauge,
 }
 
@@ -92,7 +93,8 @@ pub(super) async fn observe(State(metrics): State<RequestMetrics>, request: Requ
     response
 }
 
-/// Returns the label for a method. Clients can send any text as a method.
+/// Returns the label for a method. Unknown methods share one label, because clients can send
+/// arbitrary text.
 fn method(method: &axum::http::Method) -> &str {
     match method.as_str() {
         known @ ("GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE" | "OPTIONS") => known,

@@ -8,9 +8,9 @@ use runtime::http::{JsonBody, ProblemResponse};
 
 use super::context::Context;
 
-/// Notification from the controller
+/// Receive a notification from the controller
 ///
-/// If the term or version is older than one the broker has seen, the response is `applied: false`,
+/// If the term or version is older than one the broker has seen, the response is `applied: false`
 /// and nothing changes.
 #[utoipa::path(
     post,

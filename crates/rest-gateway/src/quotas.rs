@@ -25,7 +25,7 @@ use tokio::time::sleep;
 
 use super::context::Context;
 
-/// Returns the quotas for the requests of a route.
+/// Returns the quotas that apply to a route.
 fn quota_keys(path: &str, is_read: bool) -> &'static [QuotaKey] {
     match path {
         // The responses contain the bodies of the jobs.
@@ -92,7 +92,7 @@ pub(super) async fn limit(State(context): State<Arc<Context>>, request: Request,
     response
 }
 
-/// The client whose quota a request uses.
+/// The client whose quota is charged for a request.
 #[derive(Clone)]
 struct Client {
     context: Arc<Context>,

@@ -16,9 +16,9 @@ use runtime::{blocking, http::ProblemResponse};
 
 use super::context::Context;
 
-/// Logs on the disk of this broker
+/// List the logs on this broker's disk
 ///
-/// If the broker has not received any metadata since its start, this can take minutes.
+/// If the broker has not received any metadata since it started, this can take minutes.
 #[utoipa::path(
     get,
     path = paths::STORAGE_LOGS,
@@ -50,9 +50,9 @@ pub(super) async fn logs(
     }))
 }
 
-/// Copy of the metadata
+/// Get this broker's copy of the metadata
 ///
-/// Returns the same records as a Raft snapshot, with the keys of passwords.
+/// Returns the same records as a Raft snapshot, including the keys derived from passwords.
 #[utoipa::path(
     get,
     path = paths::STORAGE_SNAPSHOT,

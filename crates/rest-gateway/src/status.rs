@@ -13,7 +13,7 @@ use runtime::clock;
 
 use super::context::Context;
 
-/// State of this broker and its replicas
+/// Get the state of this broker and its replicas
 #[utoipa::path(
     get,
     path = http_api::paths::STORAGE_STATUS,
@@ -68,7 +68,7 @@ fn replicas_on(broker: BrokerId, topic: &Topic) -> impl Iterator<Item = ReplicaS
     })
 }
 
-/// Adds the state that only the logs can provide. This runs after the metadata image was read,
+/// Adds the state that only the logs can provide. This runs after the metadata image has been read,
 /// because it must not hold the image's lock.
 fn with_local_state(mut replicas: Vec<ReplicaStatus>, partitions: &Partitions) -> Vec<ReplicaStatus> {
     for replica in &mut replicas {

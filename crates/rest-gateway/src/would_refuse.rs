@@ -9,7 +9,7 @@ use super::context::Context;
 
 /// List requests to this broker that would be refused
 ///
-/// The list contains the last 24 hours. It is empty unless `security.authorization` is `report`.
+/// The list covers the last 24 hours. It is empty unless `security.authorization` is `report`.
 #[utoipa::path(
     get,
     path = http_api::paths::WOULD_REFUSE,

@@ -1,5 +1,4 @@
-//! `POST /api/v1/groups/{group}/ack`: acknowledges, rejects, keeps or releases the records of a
-//! poll.
+//! `POST /api/v1/groups/{group}/ack`: acknowledges, rejects, renews or releases polled records.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -34,7 +33,7 @@ use super::{
 };
 use crate::context::Context;
 
-/// Maximum size of a request in bytes. It can contain 1,000 records of topics with long names.
+/// Maximum request size in bytes. This is enough for 1,000 records from topics with long names.
 const BODY_BYTES_MAX: usize = 512 * 1024;
 
 /// How long to retry while the leader of a partition changes.
@@ -45,10 +44,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Acknowledge records
 ///
-/// After the response, acknowledged records are never delivered again. You can acknowledge records
-/// in any order and with several requests. A late acknowledgement counts until another consumer has
-/// received the record. The request can be repeated. `refused` lists the records that it did not
-/// finish, also in the problem `LEASE_EXPIRED`.
+/// Once the request succeeds, acknowledged records are never delivered again. You can acknowledge
+/// records in any order and across several requests. A late acknowledgement is accepted until
+/// another consumer has received the record. The request is safe to retry. `refused` lists the
+/// records that were not acknowledged; a `LEASE_EXPIRED` problem has the same field.
 #[utoipa::path(
     post,
     path = paths::GROUP_ACK,
@@ -77,7 +76,7 @@ pub(crate) async fn ack(
     check_support(&context)?;
     let lease: Lease = request.lease.parse()?;
     let sender = GroupSender { context, group_id, headers, permissions };
-    // The leaders trust this broker.
+    // Check permissions here, because the leaders trust this broker.
     for leased in &lease.partitions {
         let topic = sender.context.image.read(|state| state.topic_by_id(leased.topic_id).cloned());
         if let Some(topic) = topic {
@@ -122,7 +121,8 @@ async fn acknowledge(
     let refused = not_leased(&sender.context, &lease, request.records.as_deref().unwrap_or_default());
     let mut total = AckResponse { refused, ..AckResponse::default() };
     let (id, mut remaining) = (lease.id, lease.partitions);
-    // Leases of earlier releases and of deleted topics have no partitions.
+    // Leases issued by earlier releases, or for topics that have since been deleted, have no
+    // partitions.
     let mut is_expired = true;
     loop {
         let (mut failed, mut last_problem) = (Vec::new(), None);
@@ -171,8 +171,8 @@ async fn send(
         .map_err(|error| unreachable(format!("broker {leader} sent an invalid response: {error}")))
 }
 
-/// Returns the records of a request that the lease does not contain. Records of deleted topics
-/// count as such.
+/// Returns the records in a request that are not part of the lease, including those of deleted
+/// topics.
 fn not_leased(context: &Context, lease: &Lease, records: &[TopicPartitionOffset]) -> Vec<RefusedRecord> {
     let mut leased: BTreeMap<(String, PartitionId), &LeasedPartition> = BTreeMap::new();
     if !records.is_empty() {

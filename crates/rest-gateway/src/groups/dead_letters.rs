@@ -1,7 +1,7 @@
 //! `GET /api/v1/groups/{group}/dead`: lists the dead letters of a share group.
 //!
-//! Dead letters are records of a topic. The state of the group in this topic shows which of them
-//! have been redriven. Several groups can use the same topic.
+//! Dead letters are stored as records in a topic. The group's state for that topic tracks which of
+//! them have been redriven. Several groups can use the same topic.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -35,7 +35,7 @@ use crate::{
     records::{LargeRecord, RecordPart},
 };
 
-/// Maximum number of reads per request. The next request continues from there.
+/// Maximum number of reads per request. The next request continues where this one stopped.
 const READS_MAX: usize = 50;
 
 /// List dead letters
@@ -76,7 +76,7 @@ pub(crate) async fn list_dead(
     }))
 }
 
-/// The position of a dead letter in its topic. The text is its id.
+/// The position of a dead letter in its topic. Its text form is the dead letter's id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LetterPosition {
     pub(super) partition: PartitionId,
@@ -112,11 +112,11 @@ impl FromStr for LetterPosition {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cursor {
     after: LetterPosition,
-    /// The ends of this partition and of all later ones. Empty if they are not limited.
+    /// The end offsets of this partition and all later ones. Empty if the cursor is unbounded.
     ends: Vec<i64>,
 }
 
-/// `0:17,20,9`, or only the id of a dead letter.
+/// Formats the cursor as `0:17,20,9`, or as just a dead letter id.
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.after)?;
@@ -144,7 +144,7 @@ impl FromStr for Cursor {
 pub(super) struct Letter {
     pub(super) position: LetterPosition,
     pub(super) origin: DeadLetterOrigin,
-    /// The record without the headers of the dead letter.
+    /// The record, with the dead letter headers removed.
     pub(super) record: ReadRecord,
     /// The size of the record if it is too large for a page. The key and value are then omitted.
     pub(super) large_bytes: Option<u64>,
@@ -199,7 +199,7 @@ pub(super) struct LetterPage {
 /// Consecutive records of the topic.
 struct RecordRange {
     records: Vec<ReadRecord>,
-    /// The size of the only record, if it is too large for a page.
+    /// The record's size, if the range is a single record that is too large for a page.
     large_bytes: Option<u64>,
     next: Offset,
 }
@@ -219,12 +219,12 @@ struct Part {
     end: i64,
 }
 
-/// The topic with the dead letters of a group.
+/// The topic that holds a group's dead letters.
 pub(super) struct DeadLetterQueue<'a> {
     pub(super) topic: Arc<Topic>,
     context: &'a Context,
     group_id: &'a str,
-    /// The deadline for responses from the owners of the group's states.
+    /// The deadline for responses from the brokers that own the group's state.
     deadline: Instant,
 }
 
@@ -243,8 +243,8 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(topic.map(|topic| Self { topic, context, group_id, deadline }))
     }
 
-    /// Reads dead letters that have not been redriven, in the order of their positions. `format` is
-    /// the encoding of keys and values.
+    /// Reads dead letters that have not been redriven, in order of position. `format` is the
+    /// encoding of keys and values.
     pub(super) async fn read(
         &self,
         cursor: Option<&Cursor>,
@@ -288,8 +288,8 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(page)
     }
 
-    /// Reads at most `limit` records from an offset on. A record that is too large for a page is
-    /// returned alone, without its key and its value.
+    /// Reads at most `limit` records starting at `from`. A record that is too large for a page is
+    /// returned alone, without its key and value.
     async fn read_range(
         &self,
         partition: PartitionId,
@@ -339,7 +339,7 @@ impl<'a> DeadLetterQueue<'a> {
             })?;
             let after = cursor.map(|cursor| cursor.after).filter(|after| after.partition == id);
             let from = after.map_or(start, |after| after.offset.0.saturating_add(1).max(start));
-            // Partitions that were added later have no known end.
+            // Partitions added after the first request have no recorded end and are skipped.
             let end = known_ends.map_or(end, |ends| ends.get(index).map_or(0, |known| end.min(*known)));
             parts.push(Part { id, from: Offset(from), end });
         }

@@ -1,4 +1,4 @@
-//! `DELETE /api/v1/groups/{group}`: deletes a group without members, with its offsets.
+//! `DELETE /api/v1/groups/{group}`: deletes an empty group and its offsets.
 
 use std::sync::Arc;
 

@@ -34,7 +34,7 @@ use crate::{context::Context, forward::CoordinatorRequest};
 /// time lag for the remaining partitions.
 const TIME_LAG_PARTITIONS_MAX: usize = 1_000;
 
-/// How long to wait for the offsets of a share group. Without them, its lag is unknown.
+/// How long to wait for the offsets of a share group. On timeout, its lag is unknown.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Parameters of `GET /api/v1/groups/{group}`.
@@ -42,16 +42,16 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct DescribeQuery {
-    /// Accepted with any value or none. Each response contains `explanation`.
+    /// Ignored, because every response contains `explanation`. Any value, or none, is accepted.
     #[expect(dead_code, reason = "the parameter changes nothing")]
     explain: Option<String>,
 }
 
 /// Describe a group
 ///
-/// `stateText` describes what the group is doing and which members it waits for. `lag` is a number
-/// of records, `lagMs` is a time. `explanation` contains the reason for a high lag. Topics that the
-/// user may not see are omitted.
+/// `stateText` describes what the group is doing and which members it waits for. `lag` is measured
+/// in records and `lagMs` in milliseconds. `explanation` gives the reason for high lag. Topics that
+/// the user may not see are omitted.
 #[utoipa::path(
     get,
     path = paths::GROUP,
@@ -103,9 +103,9 @@ pub(super) async fn load_group(
     Ok((group, requests::call_group(context, group_id, all).await?))
 }
 
-/// Returns the members of a group that this broker coordinates, and its partitions without their
-/// lag. Omits topics that the user may not see. Until `deadline`, waits for the offsets of a share
-/// group.
+/// Returns the members of a group that this broker coordinates, and its partitions, with the lag
+/// not yet filled in. Omits topics that the user may not see. Waits until `deadline` for a share
+/// group's offsets.
 pub(super) async fn load_progress(
     context: &Context,
     permissions: &Permissions,

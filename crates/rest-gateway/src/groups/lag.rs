@@ -14,17 +14,17 @@ use crate::context::Context;
 /// How long to wait for the leaders.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Number of partitions whose first unread record is read at the same time.
+/// Maximum number of concurrent reads of a partition's first unread record.
 const CONCURRENT_READS: usize = 16;
 
 /// Start and end offsets of logs.
 pub(super) type LogBounds = BTreeMap<TopicPartition, (i64, i64)>;
 
-/// Queries the leaders for the start and end of logs, as seen by a reader with this isolation
+/// Queries the leaders for the log start and end offsets, as seen by a reader with this isolation
 /// level.
 ///
 /// The result omits partitions whose leader does not respond in time. It also omits partitions that
-/// do not exist, because assignments of members can contain anything.
+/// do not exist, because member assignments can name arbitrary partitions.
 pub(super) async fn log_bounds(
     context: &Context,
     isolation: IsolationLevel,
@@ -48,8 +48,8 @@ pub(super) async fn log_bounds(
     bounds.collect()
 }
 
-/// Fills in the log bounds and the lag of `offsets`. At most `reads_max` partitions with unread
-/// records get a time lag, because each one requires a read.
+/// Fills in the log bounds and the lag of `offsets`. The time lag is computed for at most
+/// `reads_max` partitions, because each one requires a read.
 pub(super) async fn fill_in(context: &Context, offsets: &mut [GroupOffset], reads_max: usize) {
     let partition =
         |offset: &GroupOffset| TopicPartition::new(offset.topic.clone(), PartitionId(offset.partition));
@@ -58,8 +58,8 @@ pub(super) async fn fill_in(context: &Context, offsets: &mut [GroupOffset], read
     for offset in offsets.iter_mut() {
         let Some((start, end)) = bounds.get(&partition(offset)) else { continue };
         (offset.log_start_offset, offset.log_end_offset) = (Some(*start), Some(*end));
-        // Records that retention has deleted cannot be read anymore, so they are not part of the
-        // lag. Clients can commit any offset.
+        // Records deleted by retention can no longer be read, so they do not count as lag. Clamp
+        // the result, because clients can commit any offset.
         let acknowledged = offset.acknowledged.unwrap_or(0);
         let unread = |committed: i64| (end - committed.max(*start)).saturating_sub(acknowledged).max(0);
         offset.lag = offset.offset.map(unread);
@@ -87,8 +87,8 @@ async fn age_of_first_unread(context: &Context, offset: &GroupOffset) -> Option<
 
 /// Returns the age of the first record in ms, or `None` if the record has no timestamp.
 ///
-/// The age is 0 if no record exists below `end`: compaction may have removed them, or consumers do
-/// not see them.
+/// The age is 0 if no record exists below `end`: the records were either compacted away or are
+/// invisible to consumers.
 fn age_of_first(page: &RecordPage, end: Offset, now_ms: i64) -> Option<i64> {
     match page.records.first() {
         Some(first) => (first.timestamp >= 0).then(|| now_ms.saturating_sub(first.timestamp).max(0)),

@@ -1,4 +1,4 @@
-//! The partition leader's part in a poll or an acknowledgement.
+//! The partition leader's side of polls and acknowledgements.
 
 use std::{sync::Arc, time::Duration};
 
@@ -43,8 +43,8 @@ struct LedPartition {
     shared: SharedPartition,
 }
 
-/// Returns the partitions of these topics that this broker leads, and the first problem among the
-/// other partitions.
+/// Returns the partitions of these topics that this broker leads, and the first problem encountered
+/// with any other partition.
 ///
 /// # Errors
 /// Returns UNKNOWN_GROUP if the group has not started in one of the partitions.
@@ -89,7 +89,8 @@ async fn shared_partition(
     shared.map_err(|code| from_share_code(group_id, partition, code))
 }
 
-/// Returns the problem for an error of a share group. All except UNKNOWN_GROUP are temporary.
+/// Converts a share group error code to a problem. All problems except `UNKNOWN_GROUP` are
+/// transient.
 fn from_share_code(group_id: &str, partition: PartitionId, code: KafkaCode) -> Problem {
     if code == KafkaCode::GROUP_ID_NOT_FOUND {
         return unknown_group(group_id);
@@ -119,12 +120,12 @@ impl Drop for LeaseGuard {
     }
 }
 
-/// Leases records of the partitions that this broker leads. Each poll starts with a different
+/// Leases records from the partitions that this broker leads. Each poll starts with a different
 /// partition. Also returns the memory reserved for the records.
 ///
 /// # Errors
 /// Returns UNKNOWN_GROUP if the group has not started in one of the partitions. Other problems are
-/// returned only without records.
+/// returned only if no records were leased.
 pub(super) async fn lease(
     context: &Context,
     group_id: &str,
@@ -134,7 +135,8 @@ pub(super) async fn lease(
     let first = usize::try_from(clock::unix_ms()).unwrap_or(0) % partitions.len().max(1);
     partitions.rotate_left(first);
     let id = Uuid::new_v4();
-    // The locks of the first records start now. Reading the others takes time.
+    // Compute the expiry from this point: the first records are locked now, and reading the rest
+    // takes time.
     let started_ms = context.partitions.services().wall_clock().now().ms;
     let mut poll = LeaderPoll {
         context,
@@ -230,8 +232,8 @@ impl LeaderPoll<'_> {
     }
 }
 
-/// Ends the lease of records that cannot be converted. Unreadable records are rejected, so
-/// that they become dead letters and do not stop the group.
+/// Ends the lease on records that cannot be converted. Unreadable records are rejected, so that
+/// they become dead letters and do not block the group.
 fn give_up(
     shared: &SharedPartition,
     owner: &Owner,
@@ -259,7 +261,7 @@ fn find(ranges: &[AcquiredRange], offset: Offset) -> Option<&AcquiredRange> {
     ranges.get(index).filter(|range| range.first <= offset)
 }
 
-/// The offsets of leased ranges after the conversion.
+/// The leased offsets, classified by the result of the conversion.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct LeasedOffsets {
     /// Records in the response.
@@ -271,8 +273,8 @@ struct LeasedOffsets {
 }
 
 impl LeasedOffsets {
-    /// `returned` contains the offsets of the records in the response, all of them leased. The
-    /// conversion ended before `next`.
+    /// Classifies the offsets in `ranges`. `returned` lists the offsets in the response, all of
+    /// which are leased. The conversion stopped before `next`.
     fn split(ranges: &[AcquiredRange], returned: &[Offset], next: Offset) -> Self {
         let mut split = Self::default();
         let mut returned = returned.iter().copied().peekable();
@@ -295,7 +297,7 @@ impl LeasedOffsets {
         split
     }
 
-    /// Adds the offsets from `first` up to, but not including `end`.
+    /// Adds the offsets from `first` (inclusive) to `end` (exclusive) as a gap.
     fn add_gap(&mut self, first: Offset, end: Offset) {
         if first < end {
             let last = Offset(end.0.saturating_sub(1));
@@ -320,7 +322,7 @@ pub(super) async fn wait(
     }
     let mut waiter = RecordWaiter::default();
     loop {
-        // Each notification is sent once.
+        // Notifications are one-shot, so register again on each iteration.
         for partition in &partitions {
             partition.shared.wait(&mut waiter);
         }
@@ -339,7 +341,7 @@ pub(super) async fn wait(
     }
 }
 
-/// Undoes a lease that the reader has not received.
+/// Releases a lease that never reached the reader.
 pub(super) async fn give_back(
     context: &Context,
     group_id: &str,
@@ -357,7 +359,7 @@ pub(super) async fn give_back(
     Ok(())
 }
 
-/// Acknowledges records of partitions that this broker leads. Can be repeated.
+/// Acknowledges records in partitions that this broker leads. Safe to retry.
 ///
 /// # Errors
 /// Returns LEASE_EXPIRED if other readers have received all of the records.
@@ -446,7 +448,7 @@ fn reason(refusal: ReplyRefusal) -> AckRefusal {
     }
 }
 
-/// Lists the records in a range, which are part of a lease.
+/// Marks each leased record in `range` as refused for `reason`.
 fn refuse(
     topic: &str,
     partition: PartitionId,
@@ -472,7 +474,7 @@ pub(super) fn lease_expired(group_id: &str, refused: &[RefusedRecord]) -> Proble
     problem.with(RefusedRecord::FIELD, serde_json::to_value(refused).unwrap_or_default())
 }
 
-/// Returns the records of a lease that a request names. `None`: all.
+/// Returns the leased ranges that `records` selects, or all of them if it is `None`.
 fn requested_ranges(
     leased: &LeasedPartition,
     topic: &str,
@@ -487,7 +489,7 @@ fn requested_ranges(
     offsets.into_iter().map(|offset| OffsetRange { first: offset, last: offset }).collect()
 }
 
-/// Records that a group no longer needs these dead letters.
+/// Marks these dead letters as finished for the group.
 pub(super) async fn finish_dead_letters(
     context: &Context,
     group_id: &str,

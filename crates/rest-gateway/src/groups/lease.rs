@@ -1,7 +1,7 @@
-//! [`Lease`]: the text with which a reader acknowledges the records of a poll.
+//! [`Lease`]: the token that a reader uses to acknowledge polled records.
 //!
-//! It contains the positions of the records, so that each broker finds their leaders, and the next
-//! leader of a partition accepts the acknowledgement as well. Readers send it back unchanged.
+//! It contains the records' positions, so any broker can find their leaders, and a new partition
+//! leader can still accept the acknowledgement. Readers send it back unchanged.
 
 use std::{fmt, str::FromStr};
 
@@ -10,12 +10,12 @@ use http_api::{ErrorCode, Problem, group_reading::POLL_RECORDS_MAX};
 use share::{OffsetRange, Owner};
 use uuid::Uuid;
 
-/// The records of a poll.
+/// The records leased by a poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Lease {
     /// Identifies the poll.
     pub(super) id: Uuid,
-    /// Leases of earlier releases have no partitions.
+    /// Empty in leases issued by earlier releases.
     pub(super) partitions: Vec<LeasedPartition>,
 }
 
@@ -24,7 +24,7 @@ pub(super) struct Lease {
 pub(super) struct LeasedPartition {
     pub(super) topic_id: TopicId,
     pub(super) partition: PartitionId,
-    /// The state epoch of the group in the partition. A reset of the offsets ends the lease.
+    /// The group's state epoch for the partition. Resetting the offsets invalidates the lease.
     pub(super) state_epoch: i32,
     /// The records, in ascending order.
     pub(super) ranges: Vec<OffsetRange>,
@@ -65,7 +65,7 @@ impl fmt::Display for Lease {
     }
 }
 
-/// The text is untrusted. It cannot name more records than a poll returns.
+/// The text is untrusted, so parsing rejects a lease with more records than a poll can return.
 impl FromStr for Lease {
     type Err = Problem;
 

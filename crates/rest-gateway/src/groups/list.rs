@@ -1,4 +1,4 @@
-//! `GET /api/v1/groups`: lists all groups of the cluster.
+//! `GET /api/v1/groups`: lists all groups in the cluster.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -123,7 +123,8 @@ async fn list_remote(
     let path = if query.lag { format!("{}?lag=true", paths::GROUPS) } else { paths::GROUPS.to_owned() };
     let mut reply = forward::get(context, coordinator, &path, request_headers).await?;
     if query.lag && reply.status == StatusCode::BAD_REQUEST {
-        // Brokers of earlier releases reject the parameter. Their groups have no lag.
+        // Older brokers reject the parameter, so retry without it. Their groups are listed without
+        // lag.
         reply = forward::get(context, coordinator, paths::GROUPS, request_headers).await?;
     }
     if reply.status.is_success() {

@@ -1,4 +1,4 @@
-//! Metrics of the groups that this broker coordinates. The names match kafka_exporter, so existing
+//! Metrics for the groups that this broker coordinates. The names match kafka_exporter, so existing
 //! dashboards work. Only the coordinator reports a group, so sums over all brokers are correct.
 
 use std::{
@@ -34,13 +34,13 @@ const OFFSETS_MAX: usize = 20_000;
 /// Maximum number of partitions whose first unread record is read to compute the time lag.
 const TIME_LAG_PARTITIONS_MAX: usize = 200;
 
-/// Maximum number of partitions of share groups. Further share groups have no offsets and no lag.
+/// Maximum number of share group partitions. Groups beyond this limit report no offsets or lag.
 const SHARED_PARTITIONS_MAX: usize = 1_000;
 
 /// How long to wait for the coordinators.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Metrics of groups, as of the last request for metrics. Clones share their values.
+/// Group metrics as of the last scrape. Clones share their values.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GroupMetrics {
     snapshot: Arc<Mutex<GroupSnapshot>>,
@@ -122,7 +122,7 @@ async fn share_groups(
 /// Sums over the partitions of a topic that a group reads.
 struct TopicLag {
     offset: i64,
-    /// `None` if the lag of a partition is unknown. Otherwise the sum would be too small.
+    /// `None` if any partition's lag is unknown, because the sum would then be too small.
     lag: Option<i64>,
     /// Lag of the partition that is furthest behind. `None` if it is unknown.
     lag_ms: Option<i64>,
@@ -195,7 +195,7 @@ impl GroupSnapshot {
     }
 }
 
-/// Encodes a metric family. It has no time series if there are too many.
+/// Encodes a metric family. If there are too many time series, all of them are omitted.
 pub(crate) fn encode_family<L, N>(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,

@@ -12,9 +12,9 @@
 //! | `GET /api/v1/groups/{group}/dead`, `POST .../redrive` | [`dead_letters`], [`redrive`] |
 //! | `GET /metrics` | [`metrics`] |
 //!
-//! Every broker accepts every request. Those about a group are [forwarded](crate::forward) once to
-//! its coordinator. Those about records go to the [leaders](leader) of the partitions. The first
-//! poll [starts](start) the group. [`unused_groups`] deletes groups without polls.
+//! Every broker accepts every request. Requests about a group are [forwarded](crate::forward) once
+//! to its coordinator. Requests about records go to the [leaders](leader) of the partitions. The
+//! first poll [starts](start) the group. [`unused_groups`] deletes idle groups.
 
 mod ack;
 mod dead_letters;

@@ -2,7 +2,7 @@
 //! polls, acknowledgements and dead letters.
 //!
 //! The leader of a partition knows which reader holds which record. The broker that receives a
-//! client's request sends a part of it to each leader, which can be the broker itself.
+//! client's request sends the relevant part to each leader, possibly including itself.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,12 +29,13 @@ use serde::Serialize;
 use super::{leader, poll, start};
 use crate::{context::Context, forward};
 
-/// Maximum size of a request in bytes. It can contain 1,000 records of topics with long names.
+/// Maximum request size in bytes. This is enough for 1,000 records from topics with long names.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// Handle a request of another broker
+/// Handle an inter-broker request
 ///
-/// Brokers use it to lease and acknowledge records of share groups. Use `poll` and `ack` instead.
+/// Brokers use this endpoint to lease and acknowledge records for share groups. Clients should use
+/// `poll` and `ack` instead.
 #[utoipa::path(
     post,
     path = paths::GROUP_PARTITIONS,
@@ -71,12 +72,12 @@ pub(super) fn json(text: Bytes) -> Response {
     ([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))], text).into_response()
 }
 
-/// Serializing the API's own types cannot fail.
+/// Serializes a value as JSON. This cannot fail for the API's own types.
 fn to_json(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).unwrap_or_default().into()
 }
 
-/// Sends requests about a group to the leaders of partitions, for the client of a request.
+/// Sends group requests to partition leaders on behalf of a client.
 #[derive(Debug, Clone)]
 pub(super) struct GroupSender {
     pub(super) context: Arc<Context>,
@@ -90,7 +91,8 @@ impl GroupSender {
     /// Sends a request to a broker, which can be this one. Returns the JSON text of the response.
     ///
     /// # Errors
-    /// Returns LEADER_UNREACHABLE if the broker does not respond, or its problem.
+    /// Returns LEADER_UNREACHABLE if the broker does not respond, or the problem that the broker
+    /// returned.
     pub(super) async fn send(
         &self,
         broker: BrokerId,
@@ -151,7 +153,7 @@ impl GroupSender {
         }
     }
 
-    /// Requires the permission to read topics.
+    /// Checks that the user may read all of these topics.
     pub(super) fn require_topics(&self, topics: &[String]) -> Result<(), Problem> {
         topics.iter().try_for_each(|topic| self.permissions.require_topic(Operation::Read, topic))
     }

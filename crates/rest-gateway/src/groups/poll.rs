@@ -2,7 +2,7 @@
 //!
 //! The broker asks each leader in turn for records, and returns those of the first one that has
 //! some. Until the lease expires, no other consumer of the group gets them, whether it uses REST or
-//! Kafka's protocol. Then the records without an acknowledgement are delivered again.
+//! Kafka's protocol. After that, unacknowledged records are delivered again.
 //!
 //! Waiting polls do not reserve records. They wait in [queues](super::wait_queue), so that a new
 //! record wakes only one of them.
@@ -43,11 +43,11 @@ use crate::{context::Context, forward::check_metadata, records::problems};
 /// How long a leader may take to return records.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a leader waits for records in one request. Changes of leaders and partitions are
-/// noticed after this time at the latest.
+/// How long a leader waits for records in one request. This bounds how long it takes to notice a
+/// new leader or partition.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Pause before a leader with a problem is tried again.
+/// Pause before retrying a leader that returned a problem.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// After this many attempts in quick succession, a poll pauses before each further attempt. A
@@ -60,8 +60,8 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Read records as a group
 ///
-/// The records are leased for `leaseMs`. Acknowledge them in this time, or they are delivered
-/// again. Share consumers with Kafka's protocol can be members of the group at the same time.
+/// The records are leased for `leaseMs`. Acknowledge them within this time, or they are delivered
+/// again. Share consumers that use the Kafka protocol can be members of the group at the same time.
 #[utoipa::path(
     post,
     path = paths::GROUP_POLL,
@@ -97,7 +97,7 @@ pub(crate) async fn poll(
     Ok(json(poll.run(deadline).await?))
 }
 
-/// Checks the bounds of a request.
+/// Checks that the request's fields are within their limits.
 pub(super) fn check(request: &PollRequest) -> Result<(), Problem> {
     let out_of_range = |field: &str, value: u64, bound: String| {
         let detail = format!("`{field}` is {value}; {bound}");
@@ -141,7 +141,7 @@ pub(super) fn check_support(context: &Context) -> Result<(), Problem> {
     Err(Problem::new(ErrorCode::NotReady, detail))
 }
 
-/// A poll at the broker that has received it.
+/// A poll, on the broker that received it from the client.
 struct GroupPoll<'a> {
     sender: &'a GroupSender,
     request: &'a PollRequest,
@@ -158,7 +158,7 @@ enum Attempt {
 /// How the wait in a queue ended.
 enum QueueWait {
     Head(QueueHead),
-    /// The queue was dissolved. All of its polls ask the leaders themselves.
+    /// The queue was dissolved. Each of its polls now queries the leaders directly.
     Dissolved,
     /// The wait has timed out, or the broker is shutting down.
     Ended,
@@ -207,8 +207,8 @@ impl GroupPoll<'_> {
                         entry = queues.enter(group_id, &self.request.topics);
                         true
                     }
-                    // The problem may have been resolved. Only the poll at the head of the queue
-                    // would have noticed.
+                    // The problem may have been resolved while this poll was queued, so try once
+                    // more.
                     QueueWait::Ended if problem.is_some() => return self.last_attempt().await,
                     QueueWait::Ended => false,
                 },
@@ -252,7 +252,7 @@ impl GroupPoll<'_> {
                 Ok(Some(response)) => return Ok(Attempt::Leased(response)),
                 Ok(None) => {}
                 Err(error) if error.code == ErrorCode::PermissionDenied => return Err(error),
-                // The group starts in a partition when its leader responds.
+                // The group cannot start in a partition until its leader responds.
                 Err(error) if error.code == ErrorCode::UnknownGroup => {
                     let detail = "a partition leader is not responding";
                     problem.get_or_insert_with(|| Problem::new(ErrorCode::LeaderUnreachable, detail));
@@ -265,7 +265,7 @@ impl GroupPoll<'_> {
         Ok(Attempt::Nothing(problem))
     }
 
-    /// Returns the leaders of all partitions, and the problem of a partition without a leader.
+    /// Returns the leaders of all partitions, along with a problem if some partition has no leader.
     fn leaders(&self) -> Result<(Vec<BrokerId>, Option<Problem>), Problem> {
         let (mut leaders, mut problem, mut total) = (Vec::new(), None, 0_usize);
         for name in &self.request.topics {
@@ -297,8 +297,8 @@ impl GroupPoll<'_> {
     /// Leases records from a leader. Returns the JSON text of the response, or `None` if there are
     /// no records.
     ///
-    /// A task waits for the leader. If the client disconnects before the response, the task
-    /// releases the records. Otherwise, the client may have received them, and the lease remains
+    /// A separate task waits for the leader and releases the records if the client disconnects
+    /// first. If the client disconnects later, it may have received them, and the lease remains
     /// until it expires.
     async fn lease(&self, leader: BrokerId) -> Result<Option<Bytes>, Problem> {
         let (sender, request) = (self.sender.clone(), PollRequest { max_wait_ms: 0, ..self.request.clone() });
@@ -334,7 +334,8 @@ impl GroupPoll<'_> {
     }
 
     /// Waits until records may be available. Returns `false` if the deadline has passed or the
-    /// broker is shutting down. If there was a problem, also returns after a while to try again.
+    /// broker is shutting down. If there was a problem, returns after a short pause so that the
+    /// caller can retry.
     async fn wait_for_records(&self, has_problem: bool, deadline: Instant) -> bool {
         let slice = deadline.min(Instant::now() + WAIT_MAX);
         let retry_at = if has_problem { slice.min(Instant::now() + RETRY_PAUSE) } else { slice };
@@ -346,7 +347,7 @@ impl GroupPoll<'_> {
         }
     }
 
-    /// Waits until a leader has records, or has not responded.
+    /// Waits until a leader reports records or fails to respond.
     async fn wait_at_leaders(&self, until: Instant) {
         let leaders = self.leaders().map(|(leaders, _)| leaders).unwrap_or_default();
         let mut waits: FuturesUnordered<_> =
@@ -374,7 +375,8 @@ impl GroupPoll<'_> {
     }
 }
 
-/// Returns the response to a poll that has timed out: no records, or the problem of a partition.
+/// Returns the response to a poll that has timed out: no records, or a partition's problem if there
+/// was one.
 fn without_records(problem: Option<Problem>) -> Result<Bytes, Problem> {
     problem.map_or(Ok(Bytes::from_static(br#"{"records":[]}"#)), Err)
 }

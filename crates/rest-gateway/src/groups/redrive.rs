@@ -1,4 +1,4 @@
-//! `POST /api/v1/groups/{group}/redrive`: sends dead letters back to the topics of their records.
+//! `POST /api/v1/groups/{group}/redrive`: sends dead letters back to their original topics.
 //!
 //! Each record is written with an idempotency key that is derived from the position of its dead
 //! letter. The group then marks the dead letter as finished. If the request fails in between, it
@@ -44,10 +44,11 @@ const CONCURRENT_WRITES: usize = 16;
 /// The timeout for requests to the leader of the dead letter partition.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Send dead letters back
+/// Redrive dead letters
 ///
-/// The records are written to their topics again, and all groups of these topics receive them.
-/// Without `"dryRun": false`, nothing is changed, and the response shows the selected dead letters.
+/// The records are written to their topics again, and all groups that consume those topics receive
+/// them. Unless `dryRun` is `false`, nothing is changed and the response shows the selected dead
+/// letters.
 #[utoipa::path(
     post,
     path = paths::GROUP_REDRIVE,
@@ -121,7 +122,7 @@ async fn select(queue: &DeadLetterQueue<'_>, request: &RedriveRequest) -> Result
     Ok(page)
 }
 
-/// Writes the record of a dead letter to its topic.
+/// Writes a dead letter's record back to its original topic.
 async fn send_back(sender: &GroupSender, dead_letter_topic: &Topic, letter: Letter) -> RedrivenLetter {
     let (id, topic) = (letter.position.to_string(), letter.origin.topic.clone());
     let partition = PartitionId(letter.origin.partition);
@@ -154,8 +155,8 @@ async fn write(
     } else if has_copy {
         (record, None)
     } else {
-        // Any client that can write to the dead letter topic can make a dead letter refer to any
-        // record.
+        // Require read permission, because any client that can write to the dead letter topic can
+        // forge a dead letter that refers to any record.
         sender.permissions.require_topic(Operation::Read, &origin.topic)?;
         let partition = PartitionId(origin.partition);
         read_original(context, &origin.topic, partition, origin.offset, record.timestamp).await?
@@ -195,7 +196,7 @@ async fn read_original<'a>(
             (vec![record], Some(turn))
         }
     };
-    // A later record belongs to another topic with the same name.
+    // A record newer than the dead letter must belong to a different topic with the same name.
     let is_original = |record: &ReadRecord| record.offset == offset && record.timestamp <= died_ms;
     let original = records.into_iter().find(is_original).ok_or_else(|| {
         let detail = format!(
@@ -206,14 +207,14 @@ async fn read_original<'a>(
     Ok((original, turn))
 }
 
-/// Returns the key of a dead letter, which is the same for each attempt.
+/// Returns the idempotency key for redriving a dead letter. It is the same for every attempt.
 fn idempotency_key(topic: TopicId, position: LetterPosition) -> Uuid {
     let partition = u128::try_from(position.partition.0).unwrap_or_default();
     let offset = u128::try_from(position.offset.0).unwrap_or_default();
     Uuid::from_u128(topic.0.as_u128() ^ ((partition << 64) | offset))
 }
 
-/// Records that the group no longer needs these dead letters.
+/// Marks these dead letters as finished for the group.
 async fn finish(
     sender: &GroupSender,
     queue: &DeadLetterQueue<'_>,

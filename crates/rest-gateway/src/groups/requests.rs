@@ -8,10 +8,10 @@ use http_api::{ErrorCode, Problem};
 
 use crate::{context::Context, forward::not_available};
 
-/// Checks whether a path can contain the group id.
+/// Checks that the group id can be used in a URL path.
 ///
-/// `.` and `..` are removed from paths, even if they are percent-encoded (RFC 3986, 5.2.4). The
-/// coordinator would receive a different path than the first broker.
+/// `.` and `..` are removed from paths, even if they are percent-encoded (RFC 3986, 5.2.4). With
+/// such an id, the coordinator would receive a different path from the one that the client sent.
 pub(crate) fn check_name(group_id: &str) -> Result<(), Problem> {
     if !matches!(group_id, "." | "..") {
         return Ok(());

@@ -41,8 +41,8 @@ use crate::{context::Context, forward::CoordinatorRequest, records::problems};
 
 /// Reset the offsets of a group
 ///
-/// The group must not have members. Without `"dryRun": false`, nothing is changed, and the response
-/// shows the result that a reset would have.
+/// The group must not have members. Unless `dryRun` is `false`, nothing is changed and the response
+/// previews the result.
 #[utoipa::path(
     post,
     path = paths::GROUP_OFFSETS,
@@ -242,7 +242,7 @@ async fn commit(context: &Context, group_id: &str, partitions: &[ResetPartition]
     results.collect::<Result<(), _>>().map_err(|error| requests::from_group_error(group_id, &error))
 }
 
-/// Resets the offsets of a share group. All leases in these partitions end.
+/// Resets the offsets of a share group. This invalidates all leases in these partitions.
 async fn reset_share_group(
     context: &Context,
     group_id: &str,
@@ -256,7 +256,7 @@ async fn reset_share_group(
         let none = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };
         topics.entry(&partition.topic).or_insert(none).partitions.push(partition.partition);
     }
-    // The list of partitions comes first, so that every stored offset can be deleted.
+    // Store the partition list first, so that every stored offset can later be found and deleted.
     let added = topics.values().cloned().collect();
     let add = ConvertToShareGroup { group_id: group_id.into(), topics: added };
     requests::change_group(context, group_id, add).await?;

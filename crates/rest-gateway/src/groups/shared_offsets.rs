@@ -23,8 +23,8 @@ use crate::{context::Context, forward::not_available};
 /// Number of partitions whose state is requested or changed at the same time.
 pub(super) const CONCURRENT_REQUESTS: usize = 32;
 
-/// How long a request waits for the owners of the offsets that it needs. It is shorter than the
-/// timeout of a forwarded request.
+/// How long a request waits for the brokers that own the offsets. It is shorter than the timeout of
+/// a forwarded request.
 pub(super) const OWNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the members of a share group and the partitions that it has consumed.
@@ -36,8 +36,8 @@ pub(super) async fn load_share_group(
 }
 
 /// Returns the progress of a share group in these partitions. The offset is the first one that is
-/// not acknowledged. It is absent if the group has not started or if the progress is unknown. Until
-/// `deadline`, waits for the owners of the offsets.
+/// not acknowledged. It is absent if the group has not started or if the progress is unknown. Waits
+/// until `deadline` for the brokers that own the offsets.
 pub(super) async fn progress(
     context: &Context,
     group_id: &str,
@@ -62,7 +62,7 @@ pub(super) async fn progress(
 /// Returns the offsets at which a share group continues.
 ///
 /// # Errors
-/// Returns COORDINATOR_NOT_AVAILABLE if an owner of the offsets does not respond.
+/// Returns COORDINATOR_NOT_AVAILABLE if a broker that owns some of the offsets does not respond.
 pub(super) async fn next_offsets(
     context: &Context,
     group_id: &str,

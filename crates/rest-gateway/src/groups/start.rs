@@ -1,7 +1,7 @@
-//! The start of a share group: the first poll determines where the group starts.
+//! Initializes a share group. The first poll determines its start offsets.
 //!
-//! The coordinator creates the group. A group of another type without members is converted, and
-//! continues at its committed offsets. They are deleted when the new offsets are stored, so that a
+//! The coordinator creates the group. An empty group of another type is converted and resumes from
+//! its committed offsets. Those are deleted only after the new offsets are stored, so that a
 //! failure in between loses nothing.
 
 use std::{
@@ -43,20 +43,21 @@ use crate::{context::Context, forward::CoordinatorRequest, records::problems};
 /// The timeout for the coordinator, including the time to create the share group state topic.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Number of partitions that start at the same time.
+/// Number of partitions that are initialized concurrently.
 const CONCURRENT_STARTS: usize = 32;
 
 /// Maximum size of a problem in a response, in bytes.
 const PROBLEM_BYTES_MAX: usize = 64 << 10;
 
-/// Starts a group in topics. Has no effect in partitions where it has already started.
+/// Initializes a group's offsets in the given topics. Partitions in which it has already started
+/// are unaffected.
 ///
 /// # Errors
-/// Returns GROUP_NOT_EMPTY if the group is a consumer group with members. OFFSET_OUT_OF_RANGE if
-/// its offset does not exist.
+/// Returns GROUP_NOT_EMPTY if the group is a consumer group with members, or OFFSET_OUT_OF_RANGE if
+/// its offset is outside the log.
 pub(super) async fn start(sender: &GroupSender, request: &GroupStart) -> Result<(), Problem> {
     let GroupSender { context, group_id, headers, .. } = sender;
-    // The group can be the first one in the cluster.
+    // This may be the first group in the cluster.
     requests::ensure_topic(context).await?;
     let path = paths::group_partitions(group_id);
     let body = GroupPartitionsRequest::Start(request.clone());
@@ -70,7 +71,7 @@ pub(super) async fn start(sender: &GroupSender, request: &GroupStart) -> Result<
     check(coordinator_request.run(local).await?).await
 }
 
-/// Returns the problem of a response.
+/// Converts an unsuccessful response to its problem.
 async fn check(response: Response) -> Result<(), Problem> {
     if response.status().is_success() {
         return Ok(());
@@ -185,8 +186,8 @@ async fn start_partitions(
     stored.buffer_unordered(CONCURRENT_STARTS).try_collect().await
 }
 
-/// Returns the problem for a group whose position is beyond the log end offset. Records were lost,
-/// or the offset was set to this value.
+/// Returns the problem for a group whose position is beyond the log end offset. Either records were
+/// lost or the offset was set explicitly.
 fn out_of_range(group_id: &str, partition: &TopicPartition, offset: i64, log: (i64, i64)) -> Problem {
     let TopicPartition { topic, partition } = partition;
     let (start, end) = log;

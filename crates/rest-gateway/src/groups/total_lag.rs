@@ -1,4 +1,4 @@
-//! The number of members and the total lag of the groups in a list.
+//! Computes the member count and total lag for each group in a listing.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::context::Context;
 /// How long to wait for the coordinators on this broker.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Maximum number of partitions of all groups. The lag of further groups is unknown.
+/// Maximum number of partitions across all groups. The lag of groups beyond this limit is unknown.
 const PARTITIONS_MAX: usize = 20_000;
 
 /// Maximum number of partitions whose first unread record is read to compute the time lag.
@@ -38,7 +38,7 @@ pub(super) async fn fill_in(context: &Context, permissions: &Permissions, groups
             if let Ok((description, mut committed)) = load_group(context, &group.summary.group_id).await {
                 committed.retain(|topic| permissions.sees(ResourceType::Topic, topic.name.as_str()));
                 let group_id = &group.summary.group_id;
-                // Offsets that are not available at once must not delay the other groups.
+                // Do not wait for offsets, because that would delay the other groups.
                 let now = Instant::now();
                 let loaded =
                     load_progress(context, permissions, group_id, &description, committed, now).await;
@@ -74,7 +74,7 @@ fn unread(partition: &GroupOffset) -> Option<i64> {
     }
 }
 
-/// Returns the number of unread records of a group, or `None` if it is unknown in a partition.
+/// Returns a group's total number of unread records, or `None` if it is unknown for any partition.
 fn total_records(partitions: &[GroupOffset]) -> Option<i64> {
     if partitions.is_empty() {
         return None;
@@ -82,8 +82,8 @@ fn total_records(partitions: &[GroupOffset]) -> Option<i64> {
     partitions.iter().try_fold(0_i64, |sum, partition| Some(sum.saturating_add(unread(partition)?)))
 }
 
-/// Returns the age of the oldest unread record in ms. If it is unknown in a partition, the group is
-/// at least as far behind as in the others.
+/// Returns the age of the oldest unread record in ms. If the age is unknown for some partitions,
+/// the remaining ones provide a lower bound.
 fn age_of_oldest(partitions: &[GroupOffset]) -> Option<i64> {
     let age = |partition: &GroupOffset| match unread(partition) {
         Some(0) => Some(0),

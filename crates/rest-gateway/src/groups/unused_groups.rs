@@ -73,7 +73,7 @@ pub(super) fn report_poll(sender: &GroupSender, start: PollStart) {
     });
 }
 
-/// Starts to delete unused share groups that this broker coordinates.
+/// Starts the task that deletes unused share groups coordinated by this broker.
 pub fn start_group_expiry(tasks: &Tasks, context: &Arc<Context>) {
     let context = Arc::clone(context);
     tasks.spawn(TaskKind::Background, "groups.expiry", move |stop| async move {
@@ -81,7 +81,7 @@ pub fn start_group_expiry(tasks: &Tasks, context: &Arc<Context>) {
     });
 }
 
-/// Does not end.
+/// Periodically deletes unused groups. Never returns.
 async fn delete_unused_groups(context: &Context) {
     let services = context.partitions.services();
     loop {
@@ -113,8 +113,8 @@ fn is_unused(group: &GroupStats, before_ms: i64) -> bool {
     group.unused_since_ms.is_some_and(|since_ms| since_ms < before_ms)
 }
 
-/// Whether the topic for the dead letters of a group exists. Without the group, dead letters that
-/// were sent back would be listed again.
+/// Whether the group's dead letter topic exists. If such a group were deleted, its redriven dead
+/// letters would be listed again.
 fn has_dead_letters(context: &Context, group_id: &str) -> bool {
     let topic = context.kafka.dead_letter_topic(group_id);
     topic.is_some_and(|name| context.image.read(|state| state.topic(&name).is_some()))

@@ -1,9 +1,9 @@
 //! Queues of polls that wait for records.
 //!
 //! Polls of the same group for the same topics share a queue. Only the poll at its head waits at
-//! the leaders for new records, so a record wakes a single poll, however many wait. When the head
-//! leaves the queue for any reason, the next poll becomes the head. It checks for records before it
-//! waits. Records therefore never stay unread while polls are waiting.
+//! the leaders for new records, so a record wakes a single poll, no matter how many are waiting.
+//! When the head leaves the queue for any reason, the next poll becomes the head. It checks for
+//! records before it waits. Records therefore never stay unread while polls are waiting.
 
 use std::{
     collections::BTreeMap,
@@ -94,13 +94,13 @@ impl QueueEntry {
     }
 
     /// Waits until this entry is the head. Returns `None` if the queue was dissolved. Cancel safe,
-    /// but an entry that does not wait can be overtaken.
+    /// but a cancelled entry loses its place in the queue.
     pub(super) async fn wait_for_head(&self) -> Option<QueueHead> {
         Arc::clone(&self.queue.head).acquire_owned().await.ok().map(QueueHead)
     }
 
-    /// Ends the wait of all polls in this queue, because the result of the head applies to them,
-    /// too. New polls enter a new queue.
+    /// Wakes all polls in this queue, because the head's result also applies to them. Later polls
+    /// enter a new queue.
     pub(super) fn dissolve(&self) {
         self.queue.head.close();
         self.remove_queue(&mut self.queues.lock());

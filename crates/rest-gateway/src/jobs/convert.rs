@@ -1,4 +1,4 @@
-//! Converts jobs and queues between the types of the REST API and those of the crate `coordinator`.
+//! Converts jobs and queues between REST API types and `coordinator` types.
 
 use std::ops::RangeInclusive;
 
@@ -22,7 +22,8 @@ pub(super) const ATTEMPTS_MAX: u32 = 1_000;
 /// seconds or microseconds.
 const TIMES_MS: RangeInclusive<i64> = 100_000_000_000..=10_000_000_000_000;
 
-/// Checks the unit of a time. With the wrong unit, a job would run or expire immediately, or never.
+/// Checks that a time is plausible in milliseconds. With the wrong unit, a job would run or expire
+/// either immediately or never.
 fn check_time(field: &str, time: Option<i64>) -> Result<(), Problem> {
     match time {
         Some(ms) if !TIMES_MS.contains(&ms) => {
@@ -34,7 +35,7 @@ fn check_time(field: &str, time: Option<i64>) -> Result<(), Problem> {
 
 /// Checks the id of a job or the name of a schedule.
 pub(super) fn check_id(field: &str, id: &str) -> Result<(), Problem> {
-    // Paths cannot contain these two, even if they are percent-encoded.
+    // `.` and `..` cannot appear as path segments, even if they are percent-encoded.
     if (1..=JOB_ID_BYTES_MAX).contains(&id.len()) && !matches!(id, "." | "..") {
         return Ok(());
     }
@@ -42,7 +43,7 @@ pub(super) fn check_id(field: &str, id: &str) -> Result<(), Problem> {
     Err(invalid(field, detail))
 }
 
-/// Creates a job. The options are checked.
+/// Validates the options and creates a job.
 pub(super) fn new_job(id: &str, body: JobBody, options: &JobOptions) -> Result<state::NewJob, Problem> {
     let priority = options.priority.unwrap_or(0);
     check_range("priority", priority, 0..=PRIORITY_MAX)?;
@@ -54,7 +55,7 @@ pub(super) fn new_job(id: &str, body: JobBody, options: &JobOptions) -> Result<s
     Ok(state::NewJob { id: id.into(), body, priority, start, expires_ms, max_attempts })
 }
 
-/// Checks the times of a job. Returns the time of the next attempt, if the request contains it.
+/// Checks the times of a job. Returns the time of the next attempt, if the request specifies one.
 pub(super) fn job_start(options: &JobOptions) -> Result<Option<JobStart>, Problem> {
     check_time("runAt", options.run_at)?;
     check_time("expiresAt", options.expires_at)?;
@@ -87,7 +88,7 @@ pub(super) fn job_state(job_state: state::JobState) -> JobState {
     }
 }
 
-/// Returns the state of jobs in a list. Finished jobs are not listed.
+/// Converts the state filter of a job listing. Finished jobs cannot be listed.
 pub(super) fn listed_state(job_state: JobState) -> Result<state::JobState, Problem> {
     match job_state {
         JobState::Ready => Ok(state::JobState::Ready),

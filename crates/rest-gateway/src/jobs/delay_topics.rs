@@ -5,7 +5,7 @@
 //! enqueues a job for each record. The position in the topic is stored together with the jobs, so
 //! each record has exactly one job. Due jobs are written to the target with an idempotency key.
 //!
-//! All deliveries of a queue have the same lease. After a failover, the new owner therefore starts
+//! All of a queue's deliveries use the same lease. After a failover, the new owner therefore starts
 //! with the jobs that the previous one may have written. The partition leaders still remember their
 //! keys, so no record is written twice.
 
@@ -56,14 +56,14 @@ const DELAY_MS: &str = "dmq-delay-ms";
 /// The header with the job id, which clients use to find or delete the job.
 const ID: &str = "dmq-id";
 
-/// The maximum length of a chosen id in bytes. The queue adds a number to an id that is already in
-/// use.
+/// The maximum length of a client-supplied id in bytes. The queue appends a number to an id that is
+/// already in use.
 const ID_BYTES_MAX: usize = JOB_ID_BYTES_MAX - 21;
 
 /// Time between two checks for new and deleted delay topics.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Delay before a record that the target did not accept is written again, in ms.
+/// Delay before retrying a record that the target did not accept, in ms.
 const RETRY_MS: i64 = 5_000;
 
 /// Pause after a failure.
@@ -85,7 +85,7 @@ const RECORDS_MAX: usize = 500;
 /// Duration of the lease of a delivery, in ms.
 const LEASE_MS: i64 = 60_000;
 
-/// The lease of all deliveries of a queue.
+/// The lease shared by all of a queue's deliveries.
 const LEASE: JobLease = JobLease(Uuid::from_u128(1));
 
 /// Rejects a request that uses the lease id reserved for deliveries. Otherwise, a client with only
@@ -100,7 +100,7 @@ pub(super) fn check_lease(lease: Uuid) -> Result<(), Problem> {
 /// A delay topic whose queue this broker owns.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct DelayTopic {
-    /// The name of the topic and of the queue.
+    /// The name shared by the topic and its queue.
     name: TopicName,
     id: TopicId,
     partitions: usize,
@@ -124,7 +124,7 @@ struct FetchedRecords<'a> {
     _turn: Option<MutexGuard<'a, ()>>,
 }
 
-/// Starts to serve delay topics.
+/// Starts the task that serves delay topics.
 pub fn start_delay_topics(tasks: &Tasks, context: &Arc<Context>) {
     let (own_tasks, context) = (tasks.clone(), Arc::clone(context));
     tasks.spawn(TaskKind::Background, "jobs.delay_topics", move |stop| async move {
@@ -158,7 +158,7 @@ async fn supervise(tasks: Tasks, context: Arc<Context>) {
 }
 
 /// Returns the delay topics whose queues this broker serves. A partition of `__jobs` that is
-/// loading, or cannot be loaded, must not delay the queues of the others.
+/// loading, or cannot be loaded, must not delay the queues in other partitions.
 async fn find_delay_topics(context: &Context) -> BTreeSet<DelayTopic> {
     let queues = context.jobs.queues.call_available(&ListQueues).await;
     let topics = queues.into_iter().flatten().filter_map(|queue| {
@@ -194,14 +194,14 @@ impl Delivery {
             let Err(problem) = self.read_records(partition).await else { continue };
             let topic = &self.topic.name;
             tracing::warn!(event = "jobs.delay_topic", %topic, partition, "cannot read a delay topic: {problem}");
-            // Each attempt that fails for lack of memory still writes the page's large records to
-            // the log.
+            // Back off for longer when memory is short, because each failed attempt still writes
+            // the page's large records to the log.
             let is_full = problem.code == ErrorCode::Overloaded;
             sleep(if is_full { MEMORY_PAUSE } else { RETRY_PAUSE }).await;
         }
     }
 
-    /// Enqueues the next records of a partition. Waits if there are none. A page has at most 8 MiB,
+    /// Enqueues the next records of a partition. Waits if there are none. A page is at most 8 MiB,
     /// so its jobs and the new position fit into one batch.
     async fn read_records(&self, partition: i32) -> Result<(), Problem> {
         let DelayTopic { name, id, .. } = &self.topic;
@@ -254,7 +254,7 @@ impl Delivery {
             }
             Err(problem) => problem,
         };
-        // Otherwise, this record would stop the partition.
+        // Read an oversized record separately; otherwise it would block the partition.
         let Some(large) = LargeRecord::from_problem(&problem) else { return Err(problem) };
         let (gateway, format) = (&self.context.records, RequestedFormat::Base64);
         let (record, turn) = large.read(gateway, topic, partition, RecordPart::All, format).await?;
@@ -304,7 +304,7 @@ impl Delivery {
         }
     }
 
-    /// Writes records and ends their jobs. Those that cannot be written are retried later.
+    /// Writes records and finishes their jobs. Records that cannot be written are retried later.
     async fn write_records(&self, jobs: &[TakenJob]) -> Result<(), Problem> {
         let results = join_all(jobs.iter().map(|job| self.write(job))).await;
         let (mut written, mut in_doubt) = (Vec::new(), None);
@@ -312,9 +312,8 @@ impl Delivery {
         for (job, result) in jobs.iter().zip(results) {
             match result {
                 Ok(()) => written.push(job.id.clone()),
-                // The target may already contain the record. Its job keeps the lease and is the
-                // next one to be written, because the partition leader remembers only the latest
-                // keys.
+                // The target may already contain the record. Its job keeps the lease and is retried
+                // first, because the partition leader remembers only the latest keys.
                 Err(problem) if problem.code == ErrorCode::CommitUnknown => in_doubt = Some(problem),
                 Err(problem) => {
                     let key = (is_refused(problem.code), problem.to_string());
@@ -379,8 +378,8 @@ fn is_refused(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::InvalidRecord | ErrorCode::RecordTooLarge)
 }
 
-/// Returns the id for the job of a record: its header, or its position. The queue changes an id
-/// that is already in use.
+/// Returns the job id for a record, taken from its `dmq-id` header or derived from its position.
+/// The queue modifies an id that is already in use.
 fn job_id(record: &ReadRecord) -> String {
     let is_valid = |id: &String| id.len() <= ID_BYTES_MAX && check_id(ID, id).is_ok();
     let own = header_text(record, ID).filter(is_valid);

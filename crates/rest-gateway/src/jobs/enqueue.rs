@@ -119,7 +119,7 @@ async fn prepare(
     Ok(())
 }
 
-/// Enqueues any number of jobs in several steps.
+/// Enqueues any number of jobs, in chunks.
 async fn enqueue_all(
     context: &Context,
     queue: &TopicName,
@@ -166,7 +166,7 @@ async fn convert(context: &Context, queue: &TopicName, job: &NewJob) -> Result<s
     store(context, queue, job.id.as_deref().unwrap_or_default(), body.into(), &job.options()).await
 }
 
-/// Creates a job after its body is stored.
+/// Stores the body and creates the job.
 async fn store(
     context: &Context,
     queue: &TopicName,

@@ -4,7 +4,7 @@ use coordinator_runtime::JobQueues;
 
 use crate::body_reader::BodyReader;
 
-/// Total size of the request bodies in memory, in bytes.
+/// Maximum total size of the request bodies in memory, in bytes.
 const MEMORY_MAX: usize = 256 << 20;
 
 /// Serves requests for job queues. All requests of a broker share it.

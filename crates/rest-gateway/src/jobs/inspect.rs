@@ -96,7 +96,7 @@ pub(crate) async fn describe(
 
 /// Delete a job
 ///
-/// If a worker holds the job, the response to its next acknowledgement contains the job in
+/// If a worker holds the job, the response to its next acknowledgement lists the job in
 /// `cancelled`.
 #[utoipa::path(
     delete,
@@ -170,7 +170,7 @@ pub(crate) async fn body(
     Ok(request.run(local).await?)
 }
 
-/// Reads a large body while it is sent. If the job ends in the meantime, the connection is closed.
+/// Streams a large body from the log. If the job ends in the meantime, the connection is closed.
 fn stream_body(context: Arc<Context>, queue: TopicName, stored: StoredBody) -> Body {
     let count = stored.offsets.len();
     Body::from_stream(stream::try_unfold(

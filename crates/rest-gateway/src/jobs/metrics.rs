@@ -16,7 +16,7 @@ use crate::{context::Context, groups::encode_family};
 /// How long to wait for the owners of the queues.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Metrics of queues, as of the last request for metrics. Clones share their values.
+/// Queue metrics as of the last scrape. Clones share their values.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JobMetrics {
     snapshot: Arc<Mutex<QueueSnapshot>>,
@@ -25,7 +25,7 @@ pub(crate) struct JobMetrics {
 #[derive(Debug, Default)]
 struct QueueSnapshot {
     queues: Vec<QueueDescription>,
-    /// Wall clock, in ms since 1970.
+    /// When the snapshot was taken, in Unix milliseconds.
     taken_ms: i64,
 }
 

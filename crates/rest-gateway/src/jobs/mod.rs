@@ -13,8 +13,8 @@
 //! | `GET /metrics` | [`metrics`] |
 //!
 //! Every broker accepts every request and [forwards](crate::forward) it once to the owner of the
-//! queue. Each request can be repeated without a second effect, so brokers repeat it after a
-//! failover. [`delay_topics`] reads delay topics, and writes their records when they are due.
+//! queue. All requests are idempotent, so brokers retry them after a failover. [`delay_topics`]
+//! reads delay topics, and writes their records when they are due.
 
 mod change;
 mod convert;
@@ -45,7 +45,7 @@ pub(super) use problems::unknown_queue;
 
 use crate::context::Context;
 
-/// Maximum size of a JSON body in bytes, except for requests that enqueue jobs. It can contain
+/// Maximum size of a JSON body in bytes, except for requests that enqueue jobs. This is enough for
 /// 1,000 long ids.
 const JSON_BYTES_MAX: usize = 512 << 10;
 

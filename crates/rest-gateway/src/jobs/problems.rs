@@ -1,10 +1,10 @@
-//! Converts errors of queues to problems.
+//! Converts queue errors to problems.
 
 use coordinator::jobs::JobsError;
 use coordinator_runtime::CoordinatorError;
 use http_api::{ErrorCode, Problem, paths};
 
-/// Returns the problem for an error of a queue.
+/// Converts a queue error to a problem.
 pub(super) fn from_jobs_error(queue: &str, error: &JobsError) -> Problem {
     let code = match error {
         JobsError::UnknownQueue => return unknown_queue(queue),
@@ -31,7 +31,8 @@ pub(super) fn with_name(mut problem: Problem, queue: &str, name: &str) -> Proble
     problem
 }
 
-/// Returns the problem for a queue that does not exist. A misspelled name must not create one.
+/// Returns the problem for a queue that does not exist. Queues are not created implicitly, so that
+/// a typo does not create one.
 pub(crate) fn unknown_queue(queue: &str) -> Problem {
     let path = paths::queue(queue);
     let detail =
@@ -39,7 +40,7 @@ pub(crate) fn unknown_queue(queue: &str) -> Problem {
     Problem::new(ErrorCode::UnknownQueue, detail).with("queue", queue)
 }
 
-/// Returns the problem for an owner that cannot respond. The request is repeated.
+/// Returns the problem for an owner that cannot respond. The request is then retried.
 pub(super) fn unavailable(queue: &str, error: CoordinatorError) -> Problem {
     Problem::new(ErrorCode::CoordinatorNotAvailable, format!("queue `{queue}`: {error}"))
 }

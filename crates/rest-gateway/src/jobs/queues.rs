@@ -165,7 +165,7 @@ fn check(settings: &PutQueueRequest) -> Result<QueueChanges, Problem> {
     })
 }
 
-/// Checks whether a topic can be a delay topic for another one.
+/// Checks that `source` can be a delay topic that delivers to `target`.
 async fn check_delivery(
     context: &Context,
     permissions: &Permissions,
@@ -204,7 +204,7 @@ fn comes_back(source: &TopicName, target: &TopicName, targets: &BTreeMap<&str, &
     false
 }
 
-/// Delete a job queue with its jobs
+/// Delete a job queue and its jobs
 #[utoipa::path(
     delete,
     path = paths::QUEUE,

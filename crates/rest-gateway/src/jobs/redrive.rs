@@ -1,4 +1,4 @@
-//! Sends dead jobs back: `POST /api/v1/queues/{queue}/redrive`.
+//! Redrives dead jobs: `POST /api/v1/queues/{queue}/redrive`.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::{context::Context, forward::CoordinatorRequest};
 /// Maximum value of `perSecond`.
 const RATE_MAX: u32 = 100_000;
 
-/// Send dead jobs back
+/// Redrive dead jobs
 ///
 /// The jobs' attempt counts are reset. Without `perSecond`, they are ready immediately.
 #[utoipa::path(

@@ -28,7 +28,7 @@ use crate::{context::Context, forward::CoordinatorRequest};
 /// The minimum interval of a schedule, in ms.
 const INTERVAL_MS_MIN: i64 = 1_000;
 
-/// The maximum length of a name, in bytes. The ids of the jobs also contain the time.
+/// The maximum length of a schedule name, in bytes. It leaves room for the time in the job ids.
 const NAME_BYTES_MAX: usize = JOB_ID_BYTES_MAX - 20;
 
 /// The maximum length of a cron expression, in bytes.

@@ -32,8 +32,8 @@ use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Finish jobs
 ///
-/// After the response, the jobs never run again. The request can also extend the lease of the other
-/// jobs, or release them.
+/// Once the request succeeds, the jobs never run again. The request can also extend the lease on
+/// the remaining jobs, or release them.
 #[utoipa::path(
     post,
     path = paths::ACK_JOBS,
@@ -139,7 +139,7 @@ pub(super) fn job_ids(jobs: Option<&[String]>) -> Result<Option<Vec<JobId>>, Pro
     Ok(Some(jobs.iter().map(|id| JobId::from(id.as_str())).collect()))
 }
 
-/// Returns the start of an error message.
+/// Truncates an error message to the maximum length.
 fn truncate(error: &str) -> &str {
     error.get(..error.floor_char_boundary(ERROR_BYTES_MAX)).unwrap_or_default()
 }

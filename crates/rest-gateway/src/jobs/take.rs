@@ -1,4 +1,4 @@
-//! Gives jobs to workers: `POST /api/v1/queues/{queue}/take`.
+//! Leases jobs to workers: `POST /api/v1/queues/{queue}/take`.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -112,8 +112,8 @@ pub(super) async fn wait_for_jobs(
             () = sleep_until(deadline) => {}
             () = context.records.stopping() => {}
         }
-        // The reply then arrives immediately, possibly with jobs. Both requests may still wait for
-        // the owner, which must receive them in order.
+        // This makes the reply arrive immediately, possibly with jobs. Drive both requests
+        // together: both may still be waiting for the owner, which must receive them in order.
         let stop = context.jobs.queues.call(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
         return future::join(reply, stop).await.0;
     }
@@ -138,8 +138,8 @@ impl ReturnGuard<'_> {
 impl Drop for ReturnGuard<'_> {
     fn drop(&mut self) {
         let Some(lease) = self.lease else { return };
-        // The owner processes these after the request for jobs, which is in the same queue. While
-        // its partition accepts no records, it can only end the wait.
+        // The owner processes these after the take request, because they use the same channel.
+        // While its partition is not accepting writes, it can only end the wait.
         let (queues, queue) = (&self.context.jobs.queues, self.queue);
         queues.send(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
         queues.send(queue.as_str(), ReturnJobs { queue: queue.clone(), lease });

@@ -25,11 +25,11 @@ use super::{gateway::RecordGateway, produce::PendingRecord};
 /// Maximum length of a line in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
 
-/// Maximum number of records that wait for their acknowledgement.
+/// Maximum number of records awaiting acknowledgement.
 const PENDING_RECORDS_MAX: usize = 4_096;
 
-/// After this many records, records without a key go to another partition, and failed leaders are
-/// tried again.
+/// After this many records, records without a key switch to another partition, and failed leaders
+/// are tried again.
 const ROTATION_RECORDS: u64 = 500;
 
 /// The interval at which the client's permission is rechecked.
@@ -39,8 +39,8 @@ const PERMISSION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const PROBLEMS_MAX: usize = 100;
 
 /// Writes every line of `body` with `acks=all`. An invalid line is reported as a problem. If the
-/// body ends unexpectedly, all complete lines are written. The request ends when the client loses
-/// its permission.
+/// body ends unexpectedly, all complete lines are written. The request is aborted if the client
+/// loses its permission.
 pub(super) async fn write(
     gateway: &RecordGateway,
     topic: &Topic,
@@ -182,7 +182,7 @@ impl LineReader {
         }
     }
 
-    /// Ends the body, because the rest of this line cannot be skipped in bounded memory.
+    /// Stops reading the body, because the rest of this line cannot be skipped in bounded memory.
     fn too_long(&mut self) -> Problem {
         self.ended = true;
         self.buffer.clear();

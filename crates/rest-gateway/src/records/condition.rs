@@ -1,4 +1,4 @@
-//! [`Condition`]: the parameter `where` of a read, such as `value.total>100`.
+//! [`Condition`]: the `where` parameter of a read, such as `value.total>100`.
 
 use std::{cmp::Ordering, fmt};
 
@@ -9,10 +9,10 @@ use serde::{
 };
 use serde_json::value::RawValue;
 
-/// Maximum number of field names. Each of them needs a pass over a part of the record.
+/// Maximum nesting depth of a field path. Each level requires a pass over part of the record.
 const DEPTH_MAX: usize = 8;
 
-/// The operators, and the results of a comparison that they accept. Longer ones come first.
+/// The operators, each with the orderings that satisfy it. Longer operators come first.
 const OPERATORS: [(&str, &[Ordering]); 6] = [
     ("!=", &[Ordering::Less, Ordering::Greater]),
     ("<=", &[Ordering::Less, Ordering::Equal]),
@@ -22,7 +22,7 @@ const OPERATORS: [(&str, &[Ordering]); 6] = [
     (">", &[Ordering::Greater]),
 ];
 
-/// Compares a part of a record with a constant. Records without this part never meet it.
+/// Compares part of a record with a constant. Records that lack that part never match.
 #[derive(Debug, Clone)]
 pub(super) struct Condition {
     part: RecordPart,
@@ -45,7 +45,7 @@ enum Constant {
     Text(String),
 }
 
-/// A number. Ids can have more digits than a floating-point number.
+/// A number. Integers are kept exact, because ids can exceed floating-point precision.
 #[derive(Debug, Clone, Copy)]
 struct Number {
     exact: Option<i128>,
@@ -53,7 +53,7 @@ struct Number {
 }
 
 impl Condition {
-    /// Parses a condition. The error continues a sentence about it.
+    /// Parses a condition. An error is a sentence fragment whose subject is the condition.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let no_operator = || "needs one of the operators =, !=, <, <=, > and >=".to_owned();
         let at = text.find(['=', '!', '<', '>']).ok_or_else(no_operator)?;
@@ -99,7 +99,8 @@ impl Condition {
         }
     }
 
-    /// `None` if the field is missing, or if only the constant is a number.
+    /// Compares the selected field with the constant. Returns `None` if the field is missing, or if
+    /// the constant is a number and the field is not.
     fn compare(&self, bytes: &[u8]) -> Option<Ordering> {
         let mut text = std::str::from_utf8(bytes).ok()?;
         for name in &self.fields {
@@ -128,8 +129,8 @@ impl Number {
     }
 }
 
-/// Finds a field of an object or an element of an array. It skips all others, because the tree of
-/// a JSON value can need many times the memory of its text.
+/// Finds a field of an object or an element of an array. It skips all others, because a parsed JSON
+/// tree can take many times the memory of its text.
 struct Field<'a>(&'a str);
 
 impl<'de> Visitor<'de> for Field<'_> {

@@ -19,20 +19,20 @@ pub(super) const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a record in JSON, in bytes. Control characters take six times their size.
 const RECORD_JSON_BYTES_MAX: usize = 2 * RECORD_BYTES_MAX;
 
-/// Maximum size of a record that a poll returns alone, in bytes: a value of 64 MiB, a key and
-/// headers.
+/// Maximum size of a record that a poll returns alone, in bytes: enough for a 64 MiB value, a key
+/// and headers.
 const LARGE_RECORD_BYTES_MAX: usize = 65 << 20;
 
 /// Maximum size of such a record in JSON, in bytes.
 const LARGE_RECORD_JSON_BYTES_MAX: usize = 96 << 20;
 
-/// A page ends after the record that exceeds this size in JSON, in bytes.
+/// A page ends with the record that takes its JSON size past this many bytes.
 const PAGE_BYTES: usize = 8 << 20;
 
 /// Maximum memory that a page uses while it is created, in bytes.
 pub(super) const PAGE_MEMORY_BYTES: usize = 64 << 20;
 
-/// Memory of a record and of each header in a response, without their text.
+/// Fixed memory overhead of each record and header in a response, excluding its text.
 const FIELDS_BYTES: usize = 64;
 
 /// The records that a page should contain.
@@ -49,9 +49,9 @@ pub(super) struct PageRequest {
 /// Selects records.
 #[derive(Clone, Default)]
 pub(super) struct RecordFilter {
-    /// The key.
+    /// The key must equal this text.
     pub(super) key: Option<String>,
-    /// A part of the value.
+    /// The value must contain this text.
     pub(super) contains: Option<String>,
     pub(super) condition: Option<Condition>,
 }
@@ -72,7 +72,7 @@ impl RecordFilter {
     }
 }
 
-/// The records of a page, and the offset of the next one.
+/// The records in a page, and the offset at which the next page starts.
 pub(super) struct ConvertedPage {
     pub(super) records: Vec<ReadRecord>,
     pub(super) next: Offset,
@@ -86,7 +86,7 @@ pub(super) struct UnreadableRecord {
 }
 
 /// Converts the records of whole batches, in order. A page ends before a record that cannot be
-/// converted. Such a record is only an error if it is the first of the page.
+/// converted. Such a record causes an error only if it would be the first on the page.
 pub(super) fn convert_page(
     pieces: &[Bytes],
     request: &PageRequest,
@@ -159,8 +159,8 @@ pub(super) fn convert_large(
     Ok(Some(to_json(&record, partition, format)))
 }
 
-/// Returns the format in which a record has at most `limit` bytes in JSON. Text with many escapes
-/// is smaller in base64.
+/// Returns a format in which the record's JSON fits in `limit` bytes. Text with many escapes is
+/// smaller in base64.
 fn format_within(
     record: &Record<'_>,
     requested: RequestedFormat,
@@ -187,7 +187,7 @@ pub(super) fn check_size(record: &Record<'_>) -> Result<usize, BatchError> {
     }
 }
 
-/// Returns the size of a record in JSON. `data_size` returns that of a key or a value.
+/// Returns the size of a record in JSON. `data_size` returns the size of a key or a value.
 fn json_size(record: &Record<'_>, data_size: impl Fn(&[u8]) -> usize) -> usize {
     let data = |bytes: Option<&[u8]>| data_size(bytes.unwrap_or_default());
     let headers =

@@ -1,4 +1,4 @@
-//! Records of REST requests as bytes.
+//! Decodes the records in REST requests to bytes.
 
 use cluster_link::wall_clock::WallClock;
 use common::{PartitionId, Topic};

@@ -24,17 +24,17 @@ use tokio::{
 use super::{problems, search_budget::SearchBudget, transactional_producers::TransactionalProducers};
 use crate::breaker::CircuitBreakers;
 
-/// How long to try to write a record before its outcome is reported as unknown.
+/// How long to keep retrying a write before its outcome is reported as unknown.
 pub(super) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a request waits for a topic that this broker does not know, because the topic may be
 /// new.
 const TOPIC_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long to wait for the other brokers if a response combines what all of them know.
+/// How long to wait for the other brokers when aggregating their responses.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Total size of the request bodies that are processed at the same time, in bytes.
+/// Maximum total size of the request bodies that are processed at the same time, in bytes.
 const BODY_BYTES_MAX: usize = 128 << 20;
 
 /// Maximum number of open streams.
@@ -75,7 +75,7 @@ impl Admissions<'_> {
 }
 
 impl RecordGateway {
-    /// Creates a gateway without connections.
+    /// Creates a gateway. It opens no connections yet.
     pub fn new(
         broker_id: BrokerId,
         image: &SharedImage,
@@ -141,9 +141,9 @@ impl RecordGateway {
         found.leader.ok_or_else(|| problems::no_leader(name, partition))
     }
 
-    /// Chooses the partition for the records of a request that have no key. It is random, but its
-    /// leader is available. With a round-robin counter, requests that alternate between topics
-    /// would use only some partitions of each.
+    /// Chooses the partition for a request's keyless records: a random one whose leader is
+    /// available. With a round-robin counter, requests that alternate between topics would use only
+    /// some partitions of each.
     pub(super) fn next_partition(&self, topic: &Topic) -> PartitionId {
         let now = Instant::now();
         let is_available = |id: PartitionId| {
@@ -160,7 +160,7 @@ impl RecordGateway {
         let address = self.image.kafka_address_of(self.broker_id).map(Address::from).ok_or_else(|| {
             Problem::new(ErrorCode::NotReady, "this broker is not registered with a Kafka listener yet")
         })?;
-        // Quotas apply to REST clients, not to the connections of their brokers.
+        // Quotas apply to REST clients, not to the connections that brokers open on their behalf.
         let client_id = format!("{BROKER_CLIENT_IDS}{}-gateway", self.broker_id);
         let options = ClusterOptions {
             connection: ConnectionOptions { client_id, ..ConnectionOptions::default() },
@@ -192,8 +192,8 @@ impl RecordGateway {
         Admissions { gateway: self, decisions: BTreeMap::new() }
     }
 
-    /// Sends a GET request to other brokers, which must not forward it again. Returns the
-    /// responses, and the brokers without one. This broker is omitted.
+    /// Sends a GET request to other brokers, which must not forward it again. Returns the responses
+    /// and the brokers that did not respond. This broker is skipped.
     pub(crate) async fn ask_all<T: DeserializeOwned>(
         &self,
         brokers: impl IntoIterator<Item = BrokerId>,
@@ -233,8 +233,8 @@ impl RecordGateway {
         result
     }
 
-    /// Creates a request to another broker, which must not forward it again. `None`: the broker is
-    /// not registered.
+    /// Creates a request to another broker, which must not forward it again. Returns `None` if the
+    /// broker is not registered.
     pub(crate) fn request_to(&self, broker: BrokerId, method: Method, path: &str) -> Option<HttpRequest> {
         let url = self.image.url_of(broker)?;
         let mut request = HttpRequest::new(method, format!("{url}{path}"));
@@ -261,7 +261,7 @@ impl RecordGateway {
         self.breakers.record_failure(leader, Instant::now());
     }
 
-    /// Reserves one of the streams until the permit is dropped.
+    /// Reserves a stream slot until the permit is dropped.
     pub(super) fn reserve_stream(&self) -> Result<OwnedSemaphorePermit, Problem> {
         Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
             Problem::new(

@@ -1,14 +1,14 @@
-//! Records with an `Idempotency-Key`. A client can repeat the request on any broker, even after a
+//! Records with an `Idempotency-Key`. A client can retry the request on any broker, even after a
 //! leader has failed. The records are written only once, and each response contains the same
 //! offsets.
 //!
 //! The producer id is derived from the key and the records. In each partition, this producer writes
-//! only one batch. The partition leaders therefore recognize a repeated batch like that of any
+//! only one batch. The partition leaders therefore detect a duplicate batch as they do for any
 //! idempotent producer (KIP-98). This information is in the log of every replica and survives
 //! restarts and elections. The gateway itself stores nothing.
 //!
-//! The same request must always create the same batches. A record without a key and partition
-//! therefore goes to a partition that the idempotency key determines, and all records of a
+//! The same request must always create the same batches. A record with neither a key nor a
+//! partition therefore goes to a partition derived from the idempotency key, and all records of a
 //! partition form one batch.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -41,7 +41,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a leader may wait for its followers.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Last version that identifies topics by name.
+/// The last `Produce` version that identifies topics by name.
 const VERSION_WITH_NAMES: i16 = 12;
 
 /// All in-sync replicas must acknowledge the batch.
@@ -113,8 +113,8 @@ async fn write_within(
         Ok(WrittenRecord { partition, offset: Some(base + index), timestamp: None })
     };
     let outcomes = positions.into_iter().zip(records).map(|(position, record)| match outcome(position) {
-        // A record without a timestamp has the time of the first attempt, which this broker may not
-        // know.
+        // A record without its own timestamp keeps the time of the first attempt, which this broker
+        // may not know.
         Ok(written) => RecordOutcome::Written(WrittenRecord { timestamp: record.timestamp, ..written }),
         Err(problem) => RecordOutcome::Problem { problem: Box::new(problem) },
     });
@@ -172,7 +172,7 @@ impl ProducerIdentity {
         ProducerStamp { id: ProducerId::of_request(self.0), epoch: 0, base_sequence: 0 }
     }
 
-    /// Returns the partition for records without a key and partition.
+    /// Returns the partition for records with neither a key nor a partition.
     fn partition(self, count: usize) -> PartitionId {
         let count = u64::try_from(count).unwrap_or(u64::MAX).max(1);
         // Use the high bits, because the low bits of the hash are less random.
@@ -194,7 +194,7 @@ struct Delivery<'a> {
 enum DeliveryError {
     /// Another attempt may succeed.
     Retry(Problem),
-    /// Other attempts would fail, too.
+    /// Retrying would not help.
     Final(Problem),
 }
 

@@ -27,10 +27,11 @@ use tokio::{
 use super::problems;
 use crate::context::Context;
 
-/// Maximum transfer time of a body, because its memory is not available to other requests.
+/// Maximum time allowed for receiving a body. It is limited because the body holds memory that
+/// other requests cannot use.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the end of an import waits for the followers.
+/// How long the final request of an import waits for the followers.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Requests of at least this size wait until the preceding records are committed. Otherwise, the
@@ -40,8 +41,8 @@ const BULK_BYTES: usize = 1 << 20;
 
 /// Import records with their offsets
 ///
-/// The body contains record batches as in a log file. The topic must have `read.only=true`. Batches
-/// that the log already has are skipped.
+/// The body contains record batches in the log file format. The topic must have `read.only=true`.
+/// Batches that the log already has are skipped.
 #[utoipa::path(
     post,
     path = http_api::paths::IMPORT,

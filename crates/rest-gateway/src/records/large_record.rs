@@ -53,7 +53,7 @@ impl LargeRecord {
         Some(Self { offset: Offset(next.checked_sub(1)?), size_bytes })
     }
 
-    /// Reads the record. The next one can be read when the caller drops the guard.
+    /// Reads the record. No other large record can be read until the caller drops the guard.
     pub(crate) async fn read<'a>(
         self,
         gateway: &'a RecordGateway,
@@ -64,7 +64,7 @@ impl LargeRecord {
     ) -> Result<(ReadRecord, MutexGuard<'a, ()>), Problem> {
         let turn = gateway.large_records.lock().await;
         let options = ConsumerOptions {
-            // The response contains one batch of any size.
+            // Fetch a single batch; the leader returns the first one regardless of its size.
             fetch_max_bytes: 1,
             partition_fetch_max_bytes: 1,
             batch_bytes_max: convert::DECOMPRESSED_BYTES_MAX,

@@ -15,7 +15,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::{convert, gateway::RecordGateway, problems, read::convert_on_thread};
 
-/// The leased records of a partition that are converted.
+/// The range of a partition's leased records to convert.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LeasedRange {
     pub(crate) partition: PartitionId,
@@ -23,17 +23,17 @@ pub(crate) struct LeasedRange {
     pub(crate) first: Offset,
     pub(crate) last: Offset,
     pub(crate) format: RequestedFormat,
-    /// Whether the response is still empty. Only then can it have a record that is too large for a
+    /// Whether the response is still empty. Only then can it take a record that is too large for a
     /// page.
     pub(crate) is_first: bool,
 }
 
-/// The memory of converted records. It is in use until this is dropped.
+/// The memory reserved for converted records. It is released when this is dropped.
 #[derive(Debug)]
 pub(crate) enum RecordMemory {
     /// The memory of a page.
     Page { _reserved: ReservedMemory },
-    /// The right to have a record in memory that is too large for a page.
+    /// Exclusive permission to hold a record that is too large for a page in memory.
     Large { _turn: OwnedMutexGuard<()> },
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct ConvertedRecords {
     pub(crate) memory: Option<RecordMemory>,
 }
 
-/// The reason why no record is converted.
+/// Why no records could be converted.
 #[derive(Debug)]
 pub(crate) enum ConversionError {
     /// The broker is overloaded.
@@ -89,7 +89,7 @@ pub(crate) async fn convert_leased(
     if !is_first {
         return Ok(ConvertedRecords { records: Vec::new(), next: offset, memory: None });
     }
-    // The thread keeps the turn, also if the request ends.
+    // The blocking thread holds the lock even if the request is cancelled.
     let turn = Arc::clone(&gateway.large_records).lock_owned().await;
     let convert = move || (convert::convert_large(&batches, offset, partition, format), turn);
     let (record, _turn) = blocking::run(convert).await;

@@ -8,7 +8,7 @@ use replica_manager::partition::{DecompressionBusy, PartitionError};
 
 use super::convert::UnreadableRecord;
 
-/// Maximum length of a topic name in an error message. Valid names are not longer.
+/// Maximum length of a topic name in an error message. No valid name exceeds it.
 const NAME_CHARS_MAX: usize = 249;
 
 pub(crate) fn unknown_topic(topic: &str) -> Problem {

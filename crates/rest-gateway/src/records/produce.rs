@@ -118,7 +118,7 @@ fn respond(outcomes: Vec<RecordOutcome>) -> Result<Response, ProblemResponse> {
     }
 }
 
-/// Writes records. Those of the same partition keep their order.
+/// Writes records. Order is preserved within each partition.
 async fn write(
     gateway: &RecordGateway,
     topic: &Topic,
@@ -143,7 +143,7 @@ async fn write(
     outcomes
 }
 
-/// A record that was sent and waits for its acknowledgement.
+/// A record that was sent and is awaiting acknowledgement.
 pub(super) struct PendingRecord {
     delivery: Delivery,
     leader: BrokerId,
@@ -152,7 +152,7 @@ pub(super) struct PendingRecord {
 }
 
 impl PendingRecord {
-    /// Sends a record. `default_partition` is for records without a key and partition.
+    /// Sends a record. `default_partition` is for records with neither a key nor a partition.
     pub(super) async fn send(
         gateway: &RecordGateway,
         admissions: &mut Admissions<'_>,

@@ -42,8 +42,8 @@ const READ_BYTES_MAX: usize = 1 << 20;
 /// Uncompressed batches up to this size, in bytes, are converted on the current thread.
 const SMALL_BYTES: usize = 64 << 10;
 
-/// Maximum memory of a page for each byte of its batches. Control characters take six bytes in
-/// JSON, and there is one copy.
+/// Maximum memory that a page uses per byte of its batches. A control character takes six bytes in
+/// JSON, and the text is copied once.
 const GROWTH_MAX: usize = 12;
 
 /// Size of the pieces in which a response is sent, in bytes.
@@ -57,9 +57,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Read records
 ///
-/// Without new records, the request waits for up to `maxWaitMs`. With `Accept:
-/// application/x-ndjson`, the response has one record per line. The headers `X-Next-Offset` and
-/// `X-High-Watermark` contain the offsets.
+/// If no new records are available, the request waits up to `maxWaitMs`. With
+/// `Accept: application/x-ndjson`, the response has one record per line. The headers
+/// `X-Next-Offset` and `X-High-Watermark` contain the offsets.
 #[utoipa::path(
     get,
     path = http_api::paths::PARTITION_RECORDS,
@@ -197,12 +197,12 @@ async fn read_local(
         drop(turn);
         let page = page.map_err(|unreadable| problems::unreadable_record(&unreadable, name, partition))?;
         request.from = page.next;
-        // A search returns after each part of the log, so that the client can report the progress.
+        // A search returns after each part of the log, so that the client can report progress.
         let is_searched = has_batches && request.filter.is_set();
         let is_complete = !page.records.is_empty() || request.records_max == 0 || is_searched;
         if !is_complete && has_batches {
-            // Consumers do not see these records, for example those of aborted transactions. There
-            // may be others after them.
+            // These records are invisible to consumers, for example because their transaction was
+            // aborted. Visible records may follow, so keep reading.
             continue;
         }
         if is_complete || tokio::time::timeout_at(deadline, notify.notified()).await.is_err() {

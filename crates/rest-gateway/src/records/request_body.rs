@@ -24,7 +24,8 @@ use tokio::{
 /// Maximum size of a JSON body in bytes. Bulk requests with one record per line have no limit.
 const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum transfer time of a body, because its memory is not available to other requests.
+/// Maximum time allowed for receiving a body. It is limited because the body holds memory that
+/// other requests cannot use.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The memory of a request body. It is released when all clones are dropped.
@@ -34,7 +35,7 @@ pub(super) struct BodyMemory(Arc<Mutex<BodyMemoryState>>);
 #[derive(Debug, Default)]
 struct BodyMemoryState {
     permit: Option<OwnedSemaphorePermit>,
-    /// Whether no memory was available for a part of the body.
+    /// Whether a memory reservation failed for part of the body.
     is_exhausted: bool,
 }
 

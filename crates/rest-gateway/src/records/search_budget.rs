@@ -1,7 +1,7 @@
-//! [`SearchBudget`]: limits the reads with a filter.
+//! [`SearchBudget`]: limits filtered reads (searches).
 //!
-//! A search reads much and returns little, so neither the network nor the speed of its client
-//! limits it. It competes with producers and consumers for the disk and the processors.
+//! A search reads a lot of data and returns little, so neither the network nor the speed of its
+//! client limits it. It competes with producers and consumers for disk and CPU.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -15,14 +15,14 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// The bytes of the log that all searches of a broker read together.
+/// The combined rate, in bytes per second, at which a broker's searches may read logs.
 const RATE: Rate = Rate { per_second: 50e6, burst: Duration::from_millis(100) };
 
 /// Maximum number of searches that read at the same time.
 const READS_MAX: usize = 2;
 
 /// How long a search waits for its turn. It is shorter than the timeout of a forwarded request,
-/// which would count as a failure of this broker.
+/// because hitting that timeout would count as a failure of this broker.
 const TURN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The limits that all searches of a broker share.

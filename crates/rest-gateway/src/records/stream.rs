@@ -45,7 +45,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// Interval between checks for new partitions of the topic.
 const PARTITION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Maximum size of a fetch response in bytes. A stream holds at most two of them per leader.
+/// Maximum size of a fetch response in bytes. A stream holds at most two responses per leader.
 const FETCH_BYTES_MAX: usize = 512 << 10;
 
 /// Buffered events are sent once they reach this size, in bytes. The id of each event lists every
@@ -105,12 +105,12 @@ struct EventStream {
     context: Arc<Context>,
     permissions: Permissions,
     topic: String,
-    /// The only partition of the stream. `None` for all partitions.
+    /// The partition to which the stream is restricted. `None` for all partitions.
     partition: Option<PartitionId>,
     format: RequestedFormat,
     isolation: IsolationLevel,
     consumer: Consumer,
-    /// Fetched records that are not sent completely yet.
+    /// Fetched records that have not all been sent yet.
     rest: Option<FetchedRecords>,
     /// Next offset of each partition, as in the event ids.
     next: BTreeMap<PartitionId, Offset>,
@@ -169,7 +169,7 @@ impl EventStream {
         let ids = topic.partitions.iter().map(|partition| partition.id).filter(|id| events.includes(*id));
         let starts: Vec<_> = ids
             .map(|id| match &after {
-                // The client does not know this partition, so it was added later. Start with its
+                // A partition missing from the client's event id was added later, so start at its
                 // first record.
                 Some(after) => (id, StartAt::Offset(after.get(&id).copied().unwrap_or_default())),
                 None => (id, start),
@@ -217,7 +217,7 @@ impl EventStream {
                 Ok(Err(error)) => Err(from_consume_error(&error)),
                 Err(_) => Ok(String::new()),
             };
-            // Check even if there are always new records.
+            // Run the periodic check even if new records keep arriving.
             let is_check_due = self.checked_at.elapsed() >= PARTITION_CHECK_INTERVAL;
             let checked = match self.check_permission(is_check_due) {
                 Ok(()) if is_check_due => self.add_new_partitions().await,
@@ -365,7 +365,7 @@ impl EventStream {
 /// Events with records of one partition.
 struct Events {
     text: String,
-    /// Whether there are more records than fit.
+    /// Whether some records did not fit.
     has_more: bool,
     error: Option<BatchError>,
 }

@@ -25,8 +25,8 @@ use crate::context::Context;
 
 /// Find the client that wrote a record
 ///
-/// Also returns when each replica confirmed the record. Leaders remember their latest batches until
-/// they restart.
+/// Also returns when each replica confirmed the record. Leaders keep this information only for
+/// recent batches and lose it when they restart.
 #[utoipa::path(
     get,
     path = http_api::paths::RECORD_TRACE,
@@ -64,7 +64,7 @@ pub(crate) async fn trace(
     Ok(forward(gateway, leader, &uri, &request_headers, 0).await?)
 }
 
-/// Returns a client as the API describes it.
+/// Converts a client identity to its API representation.
 pub(crate) fn describe_client(writer: &ClientIdentity) -> ClientInfo {
     ClientInfo {
         client_id: writer.client_id.clone(),

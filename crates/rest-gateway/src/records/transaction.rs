@@ -111,7 +111,7 @@ struct PendingRecord {
 }
 
 impl PendingRecord {
-    /// The position of the record. All records are written before a transaction commits.
+    /// Returns the record's position. It is known after the commit, which waits for all records.
     fn written(&self) -> WrittenRecord {
         let ack = self.delivery.try_acked().and_then(Result::ok);
         WrittenRecord {
@@ -148,8 +148,8 @@ async fn send(
     Ok(sent)
 }
 
-/// The problem of a transaction that will never commit. Records whose result is unknown are not
-/// visible either.
+/// Returns the problem for a transaction that will never commit. None of its records become
+/// visible, even those whose outcome is unknown.
 fn not_committed(error: &TransactionError) -> Problem {
     let problem = match error {
         TransactionError::Abortable(TransactionFailure::Record(error)) => problems::from_produce_error(error),

@@ -40,11 +40,11 @@ pub(super) struct TransactionalProducers {
 struct IdleProducer {
     /// The number in the transactional id.
     number: usize,
-    /// `None` at the start, and if the last transaction has not ended.
+    /// `None` initially, or if the last transaction did not end.
     producer: Option<TransactionalProducer>,
 }
 
-/// A producer that a request uses. Put it back with [`Self::put_back`] if its transaction has
+/// A producer reserved for a request. Return it with [`Self::put_back`] once its transaction has
 /// ended. Otherwise, the next request with its transactional id aborts the transaction.
 pub(super) struct ReservedProducer<'a> {
     producers: &'a TransactionalProducers,
@@ -53,15 +53,16 @@ pub(super) struct ReservedProducer<'a> {
 }
 
 impl TransactionalProducers {
-    /// Creates the list without connections.
+    /// Creates the pool. It opens no connections yet.
     pub(super) fn new(broker_id: BrokerId) -> Self {
         let idle = (0..PRODUCERS_MAX).map(|number| IdleProducer { number, producer: None });
         Self { broker_id, permits: Semaphore::new(PRODUCERS_MAX), idle: Mutex::new(idle.collect()) }
     }
 
-    /// Waits for a producer. Prefers the last used one, so that an abandoned transaction ends soon.
+    /// Waits for a producer. Prefers the most recently used one, so that an abandoned transaction
+    /// ends soon.
     pub(super) async fn reserve(&self) -> Result<ReservedProducer<'_>, Problem> {
-        // A permit is released after its producer has become idle.
+        // A permit is released only after its producer is back in the pool.
         if let Ok(Ok(permit)) = timeout(WAIT_TIMEOUT, self.permits.acquire()).await
             && let Some(idle) = self.idle().pop()
         {

@@ -29,7 +29,7 @@ const WRITERS_MAX: usize = 1_000;
 
 /// List the clients that write to a topic
 ///
-/// Clients that have written in the last minute, at most the 1,000 busiest ones.
+/// Lists the clients that have written in the last minute, limited to the 1,000 busiest.
 #[utoipa::path(
     get,
     path = paths::WRITERS,
@@ -62,7 +62,7 @@ pub(crate) async fn writers(
     Ok(Json(TopicWriters { writers: merge(found), missing_brokers }))
 }
 
-/// The records of a client.
+/// A client's recent write activity.
 #[derive(Default)]
 struct Activity {
     records_per_second: f64,
@@ -70,7 +70,7 @@ struct Activity {
     last_offsets: BTreeMap<PartitionId, Offset>,
 }
 
-/// Returns the clients of these batches.
+/// Summarizes these batches by client.
 fn summarize(lists: &[RecentBatches]) -> Vec<TopicWriter> {
     let mut writers: BTreeMap<&ClientIdentity, Activity> = BTreeMap::new();
     for RecentBatches { period_ms, batches } in lists {
@@ -79,7 +79,7 @@ fn summarize(lists: &[RecentBatches]) -> Vec<TopicWriter> {
             let records = (batch.last - batch.first).unsigned_abs() + 1;
             activity.records_per_second += records as f64 * 1_000.0 / *period_ms as f64;
             activity.last_received_at = activity.last_received_at.max(batch.received_at_ms);
-            // The newest batch of a partition is the first.
+            // Each partition's newest batch comes first.
             activity.last_offsets.entry(batch.partition).or_insert(batch.last);
         }
     }
@@ -96,8 +96,7 @@ fn summarize(lists: &[RecentBatches]) -> Vec<TopicWriter> {
     writers.into_iter().map(entry).collect()
 }
 
-/// Combines the entries of each client, which can write to several leaders. The busiest clients
-/// come first.
+/// Merges each client's entries from different leaders. The busiest clients come first.
 fn merge(found: Vec<TopicWriter>) -> Vec<TopicWriter> {
     let mut writers: BTreeMap<ClientInfo, TopicWriter> = BTreeMap::new();
     for writer in found {
@@ -108,7 +107,7 @@ fn merge(found: Vec<TopicWriter>) -> Vec<TopicWriter> {
         known.records_per_second += writer.records_per_second;
         known.last_received_at = known.last_received_at.max(writer.last_received_at);
         known.partitions.extend(writer.partitions);
-        // The leader of a partition may have changed in this time.
+        // A partition can appear twice if its leader changed during the period.
         known.partitions.sort_unstable_by_key(|it| (it.partition, Reverse(it.last_offset)));
         known.partitions.dedup_by_key(|it| it.partition);
     }
