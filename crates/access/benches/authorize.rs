@@ -19,7 +19,7 @@ use common::Principal;
 
 const ACLS: usize = 10_000;
 
-/// Creates ACLs of which every second one is for a prefix.
+/// Creates ACLs, half of them prefixed.
 fn acls(users: usize) -> Acls {
     let mut acls = Acls::default();
     for number in 0..ACLS {

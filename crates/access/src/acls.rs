@@ -13,7 +13,7 @@ use crate::{
     subject::Identity,
 };
 
-/// The rules of one principal by pattern.
+/// One principal's rules, keyed by pattern.
 type PrincipalRules = CowMap<ResourcePattern, Arc<Vec<Rule>>>;
 
 /// The ACLs of a cluster. Clones share their data until one of them changes.
@@ -23,14 +23,14 @@ type PrincipalRules = CowMap<ResourcePattern, Arc<Vec<Rule>>>;
 #[derive(Debug, Clone, Default)]
 pub struct Acls {
     by_principal: CowMap<AclPrincipal, PrincipalRules>,
-    /// The number of ACLs of each pattern, for `allow.everyone.if.no.acl.found`.
+    /// The number of ACLs per pattern, for `allow.everyone.if.no.acl.found`.
     patterns: CowMap<ResourcePattern, usize>,
     len: usize,
     /// The sum of the bindings' digests.
     digest: u64,
 }
 
-/// The part of an ACL that is neither its principal nor its pattern.
+/// An ACL without its principal and pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rule {
     permission: Permission,
@@ -112,8 +112,8 @@ impl Acls {
         self.len == 0
     }
 
-    /// A digest of all ACLs. It is the same on every build and machine, and changes with each
-    /// change of the ACLs.
+    /// A digest of all ACLs. It is the same on every build and machine, and changes whenever the
+    /// ACLs do.
     pub fn digest(&self) -> u64 {
         self.digest
     }
@@ -170,12 +170,12 @@ impl Acls {
         of_pattern.is_some_and(|rules| rules.contains(&Rule::new(binding)))
     }
 
-    /// All ACLs, sorted by principal and pattern. Those for all users come first.
+    /// All ACLs, sorted by principal and pattern. ACLs for `User:*` come first.
     pub fn iter(&self) -> impl Iterator<Item = AclRef<'_>> {
         self.by_principal.iter().flat_map(|(principal, rules)| refs(principal, rules))
     }
 
-    /// The ACLs that match a filter, in the same order.
+    /// The ACLs that match a filter, sorted by principal and pattern.
     pub fn matching(&self, filter: &AclFilter) -> Vec<AclBinding> {
         let matches = |acls: &mut dyn Iterator<Item = AclRef<'_>>| {
             acls.filter(|acl| filter.matches(*acl)).map(AclRef::to_binding).collect()
@@ -269,7 +269,7 @@ impl Rule {
         }
     }
 
-    /// DENY comes first.
+    /// The sort key, which orders DENY before ALLOW.
     fn key(&self) -> (Permission, Operation, &str) {
         (self.permission, self.operation, &self.host)
     }
@@ -292,7 +292,7 @@ fn patterns_of_resource<'a, V: Clone + 'a>(
     literal.into_iter().chain(wildcard).chain(prefixes)
 }
 
-/// The order of [`ResourcePattern`], without copying the name.
+/// Returns a key that sorts like [`ResourcePattern`], without copying the name.
 fn key(pattern: &ResourcePattern) -> (ResourceType, PatternType, &[u8]) {
     (pattern.resource_type, pattern.pattern_type, pattern.name.as_bytes())
 }
@@ -308,8 +308,9 @@ fn find_literal<'a, V: Clone>(
 
 /// Iterates over the prefixed patterns that match a name, from the longest to the shortest.
 ///
-/// The greatest pattern up to a name is either a prefix of it, or differs from it after the longest
-/// prefix that can exist. Each step therefore shortens the name.
+/// The greatest pattern that sorts at or before a name is either a prefix of that name, or shares a
+/// common prefix with it that no remaining match can exceed. Either way, each step shortens the
+/// name.
 struct Prefixes<'a, V> {
     patterns: &'a CowMap<ResourcePattern, V>,
     resource_type: ResourceType,

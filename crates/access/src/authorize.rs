@@ -40,11 +40,11 @@ pub struct Decision<'a> {
 /// The rule that determined a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason<'a> {
-    /// The subject is a super user or a task of the node itself.
+    /// The subject is a super user or one of the node's internal tasks.
     SuperUser,
     /// This ACL allows or denies the operation.
     Acl(AclRef<'a>),
-    /// ACLs apply to the resource, but none of them to this operation, principal and host.
+    /// ACLs apply to the resource, but none matches this operation, principal and host.
     NoMatchingAcl,
     /// No ACL of any user applies to the resource.
     NoAclForResource,
@@ -73,7 +73,7 @@ pub fn authorize<'a>(
     }
 }
 
-/// Returns the decision about a request that `user` could send. The user does not have to be
+/// Returns the decision for a hypothetical request from `user`. The user does not have to be
 /// authenticated, so the result only serves as an explanation.
 pub fn explain<'a>(
     policy: &Policy,
@@ -127,8 +127,8 @@ pub fn authorize_any(
         || (policy.allow_everyone_if_no_acl_found && is_allowed(UNMENTIONED))
 }
 
-/// Decides whether `subject` may perform `operation` on all resources of a type. A DENY for one of
-/// them is enough to refuse it.
+/// Decides whether `subject` may perform `operation` on all resources of a type. A DENY on any one
+/// of them is enough to refuse it.
 pub fn authorize_all(
     policy: &Policy,
     acls: &Acls,

@@ -14,7 +14,7 @@ use crate::{
     role::RoleName,
 };
 
-/// Matches all names in a literal pattern, and all addresses.
+/// The wildcard. It matches any resource name in a literal pattern, and any host.
 pub const WILDCARD: &str = "*";
 
 /// The name of the only resource of type [`ResourceType::Cluster`].
@@ -136,11 +136,12 @@ pub struct AclBinding {
     /// role `writers`.
     #[schema(value_type = String, example = "User:alice")]
     pub principal: AclPrincipal,
-    /// Address of the client: an IP address, a network such as `10.0.0.0/8`, or `*` for all.
+    /// Client host to which the ACL applies: an IP address, a network such as `10.0.0.0/8`, or `*`
+    /// for any.
     #[serde(default = "any_host")]
     #[schema(example = "*")]
     pub host: String,
-    /// Operation.
+    /// The operation that is allowed or denied.
     pub operation: Operation,
     /// Whether the operation is allowed or denied.
     pub permission: Permission,

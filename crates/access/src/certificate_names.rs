@@ -1,4 +1,4 @@
-//! The names of users with client certificates: Kafka's `ssl.principal.mapping.rules`.
+//! Maps client certificates to user names: Kafka's `ssl.principal.mapping.rules`.
 
 use common::{Principal, PrincipalName};
 use regex::{Captures, Regex, RegexBuilder};
@@ -73,9 +73,9 @@ impl std::str::FromStr for CertificateNames {
 }
 
 impl CertificateNames {
-    /// Returns the user of a certificate that has been verified. `distinguished_name` is the
-    /// subject in the form of RFC 2253, for example `CN=alice,O=example`. Returns `None` if no rule
-    /// applies or the result is not a valid name; the connection must then be closed.
+    /// Returns the principal for a verified certificate. `distinguished_name` is the subject in RFC
+    /// 2253 format, for example `CN=alice,O=example`. Returns `None` if no rule applies or the
+    /// result is not a valid name; the connection must then be closed.
     pub fn principal(&self, distinguished_name: &str) -> Option<Principal> {
         let user = self.user(distinguished_name)?;
         PrincipalName::of_user(&user).ok().map(Principal::authenticated)
@@ -140,8 +140,8 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     text.get(..slash).zip(text.get(slash + 1..))
 }
 
-/// Replaces `$1` with the first group, as in Java. A number without a group is literal text, and a
-/// backslash escapes the next character.
+/// Replaces `$1` with the first capture group, as in Java. A number with no matching group is
+/// literal text, and a backslash escapes the next character.
 fn expand(replacement: &str, found: &Captures<'_>) -> String {
     let mut result = String::new();
     let mut characters = replacement.chars().peekable();

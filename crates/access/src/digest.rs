@@ -3,8 +3,8 @@
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
-/// Returns the first bytes of a hash of the JSON form, which never changes. The sum of the entries'
-/// digests is the digest of a collection.
+/// Returns a truncated hash of the entry's JSON form, which is stable. A collection's digest is the
+/// sum of its entries' digests.
 pub(crate) fn digest(entry: &impl Serialize) -> u64 {
     let json = serde_json::to_vec(entry).expect("the replicated types can be serialized as JSON");
     let hash: [u8; 32] = Sha256::digest(json).into();

@@ -1,4 +1,4 @@
-//! The text form of the names in certificates.
+//! Formats the distinguished names in certificates as text.
 
 use common::{
     der::{SEQUENCE, read, read_any},
@@ -41,12 +41,12 @@ pub fn format_parts(sequence: &[u8]) -> Option<String> {
         parts.push(format_part(set)?);
         remaining = rest;
     }
-    // The text form begins with the last part.
+    // The text form lists the parts in reverse order.
     parts.reverse();
     Some(parts.join(","))
 }
 
-/// Formats a part, which usually has one attribute.
+/// Formats a relative distinguished name, which usually has one attribute.
 fn format_part(mut set: &[u8]) -> Option<String> {
     let mut attributes = Vec::new();
     while !set.is_empty() {

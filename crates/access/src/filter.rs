@@ -9,7 +9,7 @@ use crate::{
     operation::Operation,
 };
 
-/// Selects ACLs. A field that is missing matches all values.
+/// Selects ACLs. An omitted field matches any value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -46,7 +46,7 @@ pub enum PatternFilter {
     /// Patterns of both types whose name equals the name in the filter.
     #[default]
     Any,
-    /// All patterns that apply to the resource with the name in the filter.
+    /// All patterns that apply to the resource named in the filter.
     Match,
     /// Literal patterns with this name.
     Literal,

@@ -43,7 +43,7 @@ pub mod operations {
 
 use operations::TypedOperation;
 
-/// A resource that requests name.
+/// A resource that a request can refer to.
 pub trait Resource {
     /// The type of the resource.
     const TYPE: ResourceType;
@@ -180,8 +180,8 @@ pub struct Denial {
     pub operation: Operation,
     /// The type of the resource.
     pub resource_type: ResourceType,
-    /// The name in the request. The resource may not exist. `None` if the permission on any
-    /// resource of the type is enough.
+    /// The name in the request. The resource may not exist. `None` if permission on any resource of
+    /// that type would suffice.
     pub name: Option<String>,
 }
 
@@ -224,7 +224,8 @@ pub struct Gate<'a> {
 }
 
 impl<'a> Gate<'a> {
-    /// Creates the gate of a request. `cache` belongs to the connection; a new one is always valid.
+    /// Creates the gate for a request. `cache` belongs to the connection, but an empty cache is
+    /// always valid too.
     pub fn new(
         mode: Mode,
         policy: &'a Policy,
@@ -274,8 +275,8 @@ impl<'a> Gate<'a> {
         (allowed, denied)
     }
 
-    /// Returns the resources of a list that the sender may use. The others are not reported,
-    /// because the request did not name them.
+    /// Filters a listing to the resources that the sender may use. The others are not reported as
+    /// denials, because the request did not name them.
     pub fn visible<O: TypedOperation, R: Resource>(
         &mut self,
         resources: impl IntoIterator<Item = R>,
@@ -290,7 +291,7 @@ impl<'a> Gate<'a> {
         self.is_allowed(operation, resource_type, name) || self.deny(operation, resource_type, Some(name))
     }
 
-    /// Whether a list may contain a resource. A missing permission is not a denial, because the
+    /// Whether a listing may include a resource. A missing permission is not a denial, because the
     /// request did not name the resource.
     pub fn sees(&mut self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
         self.mode == Mode::Report || self.is_allowed(operation, resource_type, name)
@@ -313,8 +314,8 @@ impl<'a> Gate<'a> {
         is_allowed || self.deny(operation, resource_type, Some("*"))
     }
 
-    /// The operations that the sender may perform on a resource, for KIP-430. Empty without
-    /// Describe.
+    /// The operations that the sender may perform on a resource, for KIP-430. Empty if the sender
+    /// lacks Describe permission.
     pub fn allowed_operations<'o>(
         &self,
         resource_type: ResourceType,
@@ -371,7 +372,7 @@ impl<'a> Gate<'a> {
     }
 }
 
-/// The maximum number of topics in the cache of a connection.
+/// The maximum number of topics in a connection's cache.
 const TOPICS_MAX: usize = 1_000;
 
 /// The number of cache misses after which a full cache is cleared, because the connection may no

@@ -2,7 +2,8 @@
 
 use crate::{binding::ResourceType, operation::Operation};
 
-/// Returns the command that allows `principal`, such as `User:alice`, an operation on a resource.
+/// Returns the command that allows `principal`, such as `User:alice`, to perform an operation on a
+/// resource.
 pub fn grant_command(
     principal: &str,
     operation: Operation,
@@ -29,8 +30,8 @@ pub fn grant_command(
     }
 }
 
-/// Quotes a string for a shell if it has special characters. Control characters, which could change
-/// the output of a terminal, become `?`.
+/// Quotes a string for a shell if it has special characters. Control characters, which could
+/// manipulate a terminal, become `?`.
 fn quoted(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@=,+".contains(&byte);
     if !text.is_empty() && text.bytes().all(is_plain) {

@@ -1,7 +1,7 @@
 //! Enums whose values have numbers in Kafka's protocol.
 
-/// Declares an enum with the numbers of Kafka's protocol. Kafka's `UNKNOWN` and `ANY` are not
-/// values: filters use `None`.
+/// Declares an enum whose discriminants are Kafka protocol codes. Kafka's `UNKNOWN` and `ANY` have
+/// no variants; filters use `None` instead.
 macro_rules! kafka_enum {
     ($(#[$attribute:meta])* $name:ident { $($(#[$doc:meta])* $variant:ident = $code:literal,)+ }) => {
         $(#[$attribute])*
@@ -14,10 +14,10 @@ macro_rules! kafka_enum {
         pub enum $name { $($(#[$doc])* $variant = $code,)+ }
 
         impl $name {
-            /// All values, in the order of their numbers.
+            /// All values, ordered by code.
             pub const VALUES: &[Self] = &[$(Self::$variant,)+];
 
-            /// The number of the value in Kafka's protocol.
+            /// The value's code in the Kafka protocol.
             pub const fn code(self) -> i8 {
                 self as i8
             }

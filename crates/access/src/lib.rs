@@ -11,8 +11,8 @@
 //! | [`quota`] | quotas, and the time that clients must wait |
 //! | [`secret`] | secrets in the replicated state |
 //!
-//! This crate does not perform I/O and reads neither clocks nor random numbers. Salts, nonces and
-//! times are arguments.
+//! This crate does not perform I/O and uses no clocks or random number generators. Callers pass in
+//! salts, nonces and times.
 
 pub mod acls;
 pub mod authorize;

@@ -17,9 +17,9 @@ kafka_enum! {
         Delete = 6,
         /// Change topics, ACLs, users or the cluster.
         Alter = 7,
-        /// See that a resource exists, and its state.
+        /// See that a resource exists and view its state.
         Describe = 8,
-        /// Requests between nodes.
+        /// Send inter-node requests.
         ClusterAction = 9,
         /// Read settings.
         DescribeConfigs = 10,

@@ -50,7 +50,7 @@ impl PlainLogin {
         &self.password
     }
 
-    /// Compares the password with the credential of the user, if the user exists. This takes
+    /// Compares the password with the user's credential, if the user exists. This takes
     /// milliseconds, even for unknown users.
     ///
     /// # Errors
@@ -71,7 +71,7 @@ impl PlainLogin {
 
 impl fmt::Debug for PlainLogin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Users sometimes type their password into the user name field.
+        // Hide the user name too, because users sometimes type their password into that field.
         f.write_str("PlainLogin(***)")
     }
 }

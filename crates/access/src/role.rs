@@ -1,4 +1,4 @@
-//! Roles: names under which ACLs apply to several users.
+//! Roles, which let an ACL apply to several users.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use utoipa::ToSchema;
 
-/// The type of roles in ACLs.
+/// The principal type prefix for roles in ACLs.
 const ROLE: &str = "Role:";
 
 /// The name of a role: `Role:writers`. Cheap to clone.
 ///
-/// Users have the roles that are stored with them, and those that an OIDC token names. Like the
-/// name of a user, the part after `Role:` can be a part of an HTTP header.
+/// A user has the roles stored in the metadata plus those listed in their OIDC token. Like a user
+/// name, the part after `Role:` is safe to put in an HTTP header.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(try_from = "String", into = "String")]
 #[schema(value_type = String, example = "Role:writers")]
@@ -28,7 +28,7 @@ pub struct RoleName(Arc<str>);
 pub struct InvalidRoleName;
 
 impl RoleName {
-    /// Returns the role with this name, which does not contain its type.
+    /// Returns the role with this name, given without the `Role:` prefix.
     ///
     /// # Errors
     /// Returns [`InvalidRoleName`].
@@ -36,17 +36,17 @@ impl RoleName {
         format!("{ROLE}{name}").parse()
     }
 
-    /// Returns the name with its type, for example `Role:writers`.
+    /// Returns the name with its prefix, for example `Role:writers`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Returns the name without its type, for example `writers`.
+    /// Returns the name without its prefix, for example `writers`.
     pub fn name(&self) -> &str {
         self.0.strip_prefix(ROLE).unwrap_or(&self.0)
     }
 
-    /// Whether a string names a role, which may be invalid.
+    /// Whether a string has the `Role:` prefix. The rest is not validated.
     pub(crate) fn is_named_by(text: &str) -> bool {
         text.starts_with(ROLE)
     }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use subtle::ConstantTimeEq;
 
 /// The JSON key that contains secrets, at any depth. Only the state machine reads it. All other
-/// readers remove it, so they do not need to know the types that contain secrets.
+/// readers strip it, so they do not need to know the types that contain secrets.
 pub const SECRET_KEY: &str = "secret";
 
 /// Secret bytes. `Debug` does not show them, and comparisons run in constant time.

@@ -10,17 +10,17 @@ use common::{Principal, PrincipalName};
 
 use crate::role::RoleName;
 
-/// The sender of a request: a user with its roles, and the address from which it connects.
+/// The sender of a request: a user with their roles, and the address from which they connect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subject {
-    /// `None`: a task of the node itself.
+    /// `None` for one of the node's internal tasks.
     principal: Option<Principal>,
     /// Sorted.
     roles: Arc<[RoleName]>,
     host: IpAddr,
 }
 
-/// The names under which ACLs apply to a user, and the address of the user.
+/// The user and role names that ACLs are matched against, and the user's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity<'a> {
     /// The name of the user.
@@ -32,13 +32,14 @@ pub struct Identity<'a> {
 }
 
 impl Subject {
-    /// Creates the subject of a client without roles. `host` is the address of its connection, not
+    /// Creates the subject for a client without roles. `host` is the address of its connection, not
     /// one from a header.
     pub fn new(principal: Principal, host: IpAddr) -> Self {
         Self { principal: Some(principal), roles: Arc::default(), host }
     }
 
-    /// Creates the subject of a task of the node itself, such as retention. It has all permissions.
+    /// Creates the subject for one of the node's internal tasks, such as retention. It has all
+    /// permissions.
     pub fn system() -> Self {
         Self { principal: None, roles: Arc::default(), host: IpAddr::V4(Ipv4Addr::LOCALHOST) }
     }
@@ -51,7 +52,7 @@ impl Subject {
         Self { roles: all.into_iter().collect(), ..self.clone() }
     }
 
-    /// The name of the user. `None`: a task of the node itself.
+    /// The user name. `None` for one of the node's internal tasks.
     pub fn name(&self) -> Option<&PrincipalName> {
         self.principal.as_ref().map(Principal::name)
     }
@@ -66,7 +67,8 @@ impl Subject {
         self.host
     }
 
-    /// The names under which ACLs apply. `None`: a task of the node itself.
+    /// The user and role names that ACLs are matched against. `None` for one of the node's internal
+    /// tasks.
     pub fn identity(&self) -> Option<Identity<'_>> {
         self.name().map(|name| Identity { name, roles: &self.roles, host: self.host })
     }

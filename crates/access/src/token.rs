@@ -1,8 +1,8 @@
 //! API tokens. Kafka clients use them as a password, HTTP clients in `Authorization: Bearer`.
 //!
 //! A token has the form `dmq_<32 characters><6 check characters>`. The random part has 160 bits,
-//! and the check characters are a hash of it, so that scanners recognize tokens in source code and
-//! logs.
+//! and the check characters are a hash of it, so that secret scanners can recognize tokens in
+//! source code and logs.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use crate::secret::{self, SecretBytes};
 
 const PREFIX: &str = "dmq_";
-/// The digits of base 32 in RFC 4648, in lower case.
+/// The RFC 4648 base32 alphabet, in lowercase.
 const DIGITS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 const CHECK_LENGTH: usize = 6;
 /// The length of a SHA-256 hash.
@@ -30,7 +30,7 @@ impl ApiToken {
         Self(format!("{PREFIX}{body}{check}"))
     }
 
-    /// Returns the token if `text` has the form of one. Passwords do not.
+    /// Parses `text` as a token. Returns `None` for anything else, such as an ordinary password.
     pub fn parse(text: &str) -> Option<Self> {
         let body_and_check = text.strip_prefix(PREFIX)?;
         let (body, check) = body_and_check.split_at_checked(32)?;

@@ -45,7 +45,7 @@ impl User {
         self.credentials.sort_by_key(|credential| credential.mechanism);
     }
 
-    /// Returns a copy without secrets, for output. It does not accept logins.
+    /// Returns a copy without secrets, for output. The copy cannot verify logins.
     #[must_use]
     pub fn without_secrets(&self) -> Self {
         let mut copy = self.clone();
@@ -86,7 +86,7 @@ impl DecoyKey {
 #[derive(Debug, Clone, Default)]
 pub struct Users {
     by_name: CowMap<PrincipalName, Arc<User>>,
-    /// The owner of each token, by the digest of the token.
+    /// The owner of each token, keyed by the token's digest.
     token_owners: CowMap<Vec<u8>, PrincipalName>,
     decoy_key: DecoyKey,
     /// The number of users with a password.
@@ -97,7 +97,7 @@ pub struct Users {
     digest: u64,
 }
 
-/// The length of the salt of an unknown user in a cluster without users.
+/// The salt length used for unknown users if no real user exists to copy it from.
 const SALT_LENGTH: usize = 16;
 /// The maximum number of users to examine when looking for one with a credential for the same
 /// mechanism.
@@ -124,14 +124,13 @@ impl Users {
         self.by_name.iter().map(|(name, user)| (name, user.as_ref()))
     }
 
-    /// The secret for unknown users. Empty until the first password is set.
+    /// The secret from which decoy credentials are derived. Empty until the first password is set.
     pub fn decoy_key(&self) -> &DecoyKey {
         &self.decoy_key
     }
 
-    /// Returns the values for a login of a user who may not exist. They are copied from a user with
-    /// a similar name, so that clients cannot distinguish existing from unknown users by these
-    /// values.
+    /// Returns the decoy parameters for a user who may not exist. They are copied from a user with
+    /// a similar name, so that clients cannot distinguish existing users from unknown ones.
     pub fn decoy(&self, mechanism: ScramMechanism, name: &str) -> Decoy<'_> {
         let name = PrincipalName::of_user(name).unwrap_or_else(|_| PrincipalName::anonymous());
         let following = self.by_name.range_from(&name).chain(self.by_name.iter()).take(NEIGHBORS_MAX);
@@ -190,12 +189,12 @@ impl Users {
         self.redacted > 0 || (self.with_password > 0 && self.decoy_key.is_empty())
     }
 
-    /// Replaces the secret for unknown users.
+    /// Replaces the decoy key.
     pub fn set_decoy_key(&mut self, key: DecoyKey) {
         self.decoy_key = key;
     }
 
-    /// A digest of all users and the secret for unknown users.
+    /// A digest of all users and the decoy key.
     pub fn digest(&self) -> u64 {
         self.digest.wrapping_add(digest(&self.decoy_key))
     }

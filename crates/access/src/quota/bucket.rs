@@ -7,12 +7,12 @@ use std::time::Duration;
 pub struct Rate {
     /// Units per second.
     pub per_second: f64,
-    /// The time for which an idle client accumulates units.
+    /// The maximum idle time over which a client can accumulate units.
     pub burst: Duration,
 }
 
-/// The units that a client may still use. It can be negative: a request that exceeds the remaining
-/// units is executed, and the client waits afterwards.
+/// The units that a client may still use. The balance can be negative: a request that exceeds the
+/// remaining units is executed, and the client waits afterwards.
 ///
 /// Times come from any monotonic clock, as the duration since a fixed point.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -11,16 +11,16 @@ use std::{
 
 use super::{EffectiveQuota, QuotaBucket, QuotaKey, QuotaValue, Rate, TokenBucket};
 
-/// The number of maps with the buckets of clients. Each map has a lock, so that requests of
-/// different clients rarely wait for each other.
+/// The number of shards for client buckets. Each has its own lock, so requests from different
+/// clients rarely contend.
 const SHARDS: usize = 16;
 
 /// The map size that triggers the first removal of full buckets.
 const SWEEP_LEN_MIN: usize = 1_000;
 
-/// The maximum number of buckets. Clients choose their ids, so they could exhaust the memory. If a
-/// map has reached its share of this limit, all of its buckets are reset. This does not weaken the
-/// quotas, because a client that changes its id gets a new bucket in any case.
+/// The maximum number of buckets. Clients choose their own ids, so they could otherwise exhaust
+/// memory. If a map has reached its share of this limit, all of its buckets are reset. This does
+/// not weaken the quotas, because a client that changes its id gets a new bucket anyway.
 const BUCKETS_MAX: usize = 50_000;
 
 /// The maximum time for which a client must wait. After this time, the client can send one request,
@@ -30,12 +30,12 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 /// The maximum time for which a client must wait because of `request_percentage`, as in Kafka.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The bucket of each group of clients that shares a quota.
+/// One token bucket for each group of clients that shares a quota.
 ///
 /// Times come from any monotonic clock, as the duration since a fixed point.
 #[derive(Debug)]
 pub struct QuotaBuckets {
-    /// The hash of a bucket's key determines its map.
+    /// Sharded by the hash of the bucket's key.
     clients: [Mutex<BucketMap<(QuotaKey, QuotaBucket)>>; SHARDS],
     addresses: Mutex<BucketMap<IpAddr>>,
 }
@@ -96,14 +96,16 @@ impl QuotaBuckets {
     }
 }
 
-/// The buckets stay valid after a panic, because each change affects a single value.
+/// Locks the map and ignores poisoning. The buckets stay valid after a panic, because each change
+/// affects a single value.
 fn lock<K>(buckets: &Mutex<BucketMap<K>>) -> MutexGuard<'_, BucketMap<K>> {
     buckets.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn rate(key: QuotaKey, value: QuotaValue) -> Rate {
     let burst = match key {
-        // Administrators often change several topics at once. Kafka has the same value.
+        // Allow a longer burst, as Kafka does, because administrators often change several topics
+        // at once.
         QuotaKey::ControllerMutationRate => Duration::from_secs(11),
         QuotaKey::ProducerByteRate
         | QuotaKey::ConsumerByteRate

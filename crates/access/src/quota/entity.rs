@@ -11,13 +11,13 @@ use crate::limits::QUOTA_TARGET_BYTES_MAX;
 /// The text form of [`QuotaTarget::Default`].
 const DEFAULT: &str = "<default>";
 
-/// A user, client id or address, or all those without a quota of their own.
+/// A specific user, client id or address, or the default for those without their own quota.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub enum QuotaTarget {
-    /// All those without a quota of their own: `<default>`.
+    /// Every user, client id or address without its own quota: `<default>`.
     Default,
-    /// The one with this name.
+    /// The user, client id or address with this name.
     Named(String),
 }
 
@@ -48,7 +48,8 @@ pub struct QuotaEntity {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub client_id: Option<QuotaTarget>,
-    /// Address of clients, or `<default>`. It cannot be combined with the others.
+    /// Client IP address to which the quota applies, or `<default>`. It cannot be combined with a
+    /// user or client id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub ip: Option<QuotaTarget>,
@@ -80,7 +81,7 @@ pub enum InvalidQuotaEntity {
 }
 
 impl QuotaEntity {
-    /// Checks the combination and the names.
+    /// Validates the combination of targets and their names.
     ///
     /// # Errors
     /// Returns the first violated rule.
@@ -118,8 +119,7 @@ pub enum TargetFilter {
     Exactly(QuotaTarget),
 }
 
-/// Selects entities, as in Kafka's `DescribeClientQuotas`. A field that is missing matches all
-/// entities.
+/// Selects entities, as in Kafka's `DescribeClientQuotas`. An omitted field matches all entities.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QuotaFilter {
     /// Selects users.
@@ -128,7 +128,7 @@ pub struct QuotaFilter {
     pub client_id: Option<TargetFilter>,
     /// Selects addresses.
     pub ip: Option<TargetFilter>,
-    /// Whether entities must not have targets of types that the filter does not contain.
+    /// Whether to exclude entities that have a target type not mentioned in the filter.
     pub is_strict: bool,
 }
 

@@ -8,19 +8,19 @@ use utoipa::ToSchema;
 
 use super::QuotaEntity;
 
-/// A limited quantity, with Kafka's name.
+/// The quantity that a quota limits, named as in Kafka.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum QuotaKey {
-    /// Produced bytes per second and broker.
+    /// Bytes produced per second, per broker.
     ProducerByteRate,
-    /// Fetched bytes per second and broker.
+    /// Bytes fetched per second, per broker.
     ConsumerByteRate,
-    /// Processing time of requests per broker, in percent of one thread.
+    /// Request processing time per broker, as a percentage of one thread.
     RequestPercentage,
-    /// Created and deleted partitions per second and node.
+    /// Partitions created or deleted per second, per node.
     ControllerMutationRate,
-    /// New connections per second and broker. Only for addresses.
+    /// New connections per second, per broker. Applies only to addresses.
     ConnectionCreationRate,
 }
 
@@ -34,7 +34,7 @@ impl QuotaKey {
         Self::ConnectionCreationRate,
     ];
 
-    /// Kafka's name of the key.
+    /// Kafka's name for the key.
     pub const fn name(self) -> &'static str {
         match self {
             Self::ProducerByteRate => "producer_byte_rate",
@@ -50,7 +50,7 @@ impl QuotaKey {
         Self::VALUES.into_iter().find(|key| key.name() == name)
     }
 
-    /// Whether the key is for addresses, and not for users and client ids.
+    /// Whether the key applies to addresses rather than to users and client ids.
     fn is_for_addresses(self) -> bool {
         self == Self::ConnectionCreationRate
     }
@@ -59,7 +59,7 @@ impl QuotaKey {
 /// The limits of one entity.
 pub type QuotaLimits = BTreeMap<QuotaKey, QuotaValue>;
 
-/// A positive limit with up to three decimals. It is stored as a whole number, so that all nodes
+/// A positive limit with up to three decimal places. It is stored as an integer so that all nodes
 /// have exactly the same value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ToSchema)]
 #[schema(value_type = f64, example = 1_048_576)]

@@ -1,4 +1,4 @@
-//! All quotas, and the search for the one that applies to a client.
+//! All quotas, and the lookup of the one that applies to a client.
 
 use common::CowMap;
 
@@ -18,7 +18,7 @@ pub struct Quotas {
     digest: u64,
 }
 
-/// The clients that share a limit on a broker. `None` covers all.
+/// The clients that share a limit on a broker. A field that is `None` matches any value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaBucket {
     /// The user name.
@@ -47,7 +47,7 @@ impl Quotas {
         self.by_entity.is_empty()
     }
 
-    /// The limits of exactly this entity.
+    /// The limits set on exactly this entity, without falling back to defaults.
     pub fn get(&self, entity: &QuotaEntity) -> Option<&QuotaLimits> {
         self.by_entity.get(entity)
     }
@@ -80,7 +80,7 @@ impl Quotas {
         self.iter().fold(0_u64, |sum, entry| sum.wrapping_add(digest(&entry))) == self.digest
     }
 
-    /// Returns the limit of a client: that of the most specific entity that limits `key`.
+    /// Returns a client's effective limit, taken from the most specific entity that sets `key`.
     ///
     /// The order is: user and client id, user and default client id, user, default user and client
     /// id, default user and default client id, default user, client id, default client id. Clients
@@ -111,7 +111,7 @@ impl Quotas {
         None
     }
 
-    /// Returns the maximum size of a response to a fetch of this client, if it has a quota.
+    /// Returns the maximum fetch response size for this client, if it has a quota.
     pub fn fetch_bytes_max(&self, user: &str, client_id: &str) -> Option<u64> {
         let quota = self.effective(QuotaKey::ConsumerByteRate, user, client_id)?;
         Some(quota.value.thousandths().saturating_mul(FETCH_SECONDS) / 1_000)
@@ -127,7 +127,7 @@ impl Quotas {
     }
 }
 
-/// Returns the part of a client id that identifies it. Names in quotas are never longer.
+/// Truncates a client id to the maximum length of a name in a quota.
 fn shorten(client_id: &str) -> &str {
     let longest = client_id.len().min(QUOTA_TARGET_BYTES_MAX);
     let end = (0..=longest).rev().find(|end| client_id.is_char_boundary(*end));

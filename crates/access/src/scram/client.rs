@@ -1,4 +1,4 @@
-//! The exchange from the perspective of a client, for benchmarks and tests. It does not verify the
+//! The client side of the exchange, for benchmarks and tests. It does not verify the
 //! server-final-message, because the connection has already identified the server.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -15,8 +15,8 @@ pub fn client_first(user: &str, nonce: &str) -> String {
     format!("{GS2_HEADER}n={user},r={nonce}")
 }
 
-/// The keys that prove a password. Deriving them takes milliseconds, so clients keep them for all
-/// logins with the same salt.
+/// The keys that prove knowledge of a password. Deriving them takes milliseconds, so clients cache
+/// them for all logins with the same salt.
 #[derive(Debug, Clone)]
 pub struct ClientKeys {
     mechanism: ScramMechanism,

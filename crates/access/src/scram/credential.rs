@@ -32,7 +32,7 @@ pub struct ScramKeys {
     /// The salt.
     #[serde(with = "secret::stored")]
     pub salt: SecretBytes,
-    /// `StoredKey` in RFC 5802: checks the proof of a client.
+    /// `StoredKey` in RFC 5802: verifies a client's proof.
     #[serde(with = "secret::stored")]
     pub stored_key: SecretBytes,
     /// `ServerKey` in RFC 5802: signs the server-final-message.
@@ -74,7 +74,7 @@ impl ScramKeys {
 }
 
 impl ScramCredential {
-    /// Derives the credential of a password. This takes milliseconds.
+    /// Derives the credential from a password. This takes milliseconds.
     pub fn from_password(mechanism: ScramMechanism, password: &[u8], salt: &[u8], iterations: u32) -> Self {
         let salted = mechanism.salt_password(password, salt, iterations);
         Self::from_salted_password(mechanism, &salted, salt, iterations)
@@ -97,7 +97,7 @@ impl ScramCredential {
         Self { mechanism, iterations, secret }
     }
 
-    /// Whether this is the password, for SASL PLAIN and HTTP Basic. This takes milliseconds.
+    /// Whether `password` is correct, for SASL PLAIN and HTTP Basic. This takes milliseconds.
     pub fn accepts(&self, password: &[u8]) -> bool {
         let derived =
             Self::from_password(self.mechanism, password, self.secret.salt.expose(), self.iterations);

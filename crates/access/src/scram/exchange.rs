@@ -20,15 +20,15 @@ pub enum ScramError {
     Credentials,
 }
 
-/// The values from which the server derives fake credentials for unknown users. Otherwise, an
+/// The values from which the server derives fake credentials for unknown users. Without them, an
 /// attacker could compare responses to find out which users exist.
 #[derive(Debug, Clone, Copy)]
 pub struct Decoy<'a> {
     /// A secret that all brokers share, so that each of them returns the same salt.
     pub key: &'a SecretBytes,
-    /// The number of iterations of a real user.
+    /// The iteration count, copied from a real user.
     pub iterations: u32,
-    /// The length of the salt of a real user, in bytes.
+    /// The salt length in bytes, copied from a real user.
     pub salt_length: usize,
 }
 
@@ -85,7 +85,7 @@ impl Exchange {
     ) -> Self {
         let known = credential.filter(|it| it.mechanism == mechanism && it.is_complete()).cloned();
         let user = PrincipalName::of_user(first.user()).ok().filter(|_| known.is_some());
-        // Computed for each login, so that known and unknown users take the same time.
+        // Always compute the decoy, so that logins take the same time for known and unknown users.
         let invented = decoy.credential(mechanism, first.user());
         let credential = known.unwrap_or(invented);
         let nonce = format!("{}{server_nonce}", first.nonce);
@@ -104,7 +104,7 @@ impl Exchange {
         self.first.user()
     }
 
-    /// Checks the last message.
+    /// Verifies the client-final-message.
     ///
     /// # Errors
     /// Returns [`ScramError::Credentials`] if the proof is wrong or the user does not exist.
@@ -134,7 +134,8 @@ impl Exchange {
         }
     }
 
-    /// librdkafka before 2.6.1 repeats the client's nonce.
+    /// Whether the nonce is valid. Also accepts the form sent by librdkafka before 2.6.1, which
+    /// repeats the client's nonce.
     fn accepts_nonce(&self, nonce: &str) -> bool {
         let rest = nonce.strip_prefix(self.first.nonce.as_str());
         nonce == self.nonce || rest == Some(self.nonce.as_str())

@@ -35,7 +35,7 @@ impl ScramMechanism {
         Self::VALUES.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// The number in `AlterUserScramCredentials` and `DescribeUserScramCredentials`.
+    /// The mechanism's code in `AlterUserScramCredentials` and `DescribeUserScramCredentials`.
     pub const fn code(self) -> i8 {
         match self {
             Self::Sha256 => 1,

@@ -1,4 +1,4 @@
-//! The messages of clients.
+//! Parses client messages.
 
 use std::borrow::Cow;
 
@@ -6,13 +6,14 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 
 use super::ScramError;
 
-/// The maximum length of a client's nonce. The response repeats it, so it must not use much memory.
+/// The maximum length of a client's nonce. The response echoes it, so the limit bounds memory use.
 const NONCE_BYTES_MAX: usize = 1_024;
 
 /// The client-first-message: `n,,n=alice,r=..`. Its strings are not trusted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientFirst {
-    /// The part before the message itself, for example `n,,`. The client-final-message repeats it.
+    /// The GS2 header that precedes the message, for example `n,,`. The client-final-message
+    /// repeats it.
     pub(super) gs2_header: String,
     /// The message without the header, as received. It is part of the proof.
     pub(super) bare: String,
@@ -38,7 +39,7 @@ impl ClientFirst {
             return Err(malformed("channel binding is not supported"));
         }
         let mut attributes = bare.split(',');
-        // Extensions that the server must understand start with `m=`.
+        // This rejects mandatory extensions, which would appear here as `m=`.
         let name =
             attributes.next().and_then(|it| it.strip_prefix("n=")).ok_or_else(|| malformed("expected n="))?;
         let nonce =
