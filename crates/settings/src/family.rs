@@ -1,12 +1,12 @@
-//! Finds the setting that a person means: by its name, by a short name such as `retention`, or by
-//! a similar name.
+//! Resolves the setting that a user refers to: by its full name, by a short name such as
+//! `retention`, or by a similar name.
 
 use crate::{Setting, broker_config, group_config, topic_config};
 
-/// The ends of names that a short name omits.
+/// The suffixes that a short name omits.
 const UNIT_SUFFIXES: [&str; 3] = ["ms", "bytes", "minutes"];
 
-/// Longer names are not compared with others.
+/// No suggestions are computed for names longer than this.
 const NAME_BYTES_MAX: usize = 100;
 
 /// The number of similar names to suggest.
@@ -44,15 +44,15 @@ impl SettingFamily {
         })
     }
 
-    /// Returns the setting to which `value` is given as `name`. The unit of the value completes a
-    /// short name: `retention=7d` is `retention.ms`, `retention=1GiB` is `retention.bytes`.
+    /// Resolves the setting meant by `name=value`. The value's unit disambiguates a short name:
+    /// `retention=7d` is `retention.ms`, `retention=1GiB` is `retention.bytes`.
     pub fn setting_for(self, name: &str, value: &str) -> Option<&'static Setting> {
         self.setting(name).or_else(|| {
             let complete = |suffix: &str| self.setting(&format!("{name}.{suffix}"));
             let accepts = |setting: &&Setting| setting.parse_with_unit(value).is_some();
             let mut candidates = UNIT_SUFFIXES.into_iter().filter_map(complete).filter(accepts);
             let first = candidates.next()?;
-            // `1m` is a minute or a mebibyte.
+            // Reject ambiguous values: `1m` could be a minute or a mebibyte.
             candidates.next().is_none().then_some(first)
         })
     }
@@ -86,7 +86,7 @@ impl SettingFamily {
 
 /// The Levenshtein distance: how many characters to insert, remove or replace.
 fn edit_distance(from: &str, to: &str) -> usize {
-    // The distance of the processed part of `from` to each prefix of `to`.
+    // The distance from the processed part of `from` to each prefix of `to`.
     let mut distances: Vec<usize> = (0..=to.chars().count()).collect();
     for (row, old) in from.chars().enumerate() {
         let (mut diagonal, mut left) = (row, row + 1);

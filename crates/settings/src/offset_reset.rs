@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{SettingValue, ValueKind};
 
-/// The prefix of a duration.
+/// The prefix that introduces a duration.
 const BY_DURATION: &str = "by_duration:";
 
 /// Where a new share group starts in a partition.
@@ -38,13 +38,13 @@ impl SettingValue for OffsetReset {
     }
 }
 
-/// Parses a duration in the form of ISO 8601, such as `P7D` or `PT1H30M`. Like Java, it accepts no
-/// weeks, months and years.
+/// Parses an ISO 8601 duration, such as `P7D` or `PT1H30M`. Like Java, it does not accept weeks,
+/// months or years.
 fn parse_iso_duration(text: &str) -> Option<Duration> {
     let text = text.to_ascii_uppercase();
     let text = text.strip_prefix('P')?;
     let (days, time) = text.split_once('T').unwrap_or((text, ""));
-    // Each part that is announced must have a number.
+    // `P` and `T` must each be followed by at least one component.
     if text.is_empty() || text.ends_with('T') {
         return None;
     }
@@ -64,7 +64,8 @@ fn parse_iso_duration(text: &str) -> Option<Duration> {
     days.checked_add(hours)?.checked_add(minutes)?.checked_add(seconds)
 }
 
-/// Splits `text` after the number with this unit. The number is 0 if the unit does not occur.
+/// Returns the number before `unit` and the text after it. The number is 0 if the unit does not
+/// occur.
 fn take_number(text: &str, unit: char) -> Option<(u64, &str)> {
     match text.split_once(unit) {
         Some((number, rest)) => Some((number.parse().ok()?, rest)),

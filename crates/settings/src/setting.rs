@@ -59,21 +59,21 @@ pub enum ValueKind {
     ThrottledReplicas,
     /// The name of a topic, or an empty string.
     TopicName,
-    /// The start of a new share group, see [`OffsetReset`].
+    /// Where a new share group starts; see [`OffsetReset`].
     OffsetReset,
     /// Only one value, which describes how this system always behaves.
     Fixed {
         /// The value.
         value: &'static str,
-        /// The reason, as the end of a sentence.
+        /// The reason, phrased to complete the error message.
         why: &'static str,
     },
-    /// An upper bound that this system always meets. Accepts each integer from 0 to `max`, because
-    /// all of them are true.
+    /// An upper bound that this system always meets. Any integer from 0 to `max` is accepted,
+    /// because the system satisfies all of them.
     AlwaysMet {
         /// The maximum.
         max: i64,
-        /// The reason, as the end of a sentence.
+        /// The reason, phrased to complete the error message.
         why: &'static str,
     },
 }
@@ -86,7 +86,7 @@ impl Setting {
 }
 
 impl ValueKind {
-    /// Whether `value` is allowed. Blanks around it are ignored, as in Kafka.
+    /// Whether `value` is allowed. Surrounding whitespace is ignored, as in Kafka.
     pub fn accepts(&self, value: &str) -> bool {
         let value = value.trim();
         match *self {
@@ -107,8 +107,7 @@ impl ValueKind {
         }
     }
 
-    /// Whether values are lists, to which Kafka clients can append and from which they can
-    /// subtract.
+    /// Whether values are lists, which support Kafka's `APPEND` and `SUBTRACT` operations.
     pub fn is_list(self) -> bool {
         matches!(self, Self::ListOf(_) | Self::ThrottledReplicas)
     }
@@ -151,7 +150,7 @@ fn write_range(f: &mut fmt::Formatter<'_>, min: i64, max: i64, unbounded: i64) -
     }
 }
 
-/// Shortens a string that is too long to repeat in an error message.
+/// Shortens a string that is too long to quote in an error message.
 pub(crate) fn shorten(text: &str) -> String {
     const CHARS_MAX: usize = 100;
     match text.char_indices().nth(CHARS_MAX) {

@@ -41,8 +41,8 @@ impl<T: SettingValue> SettingKey<T> {
 
     /// Parses `text`. Returns the default if `text` is `None` or cannot be parsed.
     ///
-    /// Values are checked when they are set. If the bounds were wider then, a number outside the
-    /// current bounds is replaced by the nearest bound.
+    /// Values are checked when they are set. A number that was stored under wider bounds is clamped
+    /// to the current ones.
     pub fn read(self, text: Option<&str>) -> T {
         let kind = &self.setting.kind;
         let value = text.and_then(|text| T::read(text.trim(), kind));
@@ -74,7 +74,7 @@ pub(crate) const fn holds_all(range: Option<(i64, i64)>, kind: &ValueKind) -> bo
     }
 }
 
-/// Parses a whole number and replaces it by the nearest bound of `kind` if it is outside.
+/// Parses an integer and clamps it to the bounds of `kind`.
 fn parse_number(text: &str, kind: &ValueKind) -> Option<i64> {
     let number: i64 = text.parse().ok()?;
     Some(match *kind {
@@ -152,7 +152,7 @@ impl SettingValue for Duration {
     }
 }
 
-/// A rate in bytes per second. `None` is unlimited; users set it as the largest 64-bit number.
+/// A rate in bytes per second. `None` is unlimited; users express this as `i64::MAX`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RateLimit(pub Option<u64>);
 

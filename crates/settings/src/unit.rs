@@ -1,8 +1,8 @@
-//! Units of settings. A person writes `7d` or `1GiB`; the cluster stores the number.
+//! Units of settings. A user writes `7d` or `1GiB`; the cluster stores the number.
 
 use crate::{Setting, ValueKind};
 
-/// Names of durations in lower case, with their length in milliseconds.
+/// Duration unit names in lowercase, with their length in milliseconds.
 const DURATIONS: [(&str, i64); 7] = [
     ("ms", 1),
     ("s", 1_000),
@@ -13,7 +13,7 @@ const DURATIONS: [(&str, i64); 7] = [
     ("w", 604_800_000),
 ];
 
-/// Names of sizes in lower case, with their number of bytes.
+/// Size unit names in lowercase, with their size in bytes.
 const SIZES: [(&str, i64); 13] = [
     ("b", 1),
     ("k", 1 << 10),
@@ -51,7 +51,7 @@ pub fn parse_duration_ms(text: &str) -> Option<i64> {
 
 /// Parses a size such as `512KiB`, `1GiB` or `10GB`. Returns bytes.
 ///
-/// `1G` is the same as `1GiB`. `1GB` has 10^9 bytes.
+/// `1G` is the same as `1GiB`. `1GB` is 10^9 bytes.
 pub fn parse_size_bytes(text: &str) -> Option<i64> {
     parse_with_unit(text, &SIZES)
 }
@@ -73,8 +73,8 @@ impl Unit {
         }
     }
 
-    /// Formats a stored number for people: `7d`, `1GiB`, `unlimited`. Returns `None` if no larger
-    /// unit divides the number.
+    /// Formats a stored number for display: `7d`, `1GiB`, `unlimited`. Returns `None` if no larger
+    /// unit divides the number evenly.
     pub fn format(self, number: i64) -> Option<String> {
         if matches!(number, -1 | i64::MAX) {
             return Some("unlimited".to_owned());
@@ -98,7 +98,7 @@ impl Unit {
 }
 
 impl Setting {
-    /// The unit of the setting, which Kafka's names contain. `None` if it is not a time or a size.
+    /// The setting's unit, inferred from its Kafka name. `None` if it is not a time or a size.
     pub fn unit(&self) -> Option<Unit> {
         if !matches!(self.kind, ValueKind::Int { .. } | ValueKind::Long { .. } | ValueKind::AlwaysMet { .. })
         {

@@ -1,4 +1,4 @@
-//! Every broker setting. The descriptions summarize Kafka's documentation of broker configs.
+//! Every broker setting. The descriptions summarize Kafka's broker config documentation.
 
 use std::time::Duration;
 
@@ -241,8 +241,8 @@ settings! {
         "Forget a transactional id that has not been used for longer than this.";
 }
 
-/// Broker settings that are the defaults of topic settings: the name of the broker setting, the
-/// name of the topic setting and the update mode.
+/// Broker settings that provide defaults for topic settings. Each entry is the broker setting name,
+/// the topic setting name and the update mode.
 ///
 /// Settings that determine which replica can lead, or what an acknowledgement guarantees, are the
 /// same for all brokers.

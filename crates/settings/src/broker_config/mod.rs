@@ -1,4 +1,4 @@
-//! The settings of brokers, with the names, types, bounds and defaults of Kafka 4.
+//! Broker settings, with the names, types, bounds and defaults of Kafka 4.
 //!
 //! - `declarations`: each setting, for example [`NUM_PARTITIONS`].
 //! - `validation`: checks values before they are stored.
@@ -10,7 +10,8 @@
 //! 3. the value that the broker was started with,
 //! 4. the default.
 //!
-//! Many broker settings are defaults of topic settings. The value of the topic then comes first.
+//! Many broker settings are defaults for topic settings. A value set on the topic takes precedence
+//! over them.
 //!
 //! Like the list of [topic settings](crate::topic_config), this list is closed and part of the
 //! protocol.
@@ -43,12 +44,12 @@ pub struct BrokerSetting {
     pub setting: Setting,
     /// When it can be changed.
     pub update_mode: UpdateMode,
-    /// The topic setting whose default it is.
+    /// The topic setting for which this setting is the default.
     pub topic_setting: Option<&'static str>,
 }
 
 /// Rates that are unlimited by default. Like Kafka, brokers report them only if they are set,
-/// because Kafka's tools treat a reported value as a limit that was set.
+/// because Kafka's tools treat a reported value as an explicit limit.
 const LISTED_ONLY_IF_SET: [&str; 3] = [
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
@@ -89,13 +90,13 @@ pub fn setting(name: &str) -> Option<&'static BrokerSetting> {
     SETTINGS.get(index)
 }
 
-/// Returns the broker setting that is the default of a topic setting.
+/// Returns the broker setting that provides the default for a topic setting.
 pub fn for_topic_setting(name: &str) -> Option<&'static BrokerSetting> {
     SETTINGS.iter().find(|it| it.topic_setting == Some(name))
 }
 
-/// Returns the values that topics inherit from these broker settings, by the names of the topic
-/// settings. If several maps have a value, the first one wins.
+/// Returns the values that topics inherit from these broker settings, keyed by topic setting name.
+/// If several maps have a value, the first one wins.
 pub fn topic_defaults(precedence: &[&Configs]) -> Configs {
     let value = |it: &BrokerSetting| {
         let value = precedence.iter().find_map(|configs| configs.get(it.setting.name))?;

@@ -1,4 +1,4 @@
-//! Checks the settings of brokers before they are stored.
+//! Validates broker settings before they are stored.
 
 use common::limits::{TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX};
 use thiserror::Error;
@@ -14,7 +14,7 @@ use crate::{
 const BROKER_PROPERTIES: [&str; 5] =
     ["advertised.listeners", "broker.id", "broker.rack", "log.dirs", "node.id"];
 
-/// The reason why settings of brokers are rejected.
+/// Why broker settings were rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidBrokerConfig {
     /// The text is not `name=value`.
@@ -36,7 +36,7 @@ pub enum InvalidBrokerConfig {
         /// The allowed values.
         expected: String,
     },
-    /// All values together are too long.
+    /// The combined size of all values exceeds the limit.
     #[error(
         "`{name}` brings the total size of the settings to {length} bytes; the maximum is \
          {TOPIC_CONFIGS_BYTES_MAX}"
@@ -53,14 +53,14 @@ pub enum InvalidBrokerConfig {
     /// The setting must be the same for all brokers.
     #[error("`{0}` must be the same on all brokers; set it for the cluster, not for one broker")]
     ClusterWide(String),
-    /// The setting limits settings of groups, and leaves no valid value or excludes an existing
-    /// one.
+    /// The setting bounds a group setting, and the new value would leave no valid range or exclude
+    /// a value already in use.
     #[error(transparent)]
     GroupConfig(#[from] InvalidGroupConfig),
 }
 
 impl InvalidBrokerConfig {
-    /// Returns the name of the invalid setting, or the text that contains no name.
+    /// Returns the name of the invalid setting, or the whole text if it is not `name=value`.
     pub fn name(&self) -> &str {
         match self {
             Self::Form(name)
@@ -91,8 +91,8 @@ pub fn validate_one(name: &str, value: &str) -> Result<&'static BrokerSetting, I
     Err(InvalidBrokerConfig::Value { name, value, expected })
 }
 
-/// Checks that a setting can be changed while brokers run, for all of them or for a
-/// `single_broker`.
+/// Checks that a setting can be changed at run time, either cluster-wide or, if `single_broker` is
+/// set, for one broker.
 pub fn check_update(name: &str, single_broker: bool) -> Result<&'static BrokerSetting, InvalidBrokerConfig> {
     let known = find(name)?;
     match known.update_mode {

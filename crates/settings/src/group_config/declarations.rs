@@ -2,16 +2,16 @@
 
 use crate::{OffsetReset, Setting, SettingKey, ValueKind, broker_config};
 
-/// A setting of groups.
+/// A group setting.
 #[derive(Debug, Clone, Copy)]
 pub struct GroupSetting {
     /// Its name, allowed values, default and description.
     pub setting: Setting,
-    /// The broker settings that apply to it. `None`: the default is the same everywhere.
+    /// The broker settings that apply to it. `None` if it has a fixed default.
     pub bounds: Option<GroupBounds>,
 }
 
-/// The broker settings that apply to a group setting.
+/// The broker settings that provide a group setting's default and bounds.
 #[derive(Debug, Clone, Copy)]
 pub struct GroupBounds {
     /// The default.
@@ -118,7 +118,7 @@ pub const SHARE_SESSION_TIMEOUT_MS: SettingKey<i32> = SettingKey::new(Setting {
     doc: "Remove a member of this share group after this time without a heartbeat.",
 });
 
-/// Declares a number with the broker settings that apply to it.
+/// Declares a numeric setting whose default and bounds come from broker settings.
 macro_rules! bounded {
     ($key:ident, $default:ident, $min:ident, $max:ident) => {
         GroupSetting {

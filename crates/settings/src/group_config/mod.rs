@@ -1,10 +1,10 @@
-//! The settings of single consumer groups and share groups, with the names, types and defaults of
+//! Settings for individual consumer groups and share groups, with the names, types and defaults of
 //! Kafka 4 (`GroupConfig`).
 //!
 //! - `declarations`: each setting, its default and its limits.
 //! - `validation`: checks values before they are stored.
 //!
-//! A group that does not set a value uses the value of its coordinator. The limits are cluster-wide
+//! A group that does not set a value uses its coordinator's value. The limits are cluster-wide
 //! [broker settings](crate::broker_config), so the controllers can enforce them.
 //!
 //! Like the lists of [topic settings](crate::topic_config) and broker settings, this list is closed

@@ -1,7 +1,7 @@
-//! Checks the settings of groups before they are stored.
+//! Validates group settings before they are stored.
 //!
-//! `cluster_configs` are the broker settings that the controllers store for all brokers. Values of
-//! a single broker and values that a broker was started with are unknown here.
+//! `cluster_configs` are the broker settings that the controllers store for all brokers. Per-broker
+//! values and startup values are not visible here.
 
 use common::{limits::GROUP_ID_BYTES_MAX, topic_name::TOPIC_NAME_LENGTH_MAX};
 use thiserror::Error;
@@ -12,11 +12,11 @@ use super::declarations::{
 };
 use crate::{Configs, SettingKey, ValueKind, setting::shorten};
 
-/// The maximum length of a value, except for topic names. All values are short, but leading zeros
-/// and blanks could make them long, and thousands of groups are stored.
+/// The maximum length of a value, except for topic names. Valid values are short, but leading zeros
+/// and whitespace could pad them, and settings are stored for thousands of groups.
 const VALUE_BYTES_MAX: usize = 32;
 
-/// The reason why settings of a group, or limits of such settings, are rejected.
+/// Why group settings, or the broker settings that bound them, were rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidGroupConfig {
     /// No setting has this name.
@@ -49,11 +49,13 @@ pub enum InvalidGroupConfig {
     /// Sessions would expire between two heartbeats.
     #[error("`{session}` is {session_ms}; it must be above `{heartbeat}`, which is {heartbeat_ms}")]
     SessionTooShort {
-        /// The setting that determines the session timeout: that of the group, or its default.
+        /// The setting that determines the session timeout: either the group's own or the broker
+        /// setting that provides its default.
         session: &'static str,
         /// Its value.
         session_ms: i64,
-        /// The setting that determines the heartbeat interval: that of the group, or its default.
+        /// The setting that determines the heartbeat interval: either the group's own or the broker
+        /// setting that provides its default.
         heartbeat: &'static str,
         /// Its value.
         heartbeat_ms: i64,
@@ -71,7 +73,7 @@ impl InvalidGroupConfig {
     }
 }
 
-/// The length of a group id that is too short or too long, in bytes.
+/// A group id is too short or too long. Contains its length in bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the group id is {0} bytes long; it must be 1 to {GROUP_ID_BYTES_MAX} bytes")]
 pub struct InvalidGroupId(pub usize);
@@ -106,7 +108,7 @@ pub fn validate(configs: &Configs, cluster_configs: &Configs) -> Result<(), Inva
     check_session(SHARE_SESSION_TIMEOUT_MS, SHARE_HEARTBEAT_INTERVAL_MS, configs, cluster_configs)
 }
 
-/// Checks that sessions are longer than the heartbeat interval, if the group sets one of them.
+/// Checks that the session timeout exceeds the heartbeat interval, if the group sets either.
 fn check_session(
     session: SettingKey<i32>,
     heartbeat: SettingKey<i32>,

@@ -1,4 +1,4 @@
-//! Rules that involve several fields. An error has the path of the later field and shows both
+//! Rules that involve several fields. An error is reported at the later field's path and shows both
 //! values.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
@@ -26,7 +26,7 @@ pub(super) fn all(config: &ClusterConfig) -> Vec<ConfigError> {
     errors
 }
 
-/// Checks that nodes can prove their identity if users have limited permissions.
+/// Checks that nodes can prove their identity when authorization is enabled.
 fn authorization(config: &ClusterConfig) -> Option<ConfigError> {
     let mode = config.security.authorization;
     let is_valid = mode == AuthorizationMode::Off || config.security.mode != SecurityMode::Off;
@@ -67,7 +67,7 @@ fn is_any_address(host: &str) -> bool {
 /// Detects values that occur more than once.
 #[derive(Default)]
 struct UniqueValues {
-    /// The path of each value.
+    /// The path at which each value was seen.
     paths: BTreeMap<String, String>,
     errors: Vec<ConfigError>,
 }
@@ -167,18 +167,18 @@ fn duplicates(config: &ClusterConfig) -> Vec<ConfigError> {
         .collect()
 }
 
-/// Returns the address that a process listens on as a key.
+/// Returns a process's listen address, normalized for comparison.
 fn listen_address(host: &str, port: u16, url: &str) -> String {
     format!("{}:{port}", machine(host, url))
 }
 
-/// Returns the address as a key.
+/// Returns the address, normalized for comparison.
 fn address(host: &str, port: u16) -> String {
     format!("{}:{port}", plain_machine(host))
 }
 
-/// Returns the machine of a process as a key. With a host such as `0.0.0.0`, its `url` identifies
-/// the machine.
+/// Returns a key that identifies a process's machine. If the host is a wildcard such as `0.0.0.0`,
+/// its `url` identifies the machine.
 fn machine(host: &str, url: &str) -> String {
     match Endpoint::parse_url(url) {
         Some(url) if is_any_address(host) => plain_machine(url.host()).to_owned(),
@@ -186,13 +186,13 @@ fn machine(host: &str, url: &str) -> String {
     }
 }
 
-/// All names of the loopback interface are equivalent.
+/// Maps all names of the loopback interface to `localhost`.
 fn plain_machine(host: &str) -> &str {
     if is_loopback(host) { "localhost" } else { host }
 }
 
-/// Whether the URL means another database on each machine: a file, a server at `localhost`, or the
-/// value of an environment variable.
+/// Whether the URL refers to a different database on each machine: a file, a server at `localhost`,
+/// or the value of an environment variable.
 fn depends_on_machine(database: &DatabaseUrl) -> bool {
     let Some((scheme, rest)) = database.expose().split_once("://") else { return true };
     if !scheme.starts_with("postgres") {
@@ -204,7 +204,7 @@ fn depends_on_machine(database: &DatabaseUrl) -> bool {
     host.is_empty() || is_loopback(host)
 }
 
-/// Returns a key for a database, without secrets: URLs that differ only in their secrets lead to
+/// Returns a key for a database, without secrets: URLs that differ only in their secrets refer to
 /// the same database.
 fn database_key(database: &DatabaseUrl) -> String {
     database.sqlite_path().map_or_else(

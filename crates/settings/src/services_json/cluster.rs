@@ -13,15 +13,15 @@ use super::{
     timings::{BrokerTimings, RaftTimings, TimingProfile},
 };
 
-/// The members of a cluster and its timings. Valid: ids, addresses, directories and databases are
-/// unique, and the timings are consistent.
+/// The members of a cluster and its timings. In a valid configuration, ids, addresses, directories
+/// and databases are unique, and the timings are consistent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterConfig {
     /// The name of the cluster.
     pub cluster_id: ClusterId,
-    /// The metadata nodes, in the order of the file. At least one.
+    /// The metadata nodes, in file order. At least one.
     pub metadata_nodes: Vec<MetadataNodeEntry>,
-    /// The brokers, in the order of the file.
+    /// The brokers, in file order.
     pub brokers: Vec<BrokerEntry>,
     /// The profile from which `raft` takes its defaults.
     pub profile: TimingProfile,
@@ -66,9 +66,10 @@ pub struct BrokerEntry {
     pub kafka_port: Option<u16>,
     /// The host at which Kafka clients reach the broker, if it differs from the host in `url`.
     pub kafka_host: Option<String>,
-    /// The named Kafka listeners. [`BrokerEntry::kafka_listeners`] returns both forms.
+    /// The named Kafka listeners. [`BrokerEntry::kafka_listeners`] covers both these and
+    /// `kafka_port`.
     pub listeners: Vec<ListenerEntry>,
-    /// The directories of the replicas, as a list for [`split_paths`].
+    /// The replica data directories, in the list format that [`split_paths`] parses.
     pub data_dir: String,
     /// The failure domain.
     pub rack: Option<String>,
@@ -148,7 +149,7 @@ impl ClusterConfig {
 }
 
 impl MetadataNodeEntry {
-    /// Returns a node on this machine. All other values are the defaults of the file.
+    /// Returns a node on this machine. All other fields have their `services.json` defaults.
     pub fn local(id: u64, port: u16) -> Self {
         Self {
             id: NodeId(id),
@@ -161,7 +162,7 @@ impl MetadataNodeEntry {
 }
 
 impl BrokerEntry {
-    /// Returns a broker on this machine. All other values are the defaults of the file.
+    /// Returns a broker on this machine. All other fields have their `services.json` defaults.
     pub fn local(id: i32, port: u16, kafka_port: Option<u16>) -> Self {
         Self {
             id: BrokerId(id),
@@ -176,13 +177,13 @@ impl BrokerEntry {
         }
     }
 
-    /// Returns the directories of the replicas.
+    /// Returns the replica data directories.
     pub fn data_dirs(&self) -> Vec<String> {
         split_paths(&self.data_dir)
     }
 }
 
-/// Returns the port 19092 for broker 101, 19093 for broker 102, and so on. They are below Linux's
+/// Returns port 19092 for broker 101, 19093 for broker 102, and so on. These are below Linux's
 /// ephemeral ports (32768 and up), which outgoing connections can occupy.
 fn local_kafka_port(n: u16) -> u16 {
     19_091_u16.saturating_add(n)

@@ -6,8 +6,8 @@ use thiserror::Error;
 
 /// The URL of a metadata node's database: `sqlite:<path>` or `postgres://...`.
 ///
-/// It can contain a password, or a variable such as `${VAR}` for it. `Debug` and `Display` omit the
-/// password and the parameters.
+/// It can contain a password, either literally or through a variable such as `${VAR}`. `Debug` and
+/// `Display` omit the password and the parameters.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DatabaseUrl(String);
 
@@ -20,8 +20,8 @@ pub enum DatabaseKind {
     Postgres,
 }
 
-/// The reason why a string is not a valid database URL. Does not repeat the string, which could
-/// contain a secret.
+/// The reason why a string is not a valid database URL. The message does not include the string,
+/// which could contain a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidDatabaseUrl {
     /// The scheme is unknown.
@@ -38,7 +38,7 @@ pub enum InvalidDatabaseUrl {
     Variable,
 }
 
-/// An environment variable that a database URL requires, but that is not set.
+/// A database URL references an environment variable that is not set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the database URL references the environment variable {name}, which is not set")]
 pub struct MissingVariable {
@@ -46,7 +46,7 @@ pub struct MissingVariable {
     pub name: String,
 }
 
-/// A part of a URL that contains variables.
+/// A segment of a URL: either literal text or a variable.
 enum Part<'a> {
     Text(&'a str),
     Variable(&'a str),
@@ -89,7 +89,7 @@ impl DatabaseUrl {
         }
     }
 
-    /// Replaces variables by their values. `lookup` returns the value of an environment variable.
+    /// Replaces variables with their values. `lookup` returns the value of an environment variable.
     /// Variables inside a value are not expanded.
     ///
     /// # Errors

@@ -14,7 +14,7 @@ pub struct ConfigError {
     pub problem: String,
 }
 
-/// All errors in a configuration, in the order of the file. Never empty.
+/// All errors in a configuration, in file order. Never empty.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub struct ConfigErrors(pub Vec<ConfigError>);
 

@@ -6,7 +6,7 @@ use common::limits::{BROKER_RACK_BYTES_MAX, LISTENER_NAME_LENGTH_MAX, LISTENERS_
 
 use super::security::{AuthorizationMode, SecurityMode};
 
-/// The maximum id of a node or broker. Kafka's protocol has 32 bits for it.
+/// The maximum id of a node or broker. Kafka's protocol stores it in 32 bits.
 pub(super) const ID_MAX: u64 = i32::MAX as u64;
 
 /// The maximum number of metadata nodes. Each write waits for a majority of them.
@@ -15,10 +15,10 @@ pub(super) const METADATA_NODES_MAX: usize = 9;
 /// The maximum number of brokers in one file.
 pub(super) const BROKERS_MAX: usize = 1000;
 
-/// The maximum of all timings: one hour.
+/// The upper bound for any timing: one hour.
 pub(super) const TIMING_MS_MAX: u64 = 3_600_000;
 
-/// The maximum length of the name or the value of a claim, in bytes.
+/// The maximum length of a claim's name or value, in bytes.
 const CLAIM_BYTES_MAX: usize = 255;
 
 /// The values that a field accepts.
@@ -78,11 +78,11 @@ pub(super) struct Field {
 /// An object in the file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Section {
-    /// The path, as in the documentation.
+    /// The section's path, as shown in the documentation.
     pub(super) title: &'static str,
     /// One sentence for users.
     pub(super) description: &'static str,
-    /// The fields, in the order of the documentation.
+    /// The fields, in documentation order.
     pub(super) fields: &'static [Field],
 }
 
@@ -422,6 +422,6 @@ pub(super) static OIDC: Section = Section {
     ],
 };
 
-/// All sections, in the order of the documentation.
+/// All sections, in documentation order.
 pub(super) static SECTIONS: [&Section; 9] =
     [&FILE, &SERVICES, &METADATA_NODE, &BROKER, &LISTENER, &RAFT, &BROKER_TIMINGS, &SECURITY, &OIDC];

@@ -17,7 +17,7 @@ pub(super) enum JsonNode {
     Object(Vec<(String, JsonNode)>),
 }
 
-/// The maximum number of characters that an error message repeats.
+/// The maximum number of characters of a value quoted in an error message.
 const QUOTE_CHARS_MAX: usize = 60;
 
 impl JsonNode {

@@ -4,7 +4,7 @@ use common::{Endpoint, Listener, ListenerName, SecurityProtocol};
 
 use super::cluster::BrokerEntry;
 
-/// A Kafka listener of a broker: the address to listen on, and the address for clients.
+/// A Kafka listener of a broker: the address to listen on, and the address advertised to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListenerEntry {
     /// The name, unique among the listeners of the broker.
@@ -46,8 +46,8 @@ impl ListenerEntry {
 }
 
 impl BrokerEntry {
-    /// Returns the Kafka listeners. The first one is for other brokers. `kafkaPort` is the short
-    /// form of a single listener with the name PLAINTEXT.
+    /// Returns the Kafka listeners. The first one is used for inter-broker traffic. `kafkaPort` is
+    /// shorthand for a single listener named PLAINTEXT.
     pub fn kafka_listeners(&self) -> Vec<ListenerEntry> {
         match self.kafka_port {
             Some(port) => vec![ListenerEntry::plaintext(&self.host, port, &self.kafka_advertised_host())],
@@ -55,7 +55,7 @@ impl BrokerEntry {
         }
     }
 
-    /// Returns the host that a Kafka listener advertises, unless it has its own.
+    /// Returns the default advertised host for listeners that do not specify their own.
     pub(super) fn kafka_advertised_host(&self) -> String {
         self.kafka_host.clone().unwrap_or_else(|| self.advertised_host())
     }

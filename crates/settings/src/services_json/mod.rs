@@ -12,8 +12,8 @@
 //! that declaration. The parser is strict: it reports all errors at once, each with the path of the
 //! field, its value and the allowed values.
 //!
-//! This crate does not perform I/O. `runtime::services_json` reads the file from disk and the
-//! environment variables.
+//! This crate does not perform I/O. `runtime::services_json` reads the file and the environment
+//! variables.
 
 mod checks;
 mod cluster;

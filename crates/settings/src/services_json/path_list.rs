@@ -3,7 +3,7 @@
 
 use std::mem;
 
-/// Returns the paths of a list, without spaces around them.
+/// Splits a list into paths and trims the whitespace around each.
 pub fn split_paths(list: &str) -> Vec<String> {
     let (mut paths, mut path) = (Vec::new(), String::new());
     let mut rest = list.chars().peekable();
@@ -18,7 +18,7 @@ pub fn split_paths(list: &str) -> Vec<String> {
     paths.iter().map(|path| path.trim()).filter(|path| !path.is_empty()).map(str::to_owned).collect()
 }
 
-/// Returns a list with these paths.
+/// Joins paths into a list, escaping commas and backslashes.
 pub fn join_paths<P: AsRef<str>>(paths: impl IntoIterator<Item = P>) -> String {
     let escape = |path: P| path.as_ref().replace('\\', r"\\").replace(',', r"\,");
     paths.into_iter().map(escape).collect::<Vec<_>>().join(",")

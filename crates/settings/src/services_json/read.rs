@@ -208,7 +208,7 @@ impl<'a> ObjectReader<'a> {
         if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) }
     }
 
-    /// Returns the declaration of a field and its value, if there is one.
+    /// Returns a field's declaration, and its value if present.
     fn entry(&self, name: &'static str, errors: &mut Errors) -> (&'static Field, Option<&'a JsonNode>) {
         let field = self.section.field(name).expect("the parser reads only declared fields");
         let entries = self.entries.unwrap_or_default();
@@ -309,7 +309,7 @@ impl<'a> ObjectReader<'a> {
         self.optional_host("host", errors).unwrap_or_default()
     }
 
-    /// Returns a host without the brackets that an IPv6 address can have.
+    /// Returns a host, with any brackets around an IPv6 address removed.
     fn optional_host(&self, name: &'static str, errors: &mut Errors) -> Option<String> {
         self.text(name, errors).map(|host| plain_host(&host).into_owned())
     }

@@ -29,7 +29,8 @@ pub(super) fn cluster(config: &ClusterConfig) -> String {
             "leaderRebalanceMs": ms(config.broker.leader_rebalance),
         },
     });
-    // Processes of earlier releases refuse a file with this section.
+    // Omit the section if it has only defaults, because earlier releases reject a file that
+    // contains it.
     if config.security != SecurityConfig::default()
         && let Value::Object(fields) = &mut value
     {

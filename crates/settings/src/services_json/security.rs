@@ -1,21 +1,21 @@
-//! `security`: encryption of the connections of a cluster, and the permissions of its users.
+//! `security`: connection encryption and user permissions.
 
 use std::{fmt, str::FromStr};
 
 /// Whether connections are encrypted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum SecurityMode {
-    /// Connections are plain.
+    /// Connections are unencrypted.
     #[default]
     Off,
-    /// Each port accepts plain and encrypted connections. Nodes encrypt the connections to nodes
-    /// that support it.
+    /// Each port accepts both plaintext and encrypted connections. Nodes encrypt connections to
+    /// nodes that support it.
     Optional,
     /// All connections are encrypted.
     Required,
 }
 
-/// Whether ACLs limit the users.
+/// Whether ACLs are checked and enforced.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AuthorizationMode {
     /// All clients have all permissions.
@@ -32,12 +32,12 @@ pub enum AuthorizationMode {
 pub struct SecurityConfig {
     /// Whether connections are encrypted.
     pub mode: SecurityMode,
-    /// Whether the file contains `mode`. Without it, processes accept connections only from their
-    /// own machine.
+    /// Whether the file contains `mode`. If it does not, processes accept connections only from
+    /// their own machine.
     pub is_mode_set: bool,
     /// The directory with the certificates.
     pub directory: String,
-    /// Whether ACLs limit the users.
+    /// Whether ACLs are checked and enforced.
     pub authorization: AuthorizationMode,
     /// The users with all permissions, as in Kafka's `super.users`: `User:admin;User:backup`.
     pub super_users: Option<String>,
@@ -51,19 +51,19 @@ pub struct SecurityConfig {
 /// The settings in `security.oidc`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OidcConfig {
-    /// The URL of the identity provider, which is the claim `iss` of its tokens.
+    /// The URL of the identity provider, which must match the `iss` claim in its tokens.
     pub issuer: String,
-    /// The value that the claim `aud` must contain.
+    /// The value that the `aud` claim must contain.
     pub audience: String,
-    /// The claim with the name of the user.
+    /// The claim that holds the user name.
     pub user_claim: String,
-    /// The claim with the groups of the user, which become roles.
+    /// The claim that holds the user's groups, which become roles.
     pub groups_claim: String,
 }
 
 impl SecurityConfig {
-    /// Whether logins, refused requests and changes are written to the audit log. Only certificates
-    /// prove that its entries come from nodes.
+    /// Whether logins, refused requests and changes are written to the audit log. The audit log
+    /// requires certificates, which are the only proof that entries come from nodes.
     pub fn has_audit_log(&self) -> bool {
         self.mode != SecurityMode::Off && self.authorization != AuthorizationMode::Off
     }

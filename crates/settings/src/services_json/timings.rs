@@ -2,17 +2,19 @@
 
 use std::{fmt, time::Duration};
 
-/// Heartbeats per election timeout, at least. One heartbeat can be lost without an election.
+/// The minimum number of heartbeats per election timeout, so that one lost heartbeat does not
+/// trigger an election.
 pub(super) const HEARTBEATS_PER_ELECTION_MIN: u64 = 2;
 
-/// Heartbeats per broker session, at least. Two heartbeats can be lost in a row without the broker
-/// being fenced.
+/// The minimum number of heartbeats per broker session, so that two consecutive lost heartbeats do
+/// not get the broker fenced.
 pub(super) const HEARTBEATS_PER_SESSION_MIN: u64 = 3;
 
-/// Requests per broker session, at least. If a request times out, a retry fits into the session.
+/// The minimum number of request timeouts per broker session, so that a timed-out request can be
+/// retried within the session.
 pub(super) const REQUESTS_PER_SESSION_MIN: u64 = 2;
 
-/// Defaults that match the network between the metadata nodes.
+/// Default timings suited to the network between the metadata nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimingProfile {
     /// One machine or one rack. Heartbeats every 100 ms, elections after 200 to 300 ms.
@@ -58,7 +60,8 @@ pub struct RaftTimings {
     pub heartbeat: Duration,
     /// The minimum time without a heartbeat after which a follower becomes a candidate.
     pub election_timeout_min: Duration,
-    /// The maximum of this time. Each follower chooses a random time in between.
+    /// The upper bound of the election timeout. Each follower picks a random timeout between the
+    /// two bounds.
     pub election_timeout_max: Duration,
 }
 
@@ -70,11 +73,11 @@ pub struct BrokerTimings {
     pub heartbeat: Duration,
     /// The time without a heartbeat after which a broker is OFFLINE.
     pub session_timeout: Duration,
-    /// The time that a broker waits for a response from the controller.
+    /// How long a broker waits for a response from the controller.
     pub request_timeout: Duration,
-    /// The maximum time between two metadata updates of a broker, even without a notification.
+    /// The maximum interval between a broker's metadata refreshes, even without a notification.
     pub metadata_refresh: Duration,
-    /// The interval at which leadership returns to preferred leaders. Zero disables it.
+    /// The interval at which leadership is moved back to preferred replicas. Zero disables it.
     pub leader_rebalance: Duration,
 }
 

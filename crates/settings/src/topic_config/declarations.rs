@@ -1,4 +1,4 @@
-//! Every topic setting. The descriptions summarize Kafka's documentation of topic configs.
+//! Every topic setting. The descriptions summarize Kafka's topic config documentation.
 
 use crate::{
     Setting, SettingKey, ValueKind,
@@ -13,8 +13,8 @@ const fn long(min: i64) -> ValueKind {
     ValueKind::Long { min, max: i64::MAX }
 }
 
-/// A setting whose feature does not exist here. It accepts only the value that describes the actual
-/// behavior.
+/// A setting for a feature that is not implemented. It accepts only the value that describes the
+/// actual behavior.
 const fn fixed(value: &'static str, why: &'static str) -> ValueKind {
     ValueKind::Fixed { value, why }
 }

@@ -29,7 +29,7 @@ pub use values::{
 
 use crate::{Configs, Setting};
 
-/// The setting with which a topic refuses the records of producers.
+/// The setting that makes a topic reject produced records.
 pub const READ_ONLY: &str = declarations::READ_ONLY.setting.name;
 
 /// The settings of tiered storage. Their defaults disable it.
@@ -50,7 +50,7 @@ pub fn setting(name: &str) -> Option<&'static Setting> {
     SETTINGS.get(index)
 }
 
-/// Whether a topic with these settings refuses the records of producers.
+/// Whether a topic with these settings rejects produced records.
 pub fn is_read_only(configs: &Configs) -> bool {
     declarations::READ_ONLY.read(configs.get(READ_ONLY).map(String::as_str))
 }

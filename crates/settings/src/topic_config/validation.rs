@@ -1,4 +1,4 @@
-//! Checks the settings of a topic before they are stored.
+//! Validates topic settings before they are stored.
 
 use common::limits::{TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX};
 use thiserror::Error;
@@ -6,7 +6,7 @@ use thiserror::Error;
 use super::{TIER_SETTINGS, TopicConfig, setting};
 use crate::{Configs, setting::shorten};
 
-/// The reason why settings of a topic are rejected.
+/// Why topic settings were rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidTopicConfig {
     /// No setting has this name.
@@ -33,7 +33,7 @@ pub enum InvalidTopicConfig {
         /// The length of its value, in bytes.
         length: usize,
     },
-    /// All values together are too long.
+    /// The combined size of all values exceeds the limit.
     #[error(
         "`{name}` brings the total size of the topic's settings to {length} bytes; the maximum is \
          {TOPIC_CONFIGS_BYTES_MAX}"
@@ -117,11 +117,11 @@ pub fn validate_change(before: &Configs, after: &Configs) -> Result<(), InvalidT
     })
 }
 
-/// The limits for local disks, and those for all records.
+/// Each local retention setting, paired with the corresponding total retention setting.
 const LOCAL_AND_TOTAL: [(&str, &str); 2] =
     [("local.retention.ms", "retention.ms"), ("local.retention.bytes", "retention.bytes")];
 
-/// Checks the settings of tiered storage, with the rules of Kafka.
+/// Validates the tiered storage settings according to Kafka's rules.
 fn check_tier(configs: &Configs) -> Result<(), InvalidTopicConfig> {
     if !TIER_SETTINGS.into_iter().any(|name| configs.contains_key(name)) {
         return Ok(());
@@ -156,17 +156,17 @@ fn invalid(configs: &Configs, name: &str, expected: String) -> InvalidTopicConfi
     InvalidTopicConfig::Value { name: name.to_owned(), value, expected }
 }
 
-/// Returns the value of a setting that is a number, if the topic sets it.
+/// Returns the value of a numeric setting, if the topic sets it.
 fn number(configs: &Configs, name: &str) -> Option<i64> {
     configs.get(name).and_then(|value| value.trim().parse().ok())
 }
 
-/// Returns the value of a setting that is a number, or its default.
+/// Returns the value of a numeric setting, or its default.
 fn number_or_default(configs: &Configs, name: &str) -> Option<i64> {
     number(configs, name).or_else(|| setting(name)?.default.parse().ok())
 }
 
-/// Checks that the number `name` does not exceed the number `other` if a topic sets both.
+/// Checks that the setting `name` does not exceed the setting `other`, if the topic sets both.
 fn check_at_most(configs: &Configs, name: &str, other: &'static str) -> Result<(), InvalidTopicConfig> {
     match (number(configs, name), number(configs, other)) {
         (Some(value), Some(other_value)) if value > other_value => {

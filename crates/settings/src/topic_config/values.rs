@@ -62,9 +62,9 @@ pub struct TopicConfig {
     pub min_insync: MinInsyncReplicas,
     /// `read.only`.
     pub read_only: bool,
-    /// `remote.copy.lag.bytes`. `None` waits for the local retention.
+    /// `remote.copy.lag.bytes`. `None` delays the copy until the local retention limit is reached.
     pub remote_copy_lag_bytes: Option<u64>,
-    /// `remote.copy.lag.ms`. `None` waits for the local retention.
+    /// `remote.copy.lag.ms`. `None` delays the copy until the local retention limit is reached.
     pub remote_copy_lag_ms: Option<i64>,
     /// `remote.log.copy.disable`.
     pub remote_log_copy_disable: bool,
@@ -88,7 +88,7 @@ pub struct TopicConfig {
     pub unclean_leader_election_enable: bool,
 }
 
-/// The treatment of old segments.
+/// How old segments are cleaned up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanupPolicy {
     /// Delete them by age and size.
@@ -97,14 +97,14 @@ pub struct CleanupPolicy {
     pub compact: bool,
 }
 
-/// The time at which records are synced to disk.
+/// When records are synced to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FlushPolicy {
     /// Before they are acknowledged.
     Ack,
     /// As `flush.ms` and `flush.messages` require, and whenever [`FlushPolicy::Os`] does.
     Interval,
-    /// When a segment is full or a few MiB are waiting.
+    /// When a segment is full or a few MiB are unsynced.
     Os,
 }
 
@@ -131,7 +131,7 @@ pub enum Compression {
     },
 }
 
-/// The source of the timestamps of records.
+/// The source of record timestamps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimestampType {
     /// The producer.
@@ -160,7 +160,7 @@ impl ThrottledReplicas {
 }
 
 impl Default for TopicConfig {
-    /// The settings of a topic that has no own values.
+    /// Returns the settings of a topic without overrides.
     fn default() -> Self {
         Self::new(&Configs::new())
     }
@@ -177,7 +177,7 @@ impl TopicConfig {
             configs.extend(topic.configs.iter().map(|(name, value)| (name.clone(), value.clone())));
             Self::new(&configs)
         };
-        // The records come from topics that can have a higher limit.
+        // Lift the size limit, because dead letters come from topics whose limit may be higher.
         if config.accepts_dead_letters && !topic.configs.contains_key(MAX_MESSAGE_BYTES.name()) {
             config.max_message_bytes = i32::MAX.unsigned_abs();
         }
@@ -255,7 +255,7 @@ pub fn min_insync_replicas(configs: &Configs) -> MinInsyncReplicas {
 }
 
 /// Reads `unclean.leader.election.enable` from the settings of a topic: whether a replica that may
-/// lack acknowledged records leads if no other replica can.
+/// lack acknowledged records may become leader if no other replica can.
 pub fn unclean_leader_election_enable(configs: &Configs) -> bool {
     ConfigReader(configs).get(UNCLEAN_LEADER_ELECTION_ENABLE)
 }
@@ -278,7 +278,7 @@ impl ConfigReader<'_> {
     fn compression(&self) -> Compression {
         match self.get(COMPRESSION_TYPE) {
             "uncompressed" => Compression::Uncompressed,
-            // All words of this setting are numbers.
+            // All allowed values of this setting are numbers.
             "gzip" => Compression::Gzip { level: self.get(COMPRESSION_GZIP_LEVEL).parse().unwrap_or(-1) },
             "snappy" => Compression::Snappy,
             "lz4" => Compression::Lz4,
