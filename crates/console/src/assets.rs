@@ -21,7 +21,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{Console, bundle::bundle};
 
-/// The page that loads all others.
+/// The single HTML page, which loads all other assets.
 const PAGE: &str = "index.html";
 
 /// The text in [`PAGE`] that is replaced with the path of the assets.
@@ -30,7 +30,7 @@ const ASSETS_PATH: &str = "{assets}";
 /// The script that [`PAGE`] loads. Browsers receive it bundled with all its imports.
 const MAIN_SCRIPT: &str = "app.js";
 
-/// Number of bytes of the hash in paths.
+/// Number of hash bytes used in asset paths.
 const HASH_BYTES: usize = 8;
 
 macro_rules! embed {
@@ -39,7 +39,7 @@ macro_rules! embed {
     };
 }
 
-/// All files by their names.
+/// All files, keyed by name.
 const FILES: &[(&str, &str)] = embed![
     "index.html" "console.css" "icon.svg" "app.js" "actions.js" "api.js" "brokers.js" "charts.js"
     "clients.js" "connections.js" "dialog.js" "drills.js" "earlier.js" "elections.js" "events.js" "failover.js"
@@ -54,7 +54,8 @@ const FILES: &[(&str, &str)] = embed![
 pub(crate) struct Assets {
     embedded: BTreeMap<&'static str, Asset>,
     hash: String,
-    /// Replaces the embedded files, for development. Browsers then load each module on its own.
+    /// A directory that replaces the embedded files, for development. Browsers then load each
+    /// module on its own.
     directory: Option<PathBuf>,
 }
 
@@ -94,7 +95,7 @@ impl Assets {
         blocking::run(move || fs::read(path)).await.ok().map(Bytes::from)
     }
 
-    /// Returns the page for all paths.
+    /// Returns the HTML page, which is the same for every path.
     pub(crate) async fn page(&self) -> Response {
         let page = self.read(PAGE).await.unwrap_or_default();
         let page = String::from_utf8_lossy(&page).replace(ASSETS_PATH, &format!("/assets/{}", self.hash));

@@ -1,8 +1,8 @@
 //! Joins the JavaScript modules of the pages into one script. Each request costs a browser several
 //! milliseconds, and 40 small files compress worse than a large one.
 //!
-//! Each module becomes a function that returns its exports. All lines keep their text, except for
-//! these two forms at the start of a line:
+//! Each module becomes a function that returns its exports. All lines are copied unchanged, except
+//! for these two forms at the start of a line:
 //!
 //! - `import { a, b as c } from './file.js';`
 //! - `export const`, `function`, `async function` or `class`, with one name
@@ -57,7 +57,8 @@ impl<'a> Bundle<'a> {
             }
             body.push('\n');
         }
-        // The parenthesis before `function` makes browsers compile it at once, instead of twice.
+        // The parenthesis before `function` makes browsers compile it eagerly instead of parsing it
+        // twice.
         let (variable, exports) = (variable(name), exports.join(", "));
         self.script +=
             &format!("const {variable} = (function () {{\n{body}return {{ {exports} }};\n}})();\n");
@@ -66,7 +67,7 @@ impl<'a> Bundle<'a> {
     }
 }
 
-/// Returns the names and the file.
+/// Splits an import into the imported names and the file name.
 fn parse_import(import: &str) -> Option<(&str, &str)> {
     import.strip_prefix('{')?.strip_suffix("';")?.split_once("} from './")
 }
@@ -76,7 +77,7 @@ fn declared_name(declaration: &str) -> Option<&str> {
     rest.split([' ', '(']).next().filter(|name| name.starts_with(char::is_alphabetic))
 }
 
-/// The variable with the exports of a module.
+/// The name of the variable that holds a module's exports.
 fn variable(file: &str) -> String {
     format!("${}", file.replace(['.', '-'], "_"))
 }

@@ -38,11 +38,11 @@ pub struct ConsoleOptions {
     pub tls: Option<Arc<Tls>>,
     /// Refuse all changes.
     pub is_read_only: bool,
-    /// Starts drills. Only for a cluster on this machine without logins, because a drill has the
-    /// permissions of this process.
+    /// How to start drills. Set only for a local cluster without authentication, because a drill
+    /// runs with this process's permissions.
     pub drills: Option<DrillProgram>,
-    /// The directory with the logs of all processes. Only for a cluster on this machine without
-    /// logins. Other consoles request the recent lines of each process.
+    /// The directory with the logs of all processes. Set only for a local cluster without
+    /// authentication. Otherwise, the console requests recent lines from each process.
     pub logs: Option<PathBuf>,
     /// A directory that replaces the embedded scripts and styles, for development.
     pub assets: Option<PathBuf>,
@@ -59,12 +59,12 @@ pub(crate) struct Console {
     pub(crate) logs: Option<PathBuf>,
     pub(crate) assets: Assets,
     pub(crate) is_read_only: bool,
-    /// Permits for request bodies in memory.
+    /// Limits the number of large request bodies in memory.
     pub(crate) large_bodies: Semaphore,
     pub(crate) shutdown: Shutdown,
 }
 
-/// Serves the console in tasks of `tasks`.
+/// Serves the console in tasks spawned on `tasks`.
 pub fn start(options: ConsoleOptions, tasks: &Tasks) {
     let upstream = Upstream::new(options.nodes, options.tls);
     let login_attempts = Arc::<LoginAttempts>::default();

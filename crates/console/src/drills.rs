@@ -1,7 +1,7 @@
-//! `/api/v1/drills`: breaks the cluster under load and checks its guarantees.
+//! `/api/v1/drills`: injects faults into the cluster under load and checks its guarantees.
 //!
-//! A drill is the command `dmq drill run` in its own process. Only the console of `dmq up` offers
-//! drills, because they kill processes of this machine.
+//! A drill runs `dmq drill run` as a child process. Only the console started by `dmq up` offers
+//! drills, because they kill processes on this machine.
 
 use std::{
     path::PathBuf,
@@ -37,7 +37,7 @@ use tokio::{
 
 use crate::Console;
 
-/// The maximum number of repetitions in the console.
+/// The maximum number of repetitions that the console allows for a drill.
 const TIMES_MAX: u32 = 100;
 
 /// The maximum size of a report, in bytes.
@@ -50,7 +50,7 @@ const RUNS_MAX: usize = 50;
 /// How drills are started.
 #[derive(Debug, Clone)]
 pub struct DrillProgram {
-    /// The program `dmq`.
+    /// The path to the `dmq` executable.
     pub program: PathBuf,
     /// The base directory of `dmq up`.
     pub data_dir: PathBuf,
@@ -63,7 +63,7 @@ pub struct DrillProgram {
 pub struct DrillInfo {
     /// The name on the command line.
     pub name: String,
-    /// A description in one line.
+    /// A one-line description.
     pub about: String,
 }
 
@@ -82,20 +82,20 @@ pub(crate) struct DrillRun {
     id: usize,
     drill: String,
     times: u32,
-    /// Unix milliseconds.
+    /// The start time in Unix milliseconds.
     started_at: u64,
-    /// `None` while it runs.
+    /// The end time. `None` while the drill is running.
     #[serde(skip_serializing_if = "Option::is_none")]
     ended_at: Option<u64>,
     /// The progress messages of the command.
     messages: Vec<String>,
-    /// The records around the latest fault, until there is a report.
+    /// The records around the latest fault, shown until the report is available.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage: Option<Value>,
     /// The report of the command. `None` if it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     report: Option<Value>,
-    /// Whether a user has requested its end.
+    /// Whether a user has asked to stop the drill.
     is_stopped: bool,
     #[serde(skip)]
     stop: Arc<Notify>,
@@ -106,7 +106,7 @@ pub(crate) struct DrillRun {
 struct DrillList {
     /// The drills that can be started. Empty if this console cannot start any.
     available: Vec<DrillInfo>,
-    /// The newest comes first.
+    /// The runs, newest first.
     runs: Vec<DrillRun>,
 }
 
@@ -245,7 +245,8 @@ async fn execute(mut command: Command, runs: Arc<Mutex<Vec<DrillRun>>>, stop: Ar
             let ((), text) = tokio::select! {
                 output = &mut output => output,
                 () = stop.notified() => {
-                    // Only once, because a second signal would interrupt the repair of the cluster.
+                    // Signal only once, because a second signal would interrupt the drill while it
+                    // restores the cluster.
                     terminate(&child);
                     output.await
                 }

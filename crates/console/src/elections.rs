@@ -1,4 +1,4 @@
-//! `GET /api/v1/raft/events`: the last elections, as seen by all metadata nodes.
+//! `GET /api/v1/raft/events`: recent elections, as seen by all metadata nodes.
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use crate::{
 /// The maximum number of events in a response.
 const EVENTS_MAX: usize = 2_000;
 
-/// `GET /api/v1/raft/events`. Nodes that do not respond are omitted. The clocks of the nodes
-/// determine the order.
+/// `GET /api/v1/raft/events`. Nodes that do not respond are omitted. Events are ordered by each
+/// node's own clock.
 pub(crate) async fn get(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
@@ -34,7 +34,7 @@ async fn read(upstream: &Upstream, login: &Login, url: &str) -> Vec<RaftEvent> {
     upstream.get(login, url, paths::RAFT_EVENTS, READ_TIMEOUT).await.unwrap_or_default()
 }
 
-/// Sorts the events of all nodes by time, and returns the last ones.
+/// Sorts the events of all nodes by time, and returns the most recent ones.
 fn merge(nodes: Vec<Vec<RaftEvent>>) -> Vec<RaftEvent> {
     let mut events: Vec<RaftEvent> = nodes.into_iter().flatten().collect();
     events.sort_by_key(|event| (event.time_us, event.node_id, event.id));

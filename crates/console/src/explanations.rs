@@ -53,7 +53,7 @@ fn parameters(uri: &Uri) -> impl Iterator<Item = &str> {
     pairs.filter_map(|pair| pair.split('=').next()).filter(|name| !name.is_empty())
 }
 
-/// Returns the response of the cluster with the additional field `explanation`.
+/// Returns the cluster's response with an added `explanation` field.
 ///
 /// # Errors
 /// Returns a [`Problem`] if the state of the cluster is unknown, or the user may not see it.
@@ -64,7 +64,7 @@ pub(crate) async fn get(
 ) -> Result<Response, Problem> {
     let uri = without_query(request.uri())?;
     *request.uri_mut() = uri;
-    // The explanation also changes without the metadata.
+    // Drop the `ETag` condition, because the explanation can change even if the metadata does not.
     request.headers_mut().remove(header::IF_NONE_MATCH);
     let headers = request.headers().clone();
     let response = Box::pin(forward(console, request)).await?;
@@ -89,7 +89,7 @@ fn without_query(uri: &Uri) -> Result<Uri, Problem> {
     parsed.map_err(|error| Problem::new(ErrorCode::InvalidRequest, format!("the path is invalid: {error}")))
 }
 
-/// Explains the resource in `body`. Also returns the same body.
+/// Explains the resource in `body`. Also returns the body unchanged.
 async fn explain_body(
     subject: Subject,
     observed: &Observed,
@@ -115,7 +115,7 @@ async fn explain_body(
     }
 }
 
-/// Reads a resource. Also returns the same body.
+/// Parses a resource from `body`. Also returns the body unchanged.
 async fn parse<T: DeserializeOwned>(body: Body) -> Result<(T, Body), Problem> {
     let bytes = to_bytes(body, RESOURCE_BYTES_MAX).await.map_err(|error| invalid(&error.to_string()))?;
     let resource = serde_json::from_slice(&bytes).map_err(|error| invalid(&error.to_string()))?;
@@ -126,8 +126,8 @@ fn invalid(reason: &str) -> Problem {
     Problem::new(ErrorCode::NotReady, format!("the metadata node returned an invalid response: {reason}"))
 }
 
-/// Inserts the first field of a JSON object. The image of a cluster can have 20 MB, so the object
-/// is neither parsed nor kept in memory.
+/// Inserts the explanation as the first field of a JSON object. A cluster image can be 20 MB, so
+/// the object is neither parsed nor kept in memory.
 fn with_explanation(object: Body, explanation: &Explanation) -> Body {
     // Serializing these types cannot fail.
     let json = serde_json::to_string(explanation).unwrap_or_default();

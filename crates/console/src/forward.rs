@@ -29,10 +29,10 @@ use crate::{
 /// The maximum size of a request to a metadata node. Metadata nodes enforce the same limit.
 const METADATA_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum number of larger bodies that the console keeps in memory at the same time: 64 MiB.
+/// The maximum number of large bodies that the console buffers at the same time, 64 MiB in total.
 pub(crate) const LARGE_BODIES_MAX: usize = 16;
 
-/// The maximum transfer time of a body that is kept in memory.
+/// The maximum time allowed for receiving a buffered body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Requests to brokers up to this size are kept in memory, so that they can be retried on another
@@ -45,7 +45,7 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for each attempt to reach a broker. A request can wait up to a minute for records.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// How long to retry without a controller. An election takes much less time.
+/// How long to keep retrying while the cluster has no controller. An election takes much less time.
 const ELECTION_TIME: Duration = Duration::from_secs(3);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -140,14 +140,15 @@ impl RequestHead {
     }
 }
 
-/// Removes the parameter `redirect`. The console finds the controller itself.
+/// Removes the `redirect` parameter. The console finds the controller itself.
 fn without_redirect(query: &str) -> String {
     let others = query.split('&').filter(|pair| pair.split('=').next() != Some("redirect"));
     others.collect::<Vec<_>>().join("&")
 }
 
 impl RequestBody {
-    /// Large bodies in memory reserve a permit. Clients need no login to send them.
+    /// Prepares a request body for forwarding. Buffering a large body takes a permit, because
+    /// clients can send one without logging in.
     async fn of<'a>(
         large_bodies: &'a Semaphore,
         parts: &Parts,
@@ -170,7 +171,7 @@ impl RequestBody {
         Ok((Self::Once(Some(body.boxed_unsync())), None))
     }
 
-    /// Returns the body for the next attempt, if there can be one.
+    /// Returns the body for the next attempt, or `None` if it cannot be sent again.
     fn take(&mut self) -> Option<ForwardBody> {
         match self {
             Self::Repeatable(bytes) => {
@@ -182,7 +183,8 @@ impl RequestBody {
         }
     }
 
-    /// The timeout for an attempt. An upload can take arbitrarily long.
+    /// The timeout for an attempt. Streamed uploads have none, because they can take arbitrarily
+    /// long.
     fn timeout(&self) -> Option<Duration> {
         matches!(self, Self::Repeatable(_)).then_some(BROKER_TIMEOUT)
     }
@@ -219,7 +221,8 @@ async fn send_to_broker(
         let started = Instant::now();
         let sent = tokio::select! {
             result = send(upstream, head.to(&broker, next), limit) => result,
-            // A paused or disconnected broker does not close its connections.
+            // Give up once the broker is offline, because a paused or partitioned broker does not
+            // close its connections.
             () = upstream.broker_end(login, &broker), if head.is_repeatable() => {
                 Err(HttpError::Timeout { url: broker.clone(), timeout_ms: clock::as_ms(started.elapsed()) })
             }
@@ -239,7 +242,8 @@ async fn send_to_broker(
     Err(Problem::new(ErrorCode::LeaderUnreachable, detail))
 }
 
-/// Sends a request to the controller. Reads are sent to another metadata node if there is none.
+/// Sends a request to the controller. If the cluster has no controller, reads go to another
+/// metadata node.
 async fn send_to_controller(
     upstream: &Upstream,
     head: &RequestHead,
@@ -251,7 +255,7 @@ async fn send_to_controller(
         for node in upstream.nodes_by_priority() {
             let Some(next) = body.take() else { break };
             match send(upstream, head.to(&node, next), Some(METADATA_TIMEOUT)).await {
-                // Requests with this status have changed nothing.
+                // A 503 response means that nothing was changed, so a retry is safe.
                 Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => {
                     let controller = controller_in(response.headers()).filter(|url| *url != node);
                     let is_new = controller.is_some();

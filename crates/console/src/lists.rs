@@ -20,12 +20,12 @@ use crate::{
     overview_api::observer,
 };
 
-/// The number of rows, unless the request sets it.
+/// The default number of rows per page.
 const LIMIT_DEFAULT: usize = 100;
 
 const LIMIT_MAX: usize = 1_000;
 
-/// The number of results of a search.
+/// The maximum number of search results.
 const RESULTS_MAX: usize = 20;
 
 /// The maximum number of topic names in the replica diagram.
@@ -59,7 +59,7 @@ enum Column {
     Partitions,
     RecordsIn,
     SizeBytes,
-    /// Topics: partitions without a leader, then those that lack a replica.
+    /// Topics: by the number of leaderless partitions, then under-replicated ones.
     Missing,
     /// Groups: the age of the first unread record.
     Lag,
@@ -81,13 +81,13 @@ struct Found {
     name: String,
 }
 
-/// The replicas of all partitions, for a drawing.
+/// The replicas of all partitions, for the replica diagram.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ReplicaMap {
     version: u64,
-    /// The names of the topics with their numbers of partitions. Neighbors without room for a name
-    /// are combined.
+    /// Topic names with their partition counts. Adjacent topics that are too small to label are
+    /// merged.
     topics: Vec<(String, usize)>,
     /// A digit for each partition: 0 no replica, 1 not in sync, 2 in sync, 3 leader.
     brokers: Vec<(BrokerId, String)>,
@@ -124,7 +124,7 @@ pub(crate) async fn replicas(
     Ok(Json(replica_map(&observed)).into_response())
 }
 
-/// `GET /api/v1/find`: topics, groups and brokers by a part of their name.
+/// `GET /api/v1/find`: finds topics, groups and brokers whose name contains the search text.
 pub(crate) async fn find(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<ListQuery>,
@@ -154,7 +154,7 @@ impl ListQuery {
         name.to_lowercase().contains(&self.filter.to_lowercase())
     }
 
-    /// Selects the rows of a page. Rows with equal values are sorted by their names.
+    /// Selects the rows of a page. Ties are broken by name.
     fn apply<T: Clone>(
         &self,
         all: &[T],

@@ -25,12 +25,12 @@ use crate::{
     overview_api::observer,
 };
 
-/// The events of one browser.
+/// The event stream for one browser.
 struct Events {
     latest: watch::Receiver<Option<Arc<Observed>>>,
-    /// Owns the sender of `latest`.
+    /// Keeps the sender of `latest` alive.
     _observer: Arc<Observer>,
-    /// The end of the session. `None` without a session.
+    /// When the session expires. `None` if the browser has no session.
     ends_at: Option<Instant>,
     shutdown: Shutdown,
 }
@@ -44,7 +44,7 @@ pub(crate) async fn stream(
     let observer = observer(&console, &headers)?;
     observer.recent().await?;
     let mut latest = observer.subscribe();
-    // The first event has the current state.
+    // Send the current state as the first event.
     latest.mark_changed();
     let ends_at = console.sessions.find(&headers).map(|session| session.ends_at);
     let events = Events { latest, _observer: observer, ends_at, shutdown: console.shutdown.clone() };
@@ -56,7 +56,8 @@ pub(crate) async fn stream(
 }
 
 impl Events {
-    /// Waits for the next event. `None` at the end of the stream: browsers then connect again.
+    /// Waits for the next event. Returns `None` at the end of the stream, after which browsers
+    /// reconnect.
     async fn next(&mut self) -> Option<Bytes> {
         tokio::select! {
             changed = self.latest.changed() => changed.ok()?,

@@ -1,4 +1,4 @@
-//! [`Login`]: the login with which requests of a user are forwarded.
+//! [`Login`]: the credentials that are attached to a user's forwarded requests.
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -11,8 +11,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 pub(crate) struct Login(Option<HeaderValue>);
 
 impl Login {
-    /// Creates the login of a user with a password or an API token. `None` if the strings cannot be
-    /// sent.
+    /// Creates a login from a user name and a password or API token. Returns `None` if they cannot
+    /// be sent in a header.
     pub(crate) fn basic(user: &str, password: &str) -> Option<Self> {
         // A colon ends the user name (RFC 7617).
         if user.contains(':') {
@@ -22,7 +22,7 @@ impl Login {
         HeaderValue::try_from(format!("Basic {text}")).ok().map(Self::new)
     }
 
-    /// Returns the login that the client itself has sent, for example `curl`.
+    /// Returns the login that a client such as `curl` sent in its own `authorization` header.
     pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
         headers.get(header::AUTHORIZATION).cloned().map(Self::new)
     }

@@ -1,4 +1,4 @@
-//! [`LoginAttempts`]: limits the passwords that clients can try through the console.
+//! [`LoginAttempts`]: rate-limits password attempts made through the console.
 //!
 //! The cluster throttles networks with many failed logins. It sees all console users at one
 //! address, so without this limit, one attacker could get all of them throttled.
@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::login::Login;
 
-/// The time that each attempt takes. In the cluster, it takes 100 ms.
+/// The time charged for each attempt. The cluster itself charges 100 ms.
 const COST: Duration = Duration::from_millis(150);
 
-/// The maximum time of all attempts that have not ended. In the cluster, it is 2 s or more.
+/// The maximum outstanding time charged for attempts. The cluster's own limit is at least 2 s.
 const TOTAL_MAX: Duration = Duration::from_secs(2);
 
 /// How long a client that has reached the limit waits before it tries again.
@@ -26,10 +26,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How long an accepted login is exempt from the limit.
 const ACCEPTED_TIME: Duration = Duration::from_secs(3600);
 
-/// The maximum number of accepted logins. Each new one replaces the oldest.
+/// The maximum number of accepted logins. At the limit, a new one evicts the oldest.
 const ACCEPTED_MAX: usize = 1_000;
 
-/// The attempts of all clients together.
+/// The login attempts of all clients combined.
 #[derive(Debug, Default)]
 pub(crate) struct LoginAttempts {
     hasher: RandomState,
@@ -38,14 +38,14 @@ pub(crate) struct LoginAttempts {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The time at which all attempts have ended.
+    /// When the time charged for all attempts will have elapsed.
     end: Option<Instant>,
     /// Hashes of accepted logins, which do not reveal the passwords, with their expiry times.
     accepted: BTreeMap<u64, Instant>,
 }
 
 impl LoginAttempts {
-    /// Waits until the cluster may check a login. Logins that it has accepted do not wait.
+    /// Waits until the cluster may check a login. Previously accepted logins do not wait.
     pub(crate) async fn begin(&self, login: &Login) {
         while !self.try_begin(login) {
             sleep(RETRY_PAUSE).await;

@@ -1,5 +1,5 @@
-//! `GET /api/v1/logs`: the latest log lines of all processes. The console of `dmq up` reads their
-//! files, which also contain the lines of processes that have ended.
+//! `GET /api/v1/logs`: the latest log lines of all processes. The console started by `dmq up` reads
+//! the log files, which also cover processes that have exited.
 
 mod processes;
 
@@ -35,13 +35,13 @@ const END_BYTES: u64 = 1 << 20;
 /// Maximum number of lines in a response.
 const LINES_MAX: u32 = 500;
 
-/// Query parameters of the logs.
+/// Query parameters of `GET /api/v1/logs`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct LogQuery {
-    /// Return only lines of this process.
+    /// Return only lines from this process.
     process: Option<String>,
-    /// Return only lines of this level or a more severe one.
+    /// Return only lines at this level or a more severe one.
     #[serde(default)]
     level: LogLevel,
     /// Return only lines that contain this text. Ignores case.
@@ -88,7 +88,7 @@ pub(crate) async fn list(
 }
 
 impl LogQuery {
-    /// Returns the query for the recent lines of a process, which cannot search for a text.
+    /// Builds the query to send to each process. Processes do not support text search.
     ///
     /// # Errors
     /// Returns `INVALID_PARAMETER` if `until` is not a time.
@@ -97,7 +97,7 @@ impl LogQuery {
             let detail = format!("query: until is not a time such as 2026-12-01T10:00:00Z: {error}");
             Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", "until")
         })?;
-        // The process returns only earlier lines.
+        // `to` is exclusive, so add 1 ms.
         let to = until.map(|until| u64::try_from(until.timestamp_millis().saturating_add(1)).unwrap_or(0));
         let limit = if self.text.is_empty() { LINES_MAX } else { LOGS_LIMIT_MAX };
         Ok(LogsQuery { level: self.level, event: None, from: None, to, limit: Some(limit) })
@@ -161,8 +161,8 @@ fn parse(text: &str) -> Vec<LogLine> {
     lines
 }
 
-/// Parses `2026-12-01T10:00:00.123456Z  INFO broker: started event="up"`. The values stay in the
-/// message, because it has no delimiter.
+/// Parses `2026-12-01T10:00:00.123456Z  INFO broker: started event="up"`. The fields stay in the
+/// message, because no delimiter separates them from it.
 fn parse_text(line: &str) -> Option<LogLine> {
     let (time, rest) = line.split_once(' ')?;
     let (level, text) = rest.trim_start().split_once(' ')?;

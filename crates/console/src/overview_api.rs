@@ -22,7 +22,7 @@ use crate::{
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct SeriesQuery {
-    /// The first time in Unix milliseconds. The default is the oldest one, an hour ago.
+    /// The start time in Unix milliseconds. Default: the oldest available time, one hour ago.
     #[serde(default)]
     from: u64,
     /// Returns the lag of this consumer group instead.
@@ -64,7 +64,7 @@ pub(crate) async fn series(
     }
 }
 
-/// Returns the observer of the user who sent a read.
+/// Returns the observer for the user who sent a read request.
 pub(crate) fn observer(console: &Console, headers: &HeaderMap) -> Result<Arc<Observer>, Problem> {
     console.observers.of(&console.sessions.login(&Method::GET, headers)?)
 }

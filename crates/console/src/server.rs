@@ -28,7 +28,8 @@ const PAGES: [&str; 12] = [
     "logs",
 ];
 
-/// The first requests of the pages with lists. Browsers send them while they load the script.
+/// The initial requests made by pages that show a list. Browsers preload them while they load the
+/// script.
 const PRELOADED_LISTS: [(&str, &str); 2] = [
     (
         "/topics",
@@ -80,7 +81,7 @@ pub(crate) fn router(console: Arc<Console>) -> Router {
         .layer(middleware::from_fn(restrict_pages))
 }
 
-/// Forwards requests to the cluster, and returns the page for all others.
+/// Forwards API requests to the cluster, and returns the HTML page for all other paths.
 async fn serve_other(State(console): State<Arc<Console>>, request: Request) -> Response {
     let path = request.uri().path();
     if path.starts_with("/api/") {
@@ -109,7 +110,7 @@ async fn serve_other(State(console): State<Arc<Console>>, request: Request) -> R
 async fn ignore_exposed_logins(mut request: Request, next: Next) -> Response {
     let is_exposed = remove_exposed_login(&mut request);
     let response = next.run(request).await;
-    // In a cluster without users, the header was meant for a proxy.
+    // Report this only on 401: in a cluster without users, the header was meant for a proxy.
     if is_exposed && response.status() == StatusCode::UNAUTHORIZED {
         let detail = "a login requires an encrypted connection; use an HTTPS proxy on the console's \
                       machine, and change the password, which was sent unencrypted";
@@ -118,7 +119,7 @@ async fn ignore_exposed_logins(mut request: Request, next: Next) -> Response {
     response
 }
 
-/// Returns whether the request carried credentials over an insecure connection.
+/// Removes credentials that arrived over an insecure connection. Returns whether there were any.
 fn remove_exposed_login(request: &mut Request) -> bool {
     let client = request.extensions().get::<Arc<ClientSession>>();
     let is_private = client.is_some_and(|client| client.is_private());
@@ -137,7 +138,7 @@ async fn restrict_pages(request: Request, next: Next) -> Response {
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    // Responses about the cluster can contain records.
+    // Disable caching, because responses can contain records.
     if !headers.contains_key(header::CACHE_CONTROL) {
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }

@@ -1,4 +1,4 @@
-//! `/api/v1/session`: who uses the console, login and logout.
+//! `/api/v1/session`: the current user, login and logout.
 
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ pub(crate) async fn log_out(State(console): State<Arc<Console>>, headers: Header
     (StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response()
 }
 
-/// Sends a request that all users may send.
+/// Verifies a login by sending a request that any authenticated user may send.
 async fn check(console: &Console, login: &Login) -> Result<ControllerInfo, Problem> {
     console.upstream.get_metadata(login, paths::CONTROLLER).await.map_err(Problem::from)
 }

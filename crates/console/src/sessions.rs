@@ -1,7 +1,7 @@
 //! Sessions of browsers that have logged in.
 //!
-//! The cookie of a browser contains only a random id. The password stays in the memory of this
-//! process until the session ends.
+//! The session cookie contains only a random id. The password stays in this process's memory until
+//! the session ends.
 
 use std::{
     collections::BTreeMap,
@@ -16,11 +16,12 @@ use uuid::Uuid;
 
 use crate::login::Login;
 
-/// The name of the cookie. Browsers accept the prefix only with `Secure` and without a domain, so
-/// that no other site can set it.
+/// The name of the cookie. Browsers accept the `__Host-` prefix only with `Secure` and without a
+/// domain, so that no other site can set it.
 const COOKIE: &str = "__Host-dmq-session";
 
-/// The header that the console's own scripts add to changes. Pages of other sites cannot send it.
+/// The header that the console's own scripts add to state-changing requests. Pages on other sites
+/// cannot send it.
 const CONSOLE_HEADER: HeaderName = HeaderName::from_static("x-dmq-console");
 
 /// The lifetime of a session.
@@ -29,7 +30,7 @@ const SESSION_TIME: Duration = Duration::from_secs(12 * 3600);
 /// The maximum number of sessions. At the limit, a new session evicts the oldest.
 const SESSIONS_MAX: usize = 1_000;
 
-/// All sessions by their ids.
+/// All sessions, keyed by id.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     open: Mutex<BTreeMap<String, Session>>,
@@ -67,7 +68,7 @@ impl Sessions {
         self.open().get(id).cloned()
     }
 
-    /// Returns the open sessions. Removes the others with their passwords.
+    /// Returns the open sessions, after removing expired ones and their passwords.
     fn open(&self) -> MutexGuard<'_, BTreeMap<String, Session>> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
@@ -86,8 +87,8 @@ impl Sessions {
     /// Returns the login for a request: the `authorization` header, or the session's login.
     ///
     /// # Errors
-    /// Returns `CROSS_SITE` if the request changes something and does not come from the scripts of
-    /// the console.
+    /// Returns `CROSS_SITE` if the request changes something and does not come from the console's
+    /// own scripts.
     pub(crate) fn login(&self, method: &Method, headers: &HeaderMap) -> Result<Login, Problem> {
         if let Some(login) = Login::of(headers) {
             return Ok(login);

@@ -23,7 +23,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The default timeout for the console's own requests.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The maximum size of a response that the console reads. 100,000 partitions need about 20 MB.
+/// The maximum size of a response that the console reads. 100,000 partitions take about 20 MB.
 const READ_BYTES_MAX: usize = 256 << 20;
 
 /// How long the list of brokers is cached.
@@ -81,8 +81,8 @@ struct KnownProcesses {
 }
 
 impl Upstream {
-    /// `nodes` are the base URLs of the metadata nodes. `tls` are the certificates with which this
-    /// process verifies them.
+    /// Creates the client. `nodes` are the base URLs of the metadata nodes, and `tls` holds the
+    /// certificates used to verify them.
     pub(crate) fn new(nodes: Vec<String>, tls: Option<Arc<Tls>>) -> Self {
         let client = ForwardClient::new(CONNECT_TIMEOUT, tls);
         Self { client, nodes: nodes.into(), known: Arc::default() }
@@ -106,7 +106,7 @@ impl Upstream {
     }
 
     /// Sends later requests to this node first: the controller, or a node that responds while there
-    /// is none. `None` if both are unknown.
+    /// is none. `None` clears the preference.
     pub(crate) fn prefer_node(&self, url: Option<String>) {
         self.with_known(|known| known.first_node = url);
     }
@@ -123,7 +123,7 @@ impl Upstream {
         });
     }
 
-    /// Sends later requests to other brokers first.
+    /// Moves a broker to the end of the list, so that later requests try the others first.
     pub(crate) fn avoid_broker(&self, url: &str) {
         self.with_known(|known| {
             if let Some(position) = known.brokers.iter().position(|other| other == url) {
@@ -137,7 +137,7 @@ impl Upstream {
     pub(crate) async fn broker_end(&self, login: &Login, url: &str) {
         loop {
             sleep(BROKERS_AGE_MAX).await;
-            // Without a metadata node, the broker may still work.
+            // Keep waiting if no metadata node responds, because the broker may still be working.
             let brokers = self.brokers(login).await;
             if brokers.is_ok_and(|online| !online.iter().any(|other| other == url)) {
                 return;
@@ -244,7 +244,7 @@ fn parse<T: DeserializeOwned>(url: &str, response: &HttpResponse) -> Result<T, U
     Err(UpstreamError::Refused(Box::new(response.json().map_err(invalid)?)))
 }
 
-/// Returns the URL of the controller, if the response comes from another node.
+/// Returns the URL of the controller, which other nodes include in their responses.
 pub(crate) fn controller_in(response_headers: &HeaderMap) -> Option<String> {
     metadata_client::origin(response_headers.get(headers::CONTROLLER_URL)?.to_str().ok()?)
 }

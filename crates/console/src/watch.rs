@@ -21,7 +21,7 @@ pub const ROWS_MAX: usize = 20;
 #[derive(Debug)]
 pub struct ClusterWatch {
     latest: watch::Receiver<Option<Arc<Observed>>>,
-    /// Owns the sender of `latest`.
+    /// Keeps the sender of `latest` alive.
     _observer: Arc<Observer>,
 }
 
@@ -37,8 +37,8 @@ pub struct ClusterState {
 }
 
 impl ClusterWatch {
-    /// Observes the cluster with these metadata nodes, with the certificates of this process.
-    /// `login` is a user name with a password or an API token.
+    /// Starts observing the cluster through these metadata nodes, using this process's
+    /// certificates. `login` is a user name with a password or an API token.
     ///
     /// # Errors
     /// Returns a [`Problem`] if the name is invalid.

@@ -28,10 +28,10 @@ struct Process {
     url: String,
 }
 
-/// Reads the selected lines of all processes. Uses the login of the user.
+/// Reads the matching lines from all processes, using the user's login.
 ///
 /// # Errors
-/// Returns the [`Problem`] of a process if none of them returns its lines.
+/// Returns one process's [`Problem`] if none of them returns its lines.
 pub(super) async fn read(
     console: &Console,
     request_headers: &HeaderMap,
@@ -58,7 +58,7 @@ pub(super) async fn read(
                 }
             }
         }
-        // A cluster can have many processes.
+        // Trim after each response to bound memory, because a cluster can have many processes.
         logs = logs.newest_first();
     }
     match last_error {
@@ -79,7 +79,7 @@ fn processes(observed: &Observed) -> Vec<Process> {
     nodes.chain(brokers).collect()
 }
 
-/// Returns the path for all processes.
+/// Returns the request path, which is the same for all processes.
 fn path_of(recent: &LogsQuery) -> String {
     let level = serde_json::to_value(recent.level).unwrap_or_default();
     let level = level.as_str().unwrap_or("TRACE");

@@ -30,7 +30,7 @@ type BrokerUrls = Vec<(BrokerId, String)>;
 pub(super) struct BrokerResponse {
     pub(super) id: BrokerId,
     pub(super) readiness: Result<Readiness, String>,
-    /// The metrics, or the status of the response, if there is one.
+    /// The metrics, or on failure the HTTP status if the broker responded.
     pub(super) counters: Result<BrokerCounters, Option<StatusCode>>,
     duration: Duration,
 }
@@ -46,7 +46,8 @@ pub(super) struct BrokerReading {
 }
 
 impl BrokerReading {
-    /// Reads the state of all brokers. `has_metrics`: whether the user may see the metrics.
+    /// Reads the state of all brokers. `has_metrics` indicates whether the user may see the
+    /// metrics.
     pub(super) async fn read(
         upstream: &Upstream,
         login: &Login,
@@ -75,13 +76,13 @@ impl BrokerReading {
     }
 }
 
-/// The last responses. Clones share them.
+/// The most recent responses. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SharedReading(Arc<Mutex<Option<Arc<BrokerReading>>>>);
 
 impl SharedReading {
-    /// Returns the last responses if they are more recent than `age_max`. Otherwise, reads the
-    /// brokers. Only for users with the permission to describe the cluster.
+    /// Returns the cached responses if they are younger than `age_max`, and queries the brokers
+    /// otherwise. Call this only for users with Describe permission on the cluster.
     pub(super) async fn get(
         &self,
         upstream: &Upstream,
@@ -124,7 +125,7 @@ async fn read_broker(
 
 async fn read_readiness(upstream: &Upstream, login: &Login, url: &str) -> Result<Readiness, String> {
     let path = format!("{}?verbose=true", paths::READYZ);
-    // A broker that is not ready responds with the status 503 and its checks.
+    // A broker that is not ready responds with status 503, but still returns its checks.
     let response = upstream.fetch(login, url, &path, None, READ_TIMEOUT).await;
     response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
 }

@@ -34,14 +34,14 @@ const BROKER_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// How long to wait after a request is denied. Each denied request is written to the audit log.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
 
-/// Collects the state of the cluster with the login of one user.
+/// Collects the state of the cluster using one user's login.
 #[derive(Debug)]
 pub(super) struct Collector {
     upstream: Upstream,
     login: Login,
     quorum: QuorumReader,
     election: LastElection,
-    /// The nodes that refused to show the quorum.
+    /// The nodes that denied access to the quorum status.
     refusing_nodes: Vec<NodeView>,
     quorum_refusal: Refusal,
     image_refusal: Refusal,
@@ -69,7 +69,7 @@ impl Refusal {
         self.0 = Some(Instant::now());
     }
 
-    /// Whether the next request would be refused, too.
+    /// Whether the refusal is so recent that another request would probably be refused too.
     fn is_recent(self) -> bool {
         self.0.is_some_and(|time| time.elapsed() < REFUSAL_PAUSE)
     }
@@ -98,10 +98,10 @@ impl Collector {
         }
     }
 
-    /// Collects the current state. Parts that are not available have their last state.
+    /// Collects the current state. Unavailable parts keep their last known state.
     ///
-    /// `is_urgent`: a page waits for the result. The metrics of the brokers take longest, so they
-    /// are left to the next call.
+    /// If `is_urgent` is set, a page is waiting for the result. The broker metrics, which take
+    /// longest, are then deferred to the next call.
     pub(super) async fn collect(&mut self, groups: &ListedGroups, is_urgent: bool) -> Observed {
         let nodes = self.read_quorum().await;
         self.election.update(&self.upstream, &self.login, &nodes).await;
@@ -273,14 +273,15 @@ impl Collector {
         for broker in brokers.iter_mut().filter(|broker| broker.status != BrokerStatus::Offline) {
             broker.last_heartbeat = None;
         }
-        // A change copies all topics.
+        // Compare first, because modifying the image copies all topics.
         if image.brokers != brokers {
             Arc::make_mut(image).brokers = brokers;
         }
     }
 
-    /// Reads the readiness and the metrics of all ONLINE brokers. `may_describe`: whether the
-    /// metadata nodes show the user the state of the cluster. The metrics need the same permission.
+    /// Reads the readiness and the metrics of all ONLINE brokers. `may_describe` indicates whether
+    /// the metadata nodes let the user see the cluster state. The metrics require the same
+    /// permission.
     async fn read_brokers(&mut self, brokers: &[BrokerInfo], may_describe: bool, age_max: Duration) {
         let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
         let online = online.map(|broker| (broker.broker_id, broker.url())).collect();
@@ -312,13 +313,13 @@ impl Collector {
     }
 }
 
-/// Whether the cluster refuses the user with this code. A single node can lack the latest users and
-/// permissions, so a response from another node is sufficient.
+/// Whether the cluster refuses the user with this code. One node may not have the latest users and
+/// permissions yet, so a successful response from any other node overrides its refusal.
 fn is_refused(nodes: &[NodeView], code: ErrorCode) -> bool {
     nodes.iter().all(|node| node.response.is_err()) && nodes.iter().any(|node| node.code == Some(code))
 }
 
-/// A node that refused to show the quorum, but serves other requests.
+/// Returns a node that denied access to the quorum status but still serves other requests.
 fn readable_node(nodes: &[NodeView]) -> Option<String> {
     nodes.iter().find(|node| node.code == Some(ErrorCode::PermissionDenied)).map(|node| node.url.clone())
 }

@@ -1,4 +1,4 @@
-//! The metrics of a broker that the console shows, from the text of `/metrics`.
+//! Parses the broker metrics that the console displays from the `/metrics` text.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ pub(super) struct BrokerCounters {
     pub(super) replicated_bytes: f64,
     /// Size of all logs on the disk.
     pub(super) size_bytes: f64,
-    /// By topic, for partitions that this broker leads.
+    /// Counters by topic, for the partitions that this broker leads.
     pub(super) topics: BTreeMap<String, TopicCounters>,
     /// The histogram of produce request durations: upper bounds in seconds with their counts, in
     /// ascending order.
     pub(super) produce_durations: Vec<(f64, f64)>,
 }
 
-/// The values of the partitions of a topic that a broker leads.
+/// A topic's counters, summed over the partitions that a broker leads.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct TopicCounters {
     pub(super) records_in: f64,
@@ -38,7 +38,7 @@ const PARTITION_SIZE: &str = "kafka_log_log_size";
 const DURATIONS: &str = "dmq_request_duration_seconds_bucket";
 
 impl BrokerCounters {
-    /// Reads the text. Ignores all lines with other metrics or another format.
+    /// Parses the metrics text. Ignores unrelated metrics and malformed lines.
     pub(super) fn parse(text: &str) -> Self {
         let mut counters = Self::default();
         for line in text.lines() {
@@ -103,7 +103,7 @@ pub(super) fn p99(before: &[(f64, f64)], now: &[(f64, f64)]) -> Option<f64> {
     if bound.is_finite() {
         return Some(*bound);
     }
-    // Slower than the largest bound.
+    // The percentile is above the largest finite bound, so report that bound.
     new.iter().rev().map(|(bound, _)| *bound).find(|bound| bound.is_finite())
 }
 

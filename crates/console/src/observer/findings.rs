@@ -15,7 +15,7 @@ use super::quorum::NodeView;
 /// differ.
 const AGE_MAX: Duration = Duration::from_secs(2);
 
-/// The part of the overview that follows from the rules of the crate `explain`.
+/// The part of the overview that is derived by the rules in the `explain` crate.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Findings {
@@ -29,8 +29,8 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Applies the rules. `is_visible`: whether the user may see the state of the quorum.
-    /// Otherwise, every rule would report its absence.
+    /// Applies the rules. Most are skipped unless `is_visible` says that the user may see the
+    /// quorum state, because they would otherwise report it as missing.
     pub(super) fn new(cluster: &ClusterObservation<'_>, is_visible: bool) -> Self {
         let problems = if is_visible { explain::problems(cluster) } else { Vec::new() };
         let stops = if is_visible { explain::stop_checks(cluster) } else { Vec::new() };
@@ -44,8 +44,8 @@ impl Findings {
     }
 }
 
-/// A metadata node's values whose change invalidates the findings immediately. `None` if the node
-/// does not respond.
+/// The parts of a metadata node's state that invalidate the findings immediately when they change.
+/// `None` if the node does not respond.
 type NodeState = Option<(RaftState, Term, Option<NodeId>, Option<String>)>;
 
 /// The state that the last findings describe.

@@ -43,7 +43,7 @@ pub(super) struct ListedGroups {
     pub(super) observed: ObservedGroups,
 }
 
-/// Lists the groups until the observer ends.
+/// Lists the groups periodically until the observer ends.
 pub(super) async fn watch(observer: &Observer, upstream: &Upstream, login: &Login) {
     let mut has_failed = false;
     loop {
@@ -53,7 +53,8 @@ pub(super) async fn watch(observer: &Observer, upstream: &Upstream, login: &Logi
         has_failed = listed.is_err();
         match listed {
             Ok(groups) => observer.set_groups(groups),
-            // The broker may have just failed. The next request goes to another one.
+            // Retry immediately: the broker may have just failed, and the next request goes to
+            // another one.
             Err(_) if is_first_failure => continue,
             Err(error) => observer.set_groups_error(error.to_string()),
         }

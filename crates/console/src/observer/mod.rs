@@ -1,7 +1,7 @@
 //! Observes the cluster for the pages.
 //!
-//! Each login has one [`Observer`], because users may see different topics. All tabs and windows of
-//! the user share it, so additional pages add no load to the cluster.
+//! Each login has one [`Observer`], because different users can see different topics. All tabs and
+//! windows of the user share it, so additional pages add no load to the cluster.
 //!
 //! - `registry`: the observers of all logins; `run`: one of them
 //! - `collector`: reads the metadata, the quorum and the metrics; `quorum`, `groups`,
@@ -60,12 +60,12 @@ pub(crate) struct Observed {
     /// Whether the cluster refused the login.
     pub(crate) is_login_required: bool,
     throughput: Throughput,
-    /// The records per second of each broker, by its id.
+    /// Records per second, by broker id.
     broker_rates: Vec<(String, f64)>,
     /// The ids of the metadata nodes, if they are known, and their base URLs.
     pub(crate) nodes: Vec<(Option<NodeId>, String)>,
     pub(crate) image: Arc<ClusterImage>,
-    /// The readiness of the ONLINE brokers, or the error of the request.
+    /// The readiness of the ONLINE brokers, or the error if the request failed.
     pub(crate) readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) topics: Arc<Vec<TopicRow>>,

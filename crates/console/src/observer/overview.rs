@@ -145,7 +145,7 @@ fn of_broker(rates: &BrokerRates) -> Throughput {
     }
 }
 
-/// The throughput of all brokers. `None` for each value without data.
+/// The combined throughput of all brokers. Values that lack data are `None`.
 pub(super) fn total_throughput<'a>(samples: impl Iterator<Item = &'a BrokerSamples> + Clone) -> Throughput {
     let starts: BTreeSet<_> = samples.clone().map(BrokerSamples::since).collect();
     let rates: Vec<&BrokerRates> = samples.filter_map(BrokerSamples::rates).collect();
@@ -153,8 +153,8 @@ pub(super) fn total_throughput<'a>(samples: impl Iterator<Item = &'a BrokerSampl
         return Throughput::default();
     }
     let sum = |value: fn(&BrokerRates) -> f64| rates.iter().map(|rates| value(rates)).sum::<f64>();
-    // Brokers count what they send to followers, too. The difference is wrong while a broker that
-    // has just returned has a shorter history than its leaders.
+    // Subtract replication traffic, which brokers include in their bytes sent. The difference is
+    // inaccurate while a broker that has just rejoined has a shorter history than its leaders.
     let bytes_out = sum(|rates| rates.bytes_out) - sum(|rates| rates.replicated_bytes);
     Throughput {
         records_in: Some(sum(|rates| rates.records_in)),
@@ -165,7 +165,7 @@ pub(super) fn total_throughput<'a>(samples: impl Iterator<Item = &'a BrokerSampl
 }
 
 impl GroupsSummary {
-    /// `groups` are sorted by their lag, the highest first.
+    /// Summarizes `groups`, which must be sorted by lag in descending order.
     pub(super) fn new(groups: &[GroupListEntry]) -> Self {
         Self {
             total: groups.len(),

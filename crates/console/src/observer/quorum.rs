@@ -13,14 +13,14 @@ use crate::{
     upstream::{READ_TIMEOUT, Upstream},
 };
 
-/// The interval between requests for an election whose result is not known yet. Older releases do
-/// not support the request.
+/// The retry interval for fetching the details of the last election. Older releases do not support
+/// the request.
 const ELECTION_PAUSE: Duration = Duration::from_secs(2);
 
 /// Requests the status of all members of the quorum.
 #[derive(Debug, Default)]
 pub(super) struct QuorumReader {
-    /// The address at which each member responded, or that the quorum uses.
+    /// The address at which each member responded, or else its address in the quorum configuration.
     addresses: BTreeMap<NodeId, String>,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct NodeView {
     pub(super) url: String,
     /// The status, or the error as text.
     pub(super) response: Result<RaftStatus, String>,
-    /// The code of the error, if the node responded.
+    /// The error code, if the node responded with an error.
     pub(super) code: Option<ErrorCode>,
 }
 
@@ -47,7 +47,7 @@ impl QuorumReader {
                 return asked;
             }
         }
-        // A second request to a node that does not respond would double the time.
+        // Reuse the first result, because asking an unresponsive node again would double the wait.
         let members = self.addresses.iter().map(|(id, url)| {
             let known = asked.iter().find(|view| view.url == *url).cloned();
             let (id, url) = (Some(*id), url.clone());
@@ -115,7 +115,7 @@ async fn ask(upstream: &Upstream, login: &Login, id: Option<NodeId>, url: String
     }
 }
 
-/// The status and the URL of the controller, or of the node with the newest metadata.
+/// The status and URL of the controller or, failing that, of the node with the newest metadata.
 pub(super) fn newest(views: &[NodeView]) -> Option<(&RaftStatus, &str)> {
     let statuses = views.iter().filter_map(|view| Some((view.response.as_ref().ok()?, view.url.as_str())));
     statuses.max_by_key(|(status, _)| (status.is_leader, status.current_term, status.last_applied))
@@ -126,7 +126,7 @@ pub(super) fn is_leader(view: &NodeView) -> bool {
 }
 
 impl NodeView {
-    /// The node for the rules of the crate `explain`.
+    /// Converts the node to the form that the `explain` crate expects.
     pub(super) fn observed(&self) -> ObservedNode<'_> {
         ObservedNode { id: self.id, url: &self.url, response: self.response.as_ref().map_err(String::as_str) }
     }

@@ -57,7 +57,7 @@ impl Observers {
         Ok(observer)
     }
 
-    /// Ends the observer of a user who has logged out.
+    /// Stops the observer of a user who has logged out.
     pub(crate) fn end(&self, login: &Login) {
         let ended = self.running.lock().unwrap_or_else(PoisonError::into_inner).remove(login);
         if let Some(observer) = ended {

@@ -21,10 +21,10 @@ use super::{
 };
 use crate::{login::Login, login_attempts::LoginAttempts, upstream::Upstream};
 
-/// The interval of observations while a page is open.
+/// The interval between observations while a page is open.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The interval of observations while no page is open. These observations keep the history
+/// The interval between observations while no page is open. These observations keep the history
 /// continuous.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -37,8 +37,8 @@ const UNUSED_TIME_MAX: Duration = Duration::from_secs(3600);
 /// The maximum age of an observation that is returned.
 const AGE_MAX: Duration = Duration::from_secs(3);
 
-/// How long a request waits for a recent observation. It covers several processes that do not
-/// respond.
+/// How long a request waits for a recent observation. This allows for several unresponsive
+/// processes.
 const RECENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Observes the cluster with one login.
@@ -71,7 +71,7 @@ impl Observer {
         }
     }
 
-    /// Observes the cluster until the login is refused or not used anymore.
+    /// Observes the cluster until the login is refused or no longer used.
     pub(super) async fn run(
         &self,
         upstream: &Upstream,
@@ -93,7 +93,8 @@ impl Observer {
             self.add_to_history(&observed);
             self.latest.send_replace(Some(Arc::new(observed)));
             if is_refused {
-                // Further attempts would count as attacks. The next request starts a new observer.
+                // Stop, because further attempts would look like an attack. The next request starts
+                // a new observer.
                 return;
             }
             sleep(ACTIVE_INTERVAL.saturating_sub(started.elapsed())).await;
@@ -107,7 +108,7 @@ impl Observer {
         let brokers = observed.broker_rates.iter().map(|(id, rate)| (id.as_str(), *rate));
         self.trends(TrendKind::Broker).add(time, brokers);
         let mut trends = self.trends(TrendKind::Topic);
-        // A cluster can have 100,000 topics.
+        // Update only when a value is due, because a cluster can have 100,000 topics.
         if trends.is_due(time) {
             let topics = observed.topics.iter();
             trends
@@ -124,15 +125,15 @@ impl Observer {
         trends.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns at once while a page is open. Otherwise, waits for one, at most for `limit`.
-    /// Returns whether a request has ended the wait.
+    /// Waits up to `limit` for a page to be opened, or returns immediately if one is open. Returns
+    /// whether a request ended the wait.
     pub(super) async fn wait_for_use(&self, limit: Duration) -> bool {
         let used = self.used.notified();
         let is_idle = !self.is_watched() && self.unused_time() > USE_TIME;
         is_idle && timeout(limit, used).await.is_ok()
     }
 
-    /// Whether a page or `dmq top` receives the observations.
+    /// Whether a page or `dmq top` is subscribed to the observations.
     pub(super) fn is_watched(&self) -> bool {
         self.latest.receiver_count() > 0
     }
@@ -142,7 +143,7 @@ impl Observer {
         self.used.notify_waiters();
     }
 
-    /// Ends the observation and all streams of the user.
+    /// Stops observing and closes all of the user's streams.
     pub(super) fn end(&self) {
         self.has_ended.store(true, Ordering::Relaxed);
         self.latest.send_replace(None);
@@ -168,12 +169,12 @@ impl Observer {
         *self.groups.lock().unwrap_or_else(PoisonError::into_inner) = groups;
     }
 
-    /// Keeps the last groups, and reports that they are outdated.
+    /// Keeps the last known groups but marks them as stale.
     pub(super) fn set_groups_error(&self, error: String) {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner).observed.error = Some(error);
     }
 
-    /// Returns the receiver of all further observations.
+    /// Returns a receiver for all future observations.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<Observed>>> {
         self.latest.subscribe()
     }

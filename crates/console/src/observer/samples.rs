@@ -1,4 +1,4 @@
-//! The throughput of a broker, from its counters at several moments.
+//! A broker's throughput, computed from samples of its counters.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,7 +20,7 @@ pub(super) struct BrokerSamples {
     rates: Option<BrokerRates>,
 }
 
-/// The throughput of a broker per second.
+/// A broker's per-second rates.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct BrokerRates {
     pub(super) records_in: f64,
@@ -49,7 +49,7 @@ impl BrokerSamples {
         self.rates = self.average();
     }
 
-    /// Returns the last counters.
+    /// Returns the most recent counters.
     pub(super) fn newest(&self) -> Option<&BrokerCounters> {
         self.samples.back().map(|(_, counters)| counters)
     }

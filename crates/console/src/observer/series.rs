@@ -10,8 +10,9 @@ pub(super) const STEP_MS: u64 = 2_000;
 /// The number of values: one hour.
 const VALUES_MAX: usize = 1_800;
 
-/// While no page is open, the cluster is observed every 10 s. Each value is an average over that
-/// interval, so it also applies to the steps since the previous one.
+/// The longest gap, in steps, that is filled in. While no page is open, the cluster is observed
+/// every 10 s. Each value is an average over that interval, so it also applies to the steps since
+/// the previous one.
 const GAP_MAX: usize = 8;
 
 /// The cluster's throughput over the last few seconds. Values without data are `None`.
@@ -28,7 +29,7 @@ pub(crate) struct Throughput {
     pub(crate) produce_p99_ms: Option<f64>,
 }
 
-/// The values by time. Times without a value have no data.
+/// The throughput values in time order. Steps without data have no value.
 #[derive(Debug, Default)]
 pub(super) struct Series {
     /// The time of the last value in Unix milliseconds, divided by [`STEP_MS`].
@@ -51,12 +52,13 @@ pub(crate) struct SeriesInfo {
 }
 
 impl Series {
-    /// Adds the value of the time `now_ms`. Replaces an earlier value of the same step.
+    /// Records the value at `now_ms`. Replaces any earlier value in the same step.
     pub(super) fn add(&mut self, now_ms: u64, value: Throughput) {
         let step = now_ms / STEP_MS;
         let gap = usize::try_from(step.saturating_sub(self.last)).unwrap_or(usize::MAX);
         if self.values.is_empty() || gap > VALUES_MAX || step < self.last {
-            // The wall clock was changed, or there is nothing to continue.
+            // Start over: the wall clock has jumped, or the history is empty or too old to
+            // continue.
             self.values.clear();
         } else {
             if gap == 0 {
@@ -72,7 +74,7 @@ impl Series {
         }
     }
 
-    /// Returns the values from `from_ms`.
+    /// Returns the values since `from_ms`.
     pub(super) fn since(&self, from_ms: u64) -> SeriesInfo {
         let length = u64::try_from(self.values.len()).unwrap_or(u64::MAX);
         let first = (self.last + 1).saturating_sub(length);

@@ -26,9 +26,9 @@ pub(crate) struct TopicRow {
     pub(crate) is_internal: bool,
     pub(crate) partitions: usize,
     pub(crate) replication_factor: i16,
-    /// Partitions whose ISR lacks a replica.
+    /// Number of partitions whose ISR is missing a replica.
     pub(crate) under_replicated: usize,
-    /// Partitions without a leader.
+    /// Number of partitions without a leader.
     pub(crate) offline: usize,
     #[serde(flatten)]
     pub(crate) metrics: TopicMetrics,
@@ -40,11 +40,11 @@ pub(crate) struct TopicRow {
 pub(crate) struct TopicMetrics {
     /// Records per second.
     pub(crate) records_in: Option<f64>,
-    /// The size of one replica of each partition.
+    /// The topic's size, counting one replica per partition.
     pub(crate) size_bytes: Option<f64>,
 }
 
-/// The topics without internal ones.
+/// A summary of the topics, excluding internal ones.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopicsSummary {
@@ -87,7 +87,7 @@ impl TopicTable {
         }
     }
 
-    /// Returns the topics in the order of the metadata.
+    /// Returns the topics in metadata order.
     pub(super) fn rows(&self) -> Arc<Vec<TopicRow>> {
         Arc::clone(&self.rows)
     }
@@ -115,7 +115,7 @@ impl TopicRow {
 /// The metrics of the topics that have any.
 struct AllMetrics<'a> {
     by_name: BTreeMap<&'a str, TopicMetrics>,
-    /// The throughput of all others.
+    /// The throughput to report for topics without metrics.
     idle: Option<f64>,
 }
 
@@ -152,7 +152,7 @@ impl TopicsSummary {
     }
 }
 
-/// Returns the topics with the highest throughput, without internal ones.
+/// Returns the topics with the highest throughput, excluding internal ones.
 pub(crate) fn busiest(rows: &[TopicRow], limit: usize) -> Vec<TopicRow> {
     let rate = |row: &TopicRow| row.metrics.records_in.unwrap_or_default();
     let order = |a: &&TopicRow, b: &&TopicRow| {

@@ -16,11 +16,11 @@ const VALUES_MAX: usize = 360;
 /// The maximum number of names with a history. Each takes 3 KB.
 const NAMES_MAX: usize = 1_000;
 
-/// While no page is open, groups are listed once per minute. The values between two lists are
-/// interpolated.
+/// The longest gap, in steps, that is interpolated. While no page is open, groups are listed only
+/// once per minute.
 const GAP_MAX: u16 = 12;
 
-/// The values of groups, topics or brokers by time.
+/// Time series for groups, topics or brokers.
 #[derive(Debug, Default)]
 pub(super) struct Trends {
     /// The time of the last values in Unix milliseconds, divided by [`STEP_MS`].
@@ -37,23 +37,25 @@ pub(crate) struct Trend {
     from: u64,
     /// The time between two values in milliseconds.
     step: u64,
-    /// The age of the first unread record of a group in milliseconds, or records per second.
+    /// For a group, the age of its first unread record in milliseconds. Otherwise, records per
+    /// second.
     values: Vec<Option<f32>>,
 }
 
 impl Trends {
-    /// Whether the step of the time `now_ms` has no values yet.
+    /// Whether the step that contains `now_ms` has no values yet.
     pub(super) fn is_due(&self, now_ms: u64) -> bool {
         now_ms / STEP_MS != self.last
     }
 
-    /// Adds the values at the time `now_ms`. Replaces earlier values of the same step. A history
-    /// begins with a value above zero. The first names are the most important ones.
+    /// Records the values at `now_ms`, replacing any earlier values in the same step. A name's
+    /// history starts with its first value above zero. Names that come first take priority.
     pub(super) fn add<'a>(&mut self, now_ms: u64, current: impl Iterator<Item = (&'a str, f64)>) {
         let step = now_ms / STEP_MS;
         let gap = u16::try_from(step.saturating_sub(self.last)).unwrap_or(u16::MAX);
         if usize::from(gap) > VALUES_MAX || step < self.last {
-            // The wall clock was changed, or there is nothing to continue.
+            // Start over: the wall clock has jumped, or the history is empty or too old to
+            // continue.
             self.by_name.clear();
         }
         self.last = step;
@@ -76,7 +78,7 @@ impl Trends {
         self.by_name.retain(|_, values| values.iter().flatten().any(|value| *value > 0.0));
     }
 
-    /// Returns the values of a name from `from_ms`. Empty if it has no history.
+    /// Returns the values for `name` since `from_ms`. Empty if it has no history.
     pub(super) fn since(&self, name: &str, from_ms: u64) -> Trend {
         let Some(values) = self.by_name.get(name) else {
             return Trend { from: from_ms, step: STEP_MS, values: Vec::new() };
@@ -92,7 +94,7 @@ impl Trends {
     }
 }
 
-/// Sets the last value, and those between it and the one `gap` steps earlier.
+/// Sets the last value and interpolates back to the one `gap` steps earlier.
 fn set_last(values: &mut VecDeque<Option<f32>>, value: f32, gap: u16) {
     let earlier = values.iter().rev().nth(gap.into()).copied().flatten();
     let (slope, steps) = match earlier {
