@@ -19,7 +19,7 @@ pub struct Answer {
     pub severity: Option<Severity>,
     /// The headline.
     pub text: String,
-    /// The replicas, and the failures that the cluster tolerates.
+    /// Describes the replicas and which failures the cluster can tolerate.
     pub detail: String,
 }
 
@@ -80,14 +80,15 @@ fn headline(problems: &[Problem]) -> String {
     }
 }
 
-/// The headline of a cluster with errors that clients do not notice yet.
+/// The headline for a cluster whose errors do not affect clients yet.
 fn degraded(problems: &[Problem]) -> String {
     let is_gone = |problem: &&Problem| {
         problem.severity == Severity::Error
             && matches!(problem.kind, ProblemKind::BrokerOffline | ProblemKind::MetadataNodeMissing)
     };
     let gone: Vec<&str> = problems.iter().filter(is_gone).map(|problem| problem.subject.as_str()).collect();
-    // A longer list can end with a summary of further processes.
+    // Name only short lists, because a longer one can end with a summary entry instead of a
+    // process.
     if (1..=NAMES_MAX).contains(&gone.len()) {
         return format!("The cluster works without {}.", names(&gone));
     }
@@ -104,7 +105,8 @@ fn replicas(image: &ClusterImage) -> String {
     }
 }
 
-/// A process that does not respond does not count: it is one of the problems.
+/// Describes which failures the cluster can tolerate. Unresponsive processes are ignored, because
+/// they are already reported as problems.
 fn tolerance(stops: &[StopCheck]) -> String {
     let needed: Vec<String> =
         stops.iter().filter(|check| !check.can_stop).map(|check| check.process.clone()).collect();

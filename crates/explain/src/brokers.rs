@@ -11,10 +11,10 @@ use crate::{
     text::{are, count, duration, show_readiness, start_broker},
 };
 
-/// Name of the readiness check of the clock.
+/// Name of the clock readiness check.
 const CLOCK_CHECK: &str = "clock";
 
-/// Name of the readiness check of the certificates.
+/// Name of the certificate readiness check.
 const CERTIFICATES_CHECK: &str = "certificates";
 
 pub(crate) fn problems(
@@ -115,6 +115,6 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
     let name = name(broker);
     let text = format!("{name}: {}", check.detail);
     let problem = Problem::new(kind, name, text).with_commands([command]);
-    // The broker works until the certificate expires.
+    // Only a warning, because the broker keeps working until the certificate expires.
     Some(if kind == ProblemKind::CertificateExpires { problem.into_warning() } else { problem })
 }

@@ -4,13 +4,13 @@ use http_api::Check;
 
 use crate::text::size;
 
-/// Name of the readiness check of the free space.
+/// Name of the free space readiness check.
 pub const CHECK: &str = "disk";
 
-/// Name of the readiness check of a data directory that has failed.
+/// Name of the readiness check that reports a failed data directory.
 pub const FAILED_CHECK: &str = "data-directory";
 
-/// Returns the readiness check of a disk that should have `needed` bytes free. A broker on a full
+/// Returns the readiness check for a disk that should have `needed` bytes free. A broker on a full
 /// disk still serves reads, so the check never fails.
 pub fn check(free_bytes: u64, total_bytes: u64, needed: u64) -> Check {
     let (free, total) = (size(free_bytes), size(total_bytes));
@@ -26,7 +26,7 @@ pub fn check(free_bytes: u64, total_bytes: u64, needed: u64) -> Check {
     Check { name: CHECK.to_owned(), ok: true, detail, degraded }
 }
 
-/// Returns the readiness check of a data directory that has failed. The broker still serves the
+/// Returns the readiness check for a data directory that has failed. The broker still serves the
 /// replicas in its other directories, so the check never fails.
 pub fn failed_check(path: &str, error: &str) -> Check {
     let detail = format!("data directory {path} has failed: {error}");

@@ -10,7 +10,7 @@ use crate::{
     Answer, Problem, Severity, StopCheck, brokers, observation::is_complete, partitions, text::count,
 };
 
-/// The state of a resource. The first three fields are those of the explanation of a group.
+/// The state of a resource. The first three fields are the same as in a group's explanation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
@@ -18,7 +18,7 @@ pub struct Explanation {
     pub healthy: bool,
     /// The answer, without a full stop.
     pub text: String,
-    /// The commands of the first problem.
+    /// The suggested commands for the first problem.
     pub next: Vec<String>,
     /// All problems of the resource, errors first.
     pub problems: Vec<Problem>,
@@ -41,7 +41,8 @@ impl Explanation {
     pub fn of_topic(image: &ClusterImage, topic: &TopicInfo) -> Self {
         let topics = slice::from_ref(topic);
         let mut problems = partitions::without_leader(topics);
-        // Otherwise, `min.insync.replicas` is unknown. Such partitions are under-replicated, too.
+        // `min.insync.replicas` is unknown without the complete image. The affected partitions are
+        // still reported as under-replicated.
         if is_complete(image) {
             problems.extend(partitions::refused_writes_of(image, topic));
         }
@@ -68,7 +69,7 @@ impl Explanation {
         Self { stop, ..Self::new(problems, text) }
     }
 
-    /// Without problems, `text` is the answer.
+    /// Creates an explanation from the most severe problem, or from `text` if there are none.
     fn new(mut problems: Vec<Problem>, text: String) -> Self {
         problems.sort_by_key(|problem| problem.severity);
         let (text, next) = match problems.first() {

@@ -10,7 +10,7 @@ use crate::{
 /// A group is behind if its first unread record is older than this.
 pub const LAG_MS_MAX: i64 = 60_000;
 
-/// The state of a group whose members all have their partitions.
+/// The state of a group in which every member has received its assignment.
 const STABLE: &str = "Stable";
 
 /// The type of groups whose members share partitions. They commit no offsets.
@@ -59,7 +59,8 @@ pub fn explain(group: &GroupInfo, now_ms: u64) -> GroupExplanation {
     GroupExplanation { healthy: true, text, next: Vec::new() }
 }
 
-/// A slow consumer does not affect the cluster, so all results are warnings.
+/// Reports groups that are behind. These are only warnings, because a slow consumer does not affect
+/// the cluster.
 pub(crate) fn problems(groups: &ObservedGroups, now_ms: u64) -> Vec<Problem> {
     let mut problems: Vec<Problem> = groups.behind.iter().filter_map(|group| behind(group, now_ms)).collect();
     if groups.others > 0 {
@@ -106,8 +107,8 @@ fn missed_records(group: &GroupInfo) -> Option<(String, &str)> {
     missed.first().map(|(_, topic)| (count(total, "deleted record"), *topic))
 }
 
-/// Returns the reason why a group does not read its slowest partition, as the end of a sentence,
-/// and the next commands. Evidence follows after a semicolon.
+/// Returns a clause that explains why a group is not reading its slowest partition, and suggested
+/// commands. Evidence follows after a semicolon.
 fn find_cause(group: &GroupInfo, slowest: &GroupOffset, now_ms: u64) -> (String, Vec<String>) {
     let id = shell_word(&group.summary.group_id);
     let describe = format!("dmq group describe {id}");
@@ -124,7 +125,7 @@ fn find_cause(group: &GroupInfo, slowest: &GroupOffset, now_ms: u64) -> (String,
     }
     if let Some((cause, place)) = stuck_member(group, slowest, now_ms) {
         let GroupOffset { topic, partition, .. } = place;
-        // Retention may have deleted the committed offset.
+        // Retention may have deleted the record at the committed offset.
         let offset = place.offset.max(place.log_start_offset).unwrap_or(0);
         let show = format!("dmq consume {topic} -p {partition} --from {offset} -n 1   # the next record");
         return (cause, vec![show, describe]);
@@ -164,7 +165,8 @@ fn stuck_member<'a>(
     Some((format!(" because member {name} is stuck; it {evidence} {partitions} for {age}"), first))
 }
 
-/// The shortest name that identifies a member. Member ids have a long random part.
+/// The shortest name that identifies a member. Member ids are a last resort, because they have a
+/// long random part.
 fn member_name<'a>(group: &GroupInfo, member: &'a GroupMember) -> &'a str {
     let namesakes = group.members.iter().filter(|other| other.client_id == member.client_id);
     match &member.instance_id {
@@ -174,7 +176,7 @@ fn member_name<'a>(group: &GroupInfo, member: &'a GroupMember) -> &'a str {
     }
 }
 
-/// The state of a group, with the names of members instead of their ids.
+/// The group's state text, with member ids replaced by names.
 fn state_with_names(group: &GroupInfo) -> String {
     let words = group.state_text.split(' ').map(|word| {
         let id = word.trim_end_matches(',');

@@ -25,7 +25,7 @@ pub use stops::{StopCheck, stop_checks};
 pub use summaries::{Summary, brokers_summary, quorum_summary};
 pub use text::{start_broker, start_node};
 
-/// Returns the problems of the cluster: errors first, and those that affect clients before their
+/// Returns the cluster's problems. Errors come first, and client-visible symptoms come before their
 /// causes.
 pub fn problems(cluster: &ClusterObservation<'_>) -> Vec<Problem> {
     let ClusterObservation { now_ms, nodes, image, readiness, groups } = *cluster;

@@ -12,10 +12,10 @@ pub struct ClusterObservation<'a> {
     pub now_ms: u64,
     /// All members of the quorum.
     pub nodes: &'a [ObservedNode<'a>],
-    /// The metadata. The brokers have the times of their last heartbeats if the controller returned
-    /// them. The cluster id is empty until the metadata was received.
+    /// The metadata. Brokers include their last heartbeat time if the controller returned it. The
+    /// cluster id is empty until the metadata has been received.
     pub image: &'a ClusterImage,
-    /// The readiness of the ONLINE brokers, or the error of the request.
+    /// The readiness of the ONLINE brokers, or the error if the request failed.
     pub readiness: &'a BTreeMap<BrokerId, Result<Readiness, String>>,
     /// The consumer groups that are behind.
     pub groups: &'a ObservedGroups,
@@ -28,7 +28,8 @@ impl ClusterObservation<'_> {
     }
 }
 
-/// Whether the image has all topics and settings. Users with few permissions see only a part.
+/// Whether the image has all topics and settings. Users with limited permissions see only part of
+/// it.
 pub(crate) fn is_complete(image: &ClusterImage) -> bool {
     !image.cluster_id.0.is_empty()
 }
@@ -36,11 +37,11 @@ pub(crate) fn is_complete(image: &ClusterImage) -> bool {
 /// A metadata node and its response.
 #[derive(Debug, Clone, Copy)]
 pub struct ObservedNode<'a> {
-    /// Id of the node. `None` if no node responds and the address is the only known fact.
+    /// Id of the node. `None` if no node responds and only the address is known.
     pub id: Option<NodeId>,
     /// Base URL.
     pub url: &'a str,
-    /// The status of the node, or the error of the request.
+    /// The node's status, or the error if the request failed.
     pub response: Result<&'a RaftStatus, &'a str>,
 }
 
@@ -49,8 +50,8 @@ pub struct ObservedNode<'a> {
 pub struct ObservedGroups {
     /// The groups that are furthest behind.
     pub behind: Vec<GroupInfo>,
-    /// The number of further groups that are behind.
+    /// The number of additional groups that are behind.
     pub others: usize,
-    /// The reason why the groups are unknown.
+    /// Why the groups could not be listed.
     pub error: Option<String>,
 }

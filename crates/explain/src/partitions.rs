@@ -17,10 +17,10 @@ use crate::{
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// The maximum number of brokers in the commands of a problem.
+/// The maximum number of brokers for which a problem suggests commands.
 const COMMANDS_MAX: usize = 3;
 
-/// Topics that refuse writes with `acks=all`, because too few replicas are in sync.
+/// Topics that refuse writes with `acks=all` because too few replicas are in sync.
 pub(crate) fn refused_writes(image: &ClusterImage) -> Vec<Problem> {
     let problems = image.topics.iter().filter_map(|topic| refused_writes_of(image, topic)).collect();
     shorten(problems, |others| {
@@ -47,7 +47,8 @@ pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Opti
     let mut problem = Problem::new(ProblemKind::WritesRefused, name, text)
         .with_value(in_sync as u64, required as u64)
         .with_commands(recovery_commands(image, &missing_replicas(&refusing)));
-    // With a single replica, the failure of one more disk loses records.
+    // Never suggest a minimum of one, because a single further disk failure would then lose
+    // records.
     if in_sync >= 2 && !topic.topic_name.is_internal() {
         problem =
             problem.with_commands([format!("dmq topic alter {name} -c {MIN_INSYNC_REPLICAS}={in_sync}")]);
@@ -55,7 +56,7 @@ pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Opti
     Some(problem)
 }
 
-/// Returns the in-sync replicas that `acks=all` requires in a topic.
+/// Returns the number of in-sync replicas that `acks=all` requires in a topic.
 pub(crate) fn min_insync_of(image: &ClusterImage, topic: &TopicInfo) -> MinInsyncReplicas {
     // The setting has the same name for topics and for brokers.
     let is_set = topic.configs.contains_key(MIN_INSYNC_REPLICAS);
@@ -82,7 +83,8 @@ pub(crate) fn without_leader(topics: &[TopicInfo]) -> Vec<Problem> {
     })
 }
 
-/// `complete` are the brokers whose replicas are known to have all records.
+/// Builds the problem for leaderless partitions. `complete` lists the brokers whose replicas are
+/// known to have all records.
 fn no_leader(complete: &[BrokerId], partitions: &[String]) -> Problem {
     let named = names(partitions);
     let (subject, wait) = match partitions.len() {
@@ -106,7 +108,7 @@ fn no_leader(complete: &[BrokerId], partitions: &[String]) -> Problem {
         .with_commands(commands)
 }
 
-/// The under-replicated partitions of these topics that `selects` accepts, with the brokers whose
+/// Reports the under-replicated partitions that pass the `selects` filter, and the brokers whose
 /// replicas are missing.
 pub(crate) fn under_replicated(
     image: &ClusterImage,

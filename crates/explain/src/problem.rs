@@ -15,15 +15,15 @@ pub struct Problem {
     pub severity: Severity,
     /// The affected resource, such as `orders` or `broker 103`.
     pub subject: String,
-    /// A sentence with the resource, the value and the limit.
+    /// A sentence that names the resource, the value and the limit.
     pub text: String,
-    /// The value, in the unit of [`ProblemKind`].
+    /// The observed value. Its unit depends on the [`ProblemKind`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<u64>,
     /// The limit that the value violates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
-    /// Shell commands that solve the problem or show its details, the best one first.
+    /// Shell commands that solve the problem or show its details, most useful first.
     pub next: Vec<String>,
 }
 
@@ -31,7 +31,8 @@ pub struct Problem {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ProblemKind {
-    /// No metadata node leads. Value and limit: responding nodes, and those that are needed.
+    /// No metadata node is the leader. Value and limit: the number of responding nodes, and the
+    /// required number.
     NoController,
     /// A metadata node does not respond.
     MetadataNodeMissing,
@@ -48,7 +49,7 @@ pub enum ProblemKind {
     BrokerDraining,
     /// A broker is running, but fails a readiness check.
     BrokerImpaired,
-    /// The controller reaches a broker, but the observer does not.
+    /// The controller can reach a broker, but the observer cannot.
     BrokerUnreachable,
     /// A broker's disk is almost full.
     DiskFull,
@@ -70,7 +71,7 @@ pub enum ProblemKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Severity {
-    /// A part of the cluster does not work, or the cluster would not tolerate the next failure.
+    /// Part of the cluster is not working, or the cluster could not tolerate another failure.
     Error,
     /// The cluster is healthy, but clients or the observer have a problem, or a certificate
     /// expires soon.
@@ -78,7 +79,7 @@ pub enum Severity {
 }
 
 impl Problem {
-    /// Creates an error without a value and without commands.
+    /// Creates an error with no value and no commands.
     pub(crate) fn new(kind: ProblemKind, subject: impl Into<String>, text: impl Into<String>) -> Self {
         Self {
             kind,
@@ -101,14 +102,14 @@ impl Problem {
         Self { value: Some(value), limit: Some(limit), ..self }
     }
 
-    /// Adds commands after the existing ones.
+    /// Appends suggested commands.
     pub(crate) fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
         self.next.extend(commands);
         self
     }
 }
 
-/// Keeps the first problems. `summarize` combines the others, if there are any.
+/// Keeps the first few problems and replaces the rest, if any, with the result of `summarize`.
 pub(crate) fn shorten(
     mut problems: Vec<Problem>,
     summarize: impl FnOnce(&[Problem]) -> Problem,

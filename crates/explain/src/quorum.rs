@@ -8,8 +8,8 @@ use crate::{
     text::{are, show_readiness, start_node},
 };
 
-/// A member that responded to the controller within this time is running. Members respond several
-/// times per second.
+/// A member that responded to the controller within this time is considered running. Members
+/// respond several times per second.
 const CONTACT_AGE_MAX_MS: u64 = 1_000;
 
 /// Returns the status of the controller, if it responds.
@@ -36,7 +36,7 @@ pub(crate) fn problems(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
 fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {
     let responding: Vec<&RaftStatus> = nodes.iter().filter_map(|node| node.response.ok()).collect();
     let voters = |status: &&RaftStatus| status.members.iter().filter(|member| member.voter).count();
-    // Without a response, only the number of addresses is known.
+    // If no node responds, fall back to the number of known addresses.
     let voters = responding.iter().map(voters).max().unwrap_or(nodes.len());
     let (responses, needed) = (responding.len(), voters / 2 + 1);
     let text = if responses < needed {
@@ -69,8 +69,8 @@ fn missing(node: &ObservedNode<'_>, error: &str, leader: Option<&RaftStatus>) ->
     Problem::new(ProblemKind::MetadataNodeMissing, name, text).with_commands(node.id.map(start_node))
 }
 
-/// Whether the leader has a recent response from the node. The leader's own entry has the current
-/// time of its clock.
+/// Whether the leader has a recent response from the node. The leader's own entry serves as the
+/// current time on its clock.
 pub(crate) fn responds_to(leader: &RaftStatus, id: NodeId) -> bool {
     let now_ms = leader.contacts.values().map(|contact| contact.last_answer).max().unwrap_or(0);
     let contact = leader.contacts.get(&id);

@@ -22,13 +22,14 @@ pub struct StopCheck {
     pub id: u64,
     /// The process, such as `broker 102`.
     pub process: String,
-    /// Whether all partitions keep accepting writes, and a majority of the metadata nodes remains.
+    /// Whether all partitions would keep accepting writes, and a majority of metadata nodes would
+    /// remain.
     pub can_stop: bool,
     /// The reason, as a sentence without a full stop.
     pub reason: String,
 }
 
-/// The partitions that need a broker.
+/// The partitions that depend on a broker.
 #[derive(Default)]
 struct NeededBy {
     /// Partitions whose only in-sync replica is on the broker.
@@ -37,7 +38,7 @@ struct NeededBy {
     writable: Examples,
 }
 
-/// A number of partitions, and the names of the first ones.
+/// A partition count, with the names of the first few.
 #[derive(Default)]
 struct Examples {
     names: Vec<String>,
@@ -68,8 +69,8 @@ impl Examples {
     }
 }
 
-/// Checks all metadata nodes and all brokers. Brokers are omitted if the user sees only a part of
-/// the metadata, because a hidden topic may need them.
+/// Checks all metadata nodes and all brokers. Brokers are omitted if the user sees only part of the
+/// metadata, because a hidden topic may depend on them.
 pub fn stop_checks(cluster: &ClusterObservation<'_>) -> Vec<StopCheck> {
     let controller = controller(cluster.nodes);
     let needed = needed_brokers(cluster.image);
@@ -92,7 +93,7 @@ fn check_node(
     let Some(controller) = controller else {
         return check(false, "there is no controller, so each metadata node is needed".to_owned());
     };
-    // A node that only this machine cannot reach is still a part of the quorum.
+    // A node that is unreachable only from this machine is still part of the quorum.
     if node.response.is_err() && !responds_to(controller, id) {
         return check(true, "it does not respond, so the cluster already works without it".to_owned());
     }

@@ -1,4 +1,4 @@
-//! The metadata nodes and the brokers, each with a headline.
+//! Headline summaries of the metadata nodes and the brokers.
 
 use common::BrokerStatus;
 use http_api::ClusterImage;
@@ -12,7 +12,7 @@ use crate::{ClusterObservation, StopCheck, quorum::controller, text::names};
 pub struct Summary {
     /// The headline.
     pub text: String,
-    /// The processes that respond, and those that are needed.
+    /// Details, such as which processes must not be stopped.
     pub detail: String,
 }
 

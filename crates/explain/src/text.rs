@@ -24,7 +24,7 @@ fn with_commas(digits: &str) -> String {
     groups.join(",")
 }
 
-/// The form of the verb for this number.
+/// Returns "is" or "are" to agree with this number.
 pub(crate) fn are(number: usize) -> &'static str {
     if number == 1 { "is" } else { "are" }
 }
@@ -40,7 +40,7 @@ pub fn duration(ms: u64) -> String {
     }
 }
 
-/// Formats a size in its largest suitable unit, with two digits for small numbers.
+/// Formats a size in its largest suitable unit, with one decimal place for values below 10.
 pub(crate) fn size(bytes: u64) -> String {
     const UNITS: [(u64, &str); 4] =
         [(1_000_000_000_000, "TB"), (1_000_000_000, "GB"), (1_000_000, "MB"), (1_000, "kB")];
@@ -63,8 +63,8 @@ pub fn names(all: &[impl Display]) -> String {
     if named.is_empty() { last } else { format!("{} and {last}", named.join(", ")) }
 }
 
-/// Quotes a name for a shell, if it needs quotes. Clients can put any character into the id of a
-/// group, so control characters become `?`.
+/// Quotes a name for a shell, if it needs quotes. Clients can put any character in a group id, so
+/// control characters become `?`.
 pub fn shell_word(name: &str) -> String {
     let is_plain = |char: char| char.is_ascii_alphanumeric() || "._-/:@%+=,".contains(char);
     if !name.is_empty() && name.chars().all(is_plain) {
@@ -73,7 +73,7 @@ pub fn shell_word(name: &str) -> String {
     format!("'{}'", printable(name).replace('\'', r"'\''"))
 }
 
-/// Replaces control characters, which could change the output of a terminal.
+/// Replaces control characters, which could manipulate a terminal.
 pub(crate) fn printable(name: &str) -> String {
     name.chars().map(|char| if char.is_control() { '?' } else { char }).collect()
 }
