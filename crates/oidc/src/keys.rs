@@ -1,7 +1,6 @@
 //! [`KeySet`]: the public keys of an issuer, from its JSON Web Key Set (RFC 7517).
 //!
-//! The type of a key determines the only algorithm for which it is used. A token can therefore not
-//! select another one.
+//! Each key type is used with exactly one algorithm, so a token cannot select a different one.
 
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
@@ -11,14 +10,14 @@ use serde_json::Value;
 
 use crate::token::{Algorithm, SignedToken, TokenError, decode};
 
-/// The maximum number of keys that are used. A token without the id of its key is compared with all
-/// of them.
+/// The maximum number of keys that are used. A token without a key id is checked against all of
+/// them.
 const KEYS_MAX: usize = 50;
 
-/// The length of a coordinate of a point on the curve P-256, and of an Ed25519 key, in bytes.
+/// The length in bytes of a P-256 coordinate, and of an Ed25519 key.
 const COORDINATE_BYTES: usize = 32;
 
-/// The first byte of a point with both coordinates.
+/// The prefix byte of an uncompressed curve point.
 const UNCOMPRESSED: u8 = 4;
 
 /// The public keys of an issuer.
@@ -43,7 +42,7 @@ struct Document {
     keys: Vec<Value>,
 }
 
-/// A key in the document. Only the fields of its type exist.
+/// A key in the document. Only the fields for its key type are present.
 #[derive(Deserialize)]
 struct JsonWebKey {
     kty: String,
@@ -58,7 +57,7 @@ struct JsonWebKey {
 }
 
 impl KeySet {
-    /// Parses the document of an issuer. Keys for other purposes or of other types are ignored.
+    /// Parses an issuer's key set. Keys for other purposes or of other types are ignored.
     ///
     /// # Errors
     /// Returns an error if the text is not a key set.

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::KeySet;
 
-/// The position of the modulus in the DER form of an RSA key with 2048 bits.
+/// The position of the modulus in the DER form of a 2048-bit RSA key.
 const MODULUS: std::ops::Range<usize> = 9..265;
 
 /// A new key with its id.
@@ -38,7 +38,7 @@ impl SigningKey {
         Self { id: id.to_owned(), key: PrivateKey::Rsa(RsaKeyPair::generate(KeySize::Rsa2048).unwrap()) }
     }
 
-    /// Creates a key on the curve P-256, which signs with ES256.
+    /// Creates a P-256 key, which signs with ES256.
     pub fn p256(id: &str) -> Self {
         let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).unwrap();
         Self { id: id.to_owned(), key: PrivateKey::P256(key) }
@@ -49,7 +49,7 @@ impl SigningKey {
         Self { id: id.to_owned(), key: PrivateKey::Ed25519(Ed25519KeyPair::generate().unwrap()) }
     }
 
-    /// Returns the public key for the key set of the issuer.
+    /// Returns the public key as an entry for the issuer's key set.
     pub fn public_key(&self) -> Value {
         let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
         let public: &[u8] = match &self.key {

@@ -4,10 +4,11 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, de::IgnoredAny};
 use thiserror::Error;
 
-/// The maximum length of a token, in bytes. Tokens with hundreds of groups have about 10 kB.
+/// The maximum length of a token, in bytes. Tokens with hundreds of groups are about 10 kB.
 const TOKEN_BYTES_MAX: usize = 48 * 1024;
 
-/// The types of tokens that can be access tokens. Issuers also sign logout tokens and others.
+/// The `typ` values accepted for access tokens. Issuers also sign other kinds, such as logout
+/// tokens.
 const ACCESS_TOKEN_TYPES: [&str; 4] = ["jwt", "at+jwt", "application/jwt", "application/at+jwt"];
 
 /// The reason why a token is refused. The error message does not contain any part of the token.
@@ -16,7 +17,7 @@ pub enum TokenError {
     /// The text is not a signed token.
     #[error("the token is not a signed JWT")]
     Malformed,
-    /// The header names another algorithm, such as `none` or one with a shared secret.
+    /// The header names an unsupported algorithm, such as `none` or one with a shared secret.
     #[error("the token is not signed with RS256, ES256 or EdDSA")]
     Algorithm,
     /// The issuer does not have the key that the token names.
@@ -28,7 +29,7 @@ pub enum TokenError {
     /// A claim is missing or does not have the required value.
     #[error("the claim `{0}` is missing or not accepted")]
     Claim(&'static str),
-    /// The claim with the name of the user is missing or not a name.
+    /// The user name claim is missing or is not a valid name.
     #[error("the token does not name a user in the claim that `security.oidc.userClaim` selects")]
     User,
     /// The token is no longer valid.
@@ -96,7 +97,7 @@ impl<'a> SignedToken<'a> {
     }
 }
 
-/// Decodes base64 as in JSON Web Tokens: for URLs and without padding.
+/// Decodes unpadded base64url, as used in JSON Web Tokens.
 pub(crate) fn decode(text: &str) -> Result<Vec<u8>, TokenError> {
     URL_SAFE_NO_PAD.decode(text).map_err(|_| TokenError::Malformed)
 }

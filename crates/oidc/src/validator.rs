@@ -11,7 +11,7 @@ use crate::{
     token::{SignedToken, TokenError, decode},
 };
 
-/// The tolerated difference between the clocks of the issuer and of this cluster.
+/// The tolerated clock skew between the issuer and this cluster.
 const CLOCK_TOLERANCE_MS: u64 = 30_000;
 
 /// The user of a valid token.
@@ -19,23 +19,23 @@ const CLOCK_TOLERANCE_MS: u64 = 30_000;
 pub struct OidcUser {
     /// The user.
     pub principal: Principal,
-    /// The groups of the user.
+    /// The user's groups, as roles.
     pub roles: Vec<RoleName>,
-    /// The time in Unix milliseconds at which the login ends.
+    /// When the login expires, in Unix milliseconds.
     pub expires_at_ms: u64,
 }
 
-/// Checks tokens. Only tokens of one issuer for one audience are valid.
+/// Checks tokens. Only tokens from the configured issuer and for the configured audience are valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Validator {
-    /// The required claim `iss`.
+    /// The required value of the `iss` claim.
     pub issuer: String,
-    /// A required member of the claim `aud`.
+    /// A value that the `aud` claim must contain.
     pub audience: String,
-    /// The claim with the name of the user.
+    /// The claim that holds the user name.
     pub user_claim: String,
-    /// The claim with the groups of the user. A dot separates the name of an object from that of
-    /// its field, as in `realm_access.roles`.
+    /// The claim that holds the user's groups. Use dots for nested claims, as in
+    /// `realm_access.roles`.
     pub groups_claim: String,
 }
 
@@ -43,8 +43,8 @@ impl Validator {
     /// Verifies the signature and the claims of a token.
     ///
     /// # Errors
-    /// Returns the reason for a refusal. After [`TokenError::UnknownKey`], newer keys of the issuer
-    /// may verify the token.
+    /// Returns the reason for a refusal. After [`TokenError::UnknownKey`], refreshing the issuer's
+    /// keys may allow the token to be verified.
     pub fn verify(
         &self,
         keys: &KeySet,
@@ -71,14 +71,15 @@ impl Validator {
         let user = find(&claims, &self.user_claim).and_then(Value::as_str);
         let name = user.and_then(|user| PrincipalName::of_user(user).ok());
         let principal = Principal::authenticated(name.ok_or(TokenError::User)?);
-        // ACLs cannot contain other names.
+        // Skip groups that are not valid role names, because no ACL can refer to them.
         let groups = find(&claims, &self.groups_claim).into_iter().flat_map(texts);
         let roles = groups.filter_map(|group| RoleName::new(group).ok()).collect();
         Ok(OidcUser { principal, roles, expires_at_ms })
     }
 }
 
-/// Returns a claim, which can be in an object. Names of claims can be URLs, which contain dots.
+/// Returns a claim, which may be nested in an object. The full name is tried first, because claim
+/// names can be URLs that contain dots.
 fn find<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
     claims.get(name).or_else(|| {
         let (object, field) = name.split_once('.')?;
@@ -92,7 +93,7 @@ fn texts(claim: &Value) -> impl Iterator<Item = &str> {
     claim.as_str().into_iter().chain(list.iter().filter_map(Value::as_str))
 }
 
-/// Returns a time in Unix milliseconds. The claim is a number of seconds, which can have decimals.
+/// Returns a time in Unix milliseconds. The claim is a number of seconds, which can be fractional.
 fn time_ms(claims: &Map<String, Value>, name: &'static str) -> Result<Option<u64>, TokenError> {
     let Some(claim) = claims.get(name) else { return Ok(None) };
     let time = claim.as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
