@@ -1,4 +1,4 @@
-//! [`CertificateAuthority`]: a CA, which signs the certificates of nodes or of users.
+//! [`CertificateAuthority`]: a CA, which signs node or user certificates.
 
 use std::{
     fs,
@@ -17,16 +17,16 @@ use webpki::EndEntityCert;
 
 use crate::files::{CertificateError, write};
 
-/// The certificate of the CA.
+/// The file name of the node CA's certificate.
 pub const CA_CERTIFICATE: &str = "ca.crt";
 
-/// The key of the CA.
+/// The file name of the node CA's private key.
 pub const CA_KEY: &str = "ca.key";
 
-/// The certificate of the CA that signs the certificates of users.
+/// The file name of the user CA's certificate.
 pub const USERS_CA_CERTIFICATE: &str = "users-ca.crt";
 
-/// The key of the CA that signs the certificates of users.
+/// The file name of the user CA's private key.
 const USERS_CA_KEY: &str = "users-ca.key";
 
 /// The name of the certificate and key with which programs on this machine log in.
@@ -35,8 +35,8 @@ pub const CLIENT_NAME: &str = "client";
 /// A kind of CA.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AuthorityKind {
-    /// The beginning of the common name. The name of a new CA also contains a part of its key:
-    /// nodes find the list of revoked certificates by the name of the CA.
+    /// The prefix of the common name. A new CA's name also includes part of its key, because nodes
+    /// look up revocation lists by CA name.
     name: &'static str,
     certificate: &'static str,
     pub(crate) key: &'static str,
@@ -48,7 +48,7 @@ pub(crate) const NODES: AuthorityKind =
 pub(crate) const USERS: AuthorityKind =
     AuthorityKind { name: "DistributedMQ users CA", certificate: USERS_CA_CERTIFICATE, key: USERS_CA_KEY };
 
-/// How long before its creation a certificate is valid, because clocks differ.
+/// How far a new certificate is backdated to allow for clock skew.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(3600);
 
 /// One day.
@@ -63,7 +63,7 @@ pub struct IssuedCertificate {
     pub key: String,
 }
 
-/// A CA that signs the certificates of nodes, or those of users.
+/// A CA that signs either node or user certificates.
 pub struct CertificateAuthority {
     certificate: String,
     /// The common name.
@@ -91,7 +91,7 @@ impl CertificateAuthority {
         Ok(Self { certificate, name, issuer: Issuer::new(params, key) })
     }
 
-    /// Opens the CA of the nodes in `directory`. Creates it if the directory has none.
+    /// Opens the node CA in `directory`. Creates it if the directory has none.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written, or is invalid.
@@ -99,7 +99,7 @@ impl CertificateAuthority {
         Self::open_or_create_kind(NODES, directory, valid_for)
     }
 
-    /// Opens the CA of the users in `directory`. Creates it if the directory has none.
+    /// Opens the user CA in `directory`. Creates it if the directory has none.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written, or is invalid.
@@ -122,7 +122,7 @@ impl CertificateAuthority {
         Ok(authority)
     }
 
-    /// Opens the CA of the nodes in `directory`.
+    /// Opens the node CA in `directory`.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or is invalid.
@@ -149,8 +149,7 @@ impl CertificateAuthority {
         &self.certificate
     }
 
-    /// Creates the certificate of a node. `hosts` are the names and addresses at which clients
-    /// reach it.
+    /// Issues a node certificate. `hosts` are the names and addresses at which clients reach it.
     ///
     /// # Errors
     /// Returns an error if a host is invalid.
@@ -171,8 +170,7 @@ impl CertificateAuthority {
         self.sign(params, &key, valid_for)
     }
 
-    /// Creates the certificate of a user, whose common name is `user`. Only the CA of the users
-    /// should sign it.
+    /// Issues a user certificate with `user` as its common name. Call this only on the user CA.
     ///
     /// # Errors
     /// Returns an error if the name is invalid.
@@ -193,7 +191,8 @@ impl CertificateAuthority {
     ) -> Result<IssuedCertificate, CertificateError> {
         params.use_authority_key_identifier_extension = true;
         (params.not_before, params.not_after) = validity(valid_for);
-        // Derived from the random key. The first bit must be 0, because the number is positive.
+        // Derive the serial number from the random key. Its top bit must be 0, because serial
+        // numbers must be positive.
         let mut serial = params.key_identifier(key);
         serial.truncate(16);
         serial.iter_mut().take(1).for_each(|byte| *byte = *byte & 0x3f | 0x40);
@@ -215,7 +214,7 @@ impl IssuedCertificate {
 }
 
 /// Returns the common name of the CA with this key. The file can contain several CAs while one of
-/// them is replaced.
+/// them is being replaced.
 fn common_name(kind: AuthorityKind, certificates: &str, key: &KeyPair) -> Option<String> {
     let public_key = key.subject_public_key_info();
     CertificateDer::pem_slice_iter(certificates.as_bytes()).find_map(|certificate| {
@@ -242,12 +241,12 @@ fn distinguished_name(common_name: &str) -> DistinguishedName {
     name
 }
 
-/// Returns the start and the end of a certificate that is created now.
+/// Returns the validity period for a certificate created now.
 pub(crate) fn validity<T: std::ops::Add<Duration, Output = T> + From<SystemTime>>(
     valid_for: Duration,
 ) -> (T, T) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    // Whole seconds, because X.509 has no fractions.
+    // Whole seconds, because X.509 times have no fractional part.
     let now = Duration::from_secs(now.as_secs());
     let at = |time: Duration| T::from(UNIX_EPOCH) + time;
     (at(now.saturating_sub(CLOCK_TOLERANCE)), at(now.saturating_add(valid_for)))

@@ -12,14 +12,14 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum CertificateError {
     /// A file cannot be read.
-    #[error("{path}: {source}")]
+    #[error("cannot read {path}: {source}")]
     File {
         /// The file.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A certificate or a list of revoked certificates is invalid.
+    /// A certificate or a revocation list is invalid.
     #[error("{path}: {problem}")]
     Content {
         /// The file.
@@ -27,7 +27,7 @@ pub enum CertificateError {
         /// The reason.
         problem: String,
     },
-    /// The key of a CA does not belong to its certificate, or `dmq` has not created the CA.
+    /// A CA key does not match its certificate, or the CA was not created by `dmq`.
     #[error("{key} does not match a CA in {certificate} that was created by `dmq`")]
     ForeignKey {
         /// The file with the key.
@@ -35,7 +35,7 @@ pub enum CertificateError {
         /// The name of the file with the certificate.
         certificate: &'static str,
     },
-    /// No CA in a directory has signed a certificate.
+    /// A certificate was not signed by any CA in the directory.
     #[error("{certificate} was not signed by a CA whose key is in {directory}")]
     ForeignCertificate {
         /// The file with the certificate.
@@ -51,7 +51,7 @@ pub enum CertificateError {
     Invalid(#[from] rcgen::Error),
 }
 
-/// Replaces a file by one with these permissions. Creates its directory if it is missing.
+/// Atomically replaces a file and sets its permissions. Creates its directory if it is missing.
 ///
 /// # Errors
 /// Returns an error if the file cannot be written.

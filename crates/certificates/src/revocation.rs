@@ -1,4 +1,4 @@
-//! The list of revoked certificates.
+//! The certificate revocation list.
 
 use std::{
     fmt::Display,
@@ -23,8 +23,8 @@ pub const REVOKED_CERTIFICATES: &str = "revoked.crl";
 /// The last line of a signed list.
 const LIST_END: &str = "-----END X509 CRL-----";
 
-/// Adds the certificate in a file to the list of revoked certificates in `directory`, which must
-/// contain the key of its CA. Returns the subject of the certificate.
+/// Adds the certificate in a file to the revocation list in `directory`, which must contain the
+/// issuing CA's key. Returns the certificate's subject.
 ///
 /// # Errors
 /// Returns an error if another CA has signed the certificate, or if a file cannot be read or
@@ -54,8 +54,8 @@ pub fn revoke(directory: &Path, certificate: &Path) -> Result<String, Certificat
 }
 
 impl CertificateAuthority {
-    /// Returns `lists` with a new list of this CA, which also contains `certificate`. The lists of
-    /// other CAs do not change. `file` is the origin of `lists`.
+    /// Returns `lists` with this CA's list reissued to include `certificate`. Other CAs' lists are
+    /// unchanged. `file` is the path from which `lists` was read.
     fn add_revoked(
         &self,
         file: &Path,
@@ -65,7 +65,7 @@ impl CertificateAuthority {
         let mut result = String::new();
         let mut revoked_certs: Vec<RevokedCertParams> = Vec::new();
         for list in lists.split_inclusive(LIST_END) {
-            // The text after the last list has none.
+            // Skip any trailing text after the last list.
             let Some(der) = CertificateRevocationListDer::pem_slice_iter(list.as_bytes()).next() else {
                 continue;
             };
@@ -98,7 +98,7 @@ impl CertificateAuthority {
     }
 }
 
-/// Returns the certificates in a list, unless a CA other than `issuer` has signed it.
+/// Returns the certificates in a list, or `None` if the list was not issued by `issuer`.
 fn revoked_by(
     issuer: &[u8],
     list: &CertificateRevocationListDer<'_>,
@@ -114,7 +114,7 @@ fn revoked_by(
     Ok(is_own.then_some(revoked))
 }
 
-/// Returns an entry of a list. `seconds` is the Unix time of the revocation.
+/// Returns a revocation list entry. `seconds` is the Unix time of the revocation.
 fn revoked_at(serial_number: SerialNumber, seconds: u64) -> RevokedCertParams {
     let revocation_time = (UNIX_EPOCH + Duration::from_secs(seconds)).into();
     RevokedCertParams { serial_number, revocation_time, reason_code: None, invalidity_date: None }
