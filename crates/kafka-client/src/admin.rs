@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, ClusterError};
 /// How long brokers may take to create or delete a topic.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The last version of DeleteTopics with a plain list of names.
+/// The last version of DeleteTopics that takes a plain list of topic names.
 const DELETE_BY_NAMES: i16 = 5;
 
 /// A topic to create.

@@ -16,7 +16,7 @@ use crate::{
 /// The first version of FindCoordinator that accepts several keys.
 const MULTIPLE_KEYS: i16 = 4;
 
-/// The id for which a coordinator is responsible.
+/// The group id or transactional id that a coordinator is responsible for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum CoordinatorKey {
     /// The group with this id.
@@ -41,7 +41,7 @@ impl CoordinatorKey {
     }
 }
 
-/// A separate connection to a coordinator, opened on demand.
+/// A dedicated connection to a coordinator, opened on demand.
 #[derive(Debug)]
 pub(crate) struct CoordinatorLink {
     cluster: Cluster,
@@ -80,7 +80,7 @@ impl CoordinatorLink {
         Ok(result?)
     }
 
-    /// Like [`call`](Self::call), but also returns the error codes of the coordinator as errors.
+    /// Like [`call`](Self::call), but also turns an error code in the response into an error.
     /// Retries temporary errors for up to `max.block.ms`.
     pub(crate) async fn call_with_retries<R: Request>(
         &self,
@@ -137,7 +137,8 @@ impl Cluster {
     }
 }
 
-/// The future is boxed, so that it is compiled in this crate and not in each one that uses it.
+/// Returns a boxed future, so that the code is compiled once here rather than in every calling
+/// crate.
 fn find_coordinator<'a>(
     cluster: &'a Cluster,
     coordinator: &'a CoordinatorKey,

@@ -17,13 +17,13 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// How long the leader waits until the other replicas have deleted the records, too.
+/// How long the leader waits for its followers to delete the records too.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Cluster {
-    /// Deletes all records of a partition before an offset. Returns the lowest first offset of all
-    /// live replicas. Retries for up to `max.block.ms`. The future is boxed, so that it is compiled
-    /// in this crate.
+    /// Deletes a partition's records before the given offset. Returns the lowest log start offset
+    /// among the live replicas. Retries for up to `max.block.ms`. The future is boxed, so that its
+    /// code is compiled in this crate.
     ///
     /// # Errors
     /// Returns an error if the leader refuses or does not respond. The records may still have been

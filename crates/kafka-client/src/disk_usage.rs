@@ -1,4 +1,4 @@
-//! DescribeLogDirs: the sizes of the replicas on a broker, and the free space of its disks.
+//! DescribeLogDirs: a broker's replica sizes and free disk space.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub struct DiskUsage {
     pub replicas: BTreeMap<TopicPartition, u64>,
     /// The free space in bytes; `None` if the broker does not report it.
     pub free_bytes: Option<u64>,
-    /// The free space in the data directory with the most free space. A replica cannot span
+    /// The most free space in any single data directory. This matters because a replica cannot span
     /// directories.
     pub largest_free_bytes: Option<u64>,
 }
@@ -52,7 +52,8 @@ impl Cluster {
     }
 }
 
-/// Returns the size of each partition: that of its largest replica. New replicas are smaller.
+/// Returns each partition's size, taken from its largest replica because new replicas may still be
+/// catching up.
 pub fn partition_sizes(usage: &BTreeMap<BrokerId, DiskUsage>) -> BTreeMap<&TopicPartition, u64> {
     let mut sizes = BTreeMap::new();
     for (partition, bytes) in usage.values().flat_map(|usage| &usage.replicas) {

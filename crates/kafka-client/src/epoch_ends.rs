@@ -53,7 +53,8 @@ impl Cluster {
         let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let code = result.as_ref().map(|result| result.error_code).unwrap_or_default();
         if !code.is_none() {
-            let action = format!("finding an epoch of {}-{}", partition.topic, partition.partition);
+            let action =
+                format!("finding the end of an epoch in {}-{}", partition.topic, partition.partition);
             return Err(ClusterError::Refused { action, code, message: None });
         }
         Ok(result.map(|result| Offset(result.end_offset)).filter(|end| end.0 >= 0))

@@ -1,10 +1,10 @@
 //! An incremental fetch session with a leader (KIP-227), used by followers and consumers. A request
-//! names only the partitions whose parameters changed and those to forget; the leader remembers the
-//! others. Its response contains only partitions that have changed.
+//! lists only the partitions whose parameters changed and those to remove; the leader remembers the
+//! rest. The response contains only partitions that have changed.
 //!
-//! The offset in a follower's fetch asserts that the follower has stored all earlier records
-//! durably. A partition that a request omits repeats the last assertion, so the session always
-//! names or forgets partitions for which it no longer holds.
+//! The offset in a follower's fetch asserts that the follower has durably stored all earlier
+//! records. Omitting a partition implicitly repeats its last assertion, so once that assertion no
+//! longer holds, the session always either lists the partition or removes it.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ type Key = (TopicId, PartitionId);
 pub struct FetchSession {
     id: i32,
     epoch: i32,
-    /// The parameters that the leader remembers.
+    /// The fetch parameters that the leader has cached for each partition.
     sent: BTreeMap<Key, FetchPartition>,
 }
 

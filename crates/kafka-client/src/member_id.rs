@@ -3,8 +3,8 @@
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use uuid::Uuid;
 
-/// Returns a random id in the form of Kafka's `Uuid`: 22 characters of base64. Kafka 4.1 refuses
-/// other forms in ShareFetch.
+/// Returns a random id formatted like Kafka's `Uuid`: 22 base64 characters. Kafka 4.1 rejects other
+/// formats in ShareFetch.
 pub(crate) fn new_member_id() -> String {
     URL_SAFE_NO_PAD.encode(Uuid::new_v4().as_bytes())
 }

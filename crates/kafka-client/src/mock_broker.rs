@@ -81,12 +81,12 @@ async fn serve<F: Future<Output = MockResponse>>(
     }
 }
 
-/// Reads the header of a request. DistributedMQ does not have to support the API.
+/// Parses a request header, even for an API that DistributedMQ does not support.
 fn read_request(frame: &Bytes) -> (RequestHeader, Bytes) {
     let RequestPrefix { api_key, api_version: version, correlation_id } = RequestPrefix::of(frame).unwrap();
     let schema = Schema::find(api_key).unwrap();
     let client_id_bytes = usize::from(u16::from_be_bytes(frame[8..10].try_into().unwrap()));
-    // The client of this project sends no tagged fields, only their number.
+    // This client sends no tagged fields, only their count of zero.
     let tag_bytes = usize::from(version >= schema.flexible_since);
     let body = frame.slice(10 + client_id_bytes + tag_bytes..);
     (RequestHeader { key: schema.key, version, correlation_id, client_id: None }, body)
@@ -109,7 +109,8 @@ impl ReceivedRequest {
         self.respond_versions_with(apis, 0)
     }
 
-    /// Like [`respond_versions`](Self::respond_versions), with a level of `transaction.version`.
+    /// Like [`respond_versions`](Self::respond_versions), but also reports a `transaction.version`
+    /// level.
     pub(crate) fn respond_versions_with(
         &self,
         apis: &[(ApiKey, i16)],
@@ -135,8 +136,8 @@ impl ReceivedRequest {
     }
 }
 
-/// Metadata of one topic. The ids of the brokers start at 1. `leaders` has the leader and the
-/// leader epoch of each partition.
+/// Builds metadata for one topic. Broker ids start at 1. `leaders` holds each partition's leader
+/// and leader epoch.
 pub(crate) fn metadata(brokers: &[Address], topic: (&str, Uuid), leaders: &[(i32, i32)]) -> MetadataResponse {
     let partitions = (0..).zip(leaders).map(|(partition_index, &(leader_id, leader_epoch))| {
         MetadataResponsePartition { partition_index, leader_id, leader_epoch, ..Default::default() }

@@ -23,9 +23,9 @@ use crate::{
 pub enum OffsetSpec {
     /// The offset of the first record.
     Earliest,
-    /// The end offset, which the next record that becomes visible to consumers will have.
+    /// The end offset: the offset of the next record to become visible to consumers.
     Latest,
-    /// The offset of the first record with this timestamp or a later one, in Unix milliseconds.
+    /// The offset of the first record at or after this timestamp, in Unix milliseconds.
     Timestamp(i64),
 }
 
@@ -57,12 +57,12 @@ impl TopicPartition {
 
 type OffsetSpecs = BTreeMap<TopicPartition, OffsetSpec>;
 
-/// The offsets found; `None` if no record has the timestamp or a later one.
+/// The offsets found; `None` if no record exists at or after the requested timestamp.
 type Offsets = BTreeMap<TopicPartition, Option<Offset>>;
 
 impl Cluster {
-    /// Returns offsets of partitions, `None` where no record has the timestamp or a later one.
-    /// Waits up to `max.block.ms` for partitions without a leader.
+    /// Looks up an offset for each partition; `None` if no record exists at or after the requested
+    /// timestamp. Waits up to `max.block.ms` for leaderless partitions.
     ///
     /// # Errors
     /// Returns an error if one of the offsets cannot be determined.
@@ -73,8 +73,9 @@ impl Cluster {
         self.offsets_as(IsolationLevel::ReadUncommitted, specs).await
     }
 
-    /// Like [`offsets`](Self::offsets), as seen by a consumer with this isolation level. With
-    /// `read_committed`, the end offset is that of the first record of an open transaction.
+    /// Like [`offsets`](Self::offsets), but as seen by a consumer with this isolation level. With
+    /// `read_committed`, the end offset is the last stable offset, where the oldest open
+    /// transaction starts.
     ///
     /// # Errors
     /// Returns an error if one of the offsets cannot be determined.
@@ -86,7 +87,8 @@ impl Cluster {
         self.list_all(isolation, specs.into_iter().collect()).await
     }
 
-    /// The future is boxed, so that it is compiled in this crate and not in each one that uses it.
+    /// Returns a boxed future, so that the code is compiled once here rather than in every calling
+    /// crate.
     fn list_all(
         &self,
         isolation: IsolationLevel,
@@ -119,7 +121,8 @@ impl Cluster {
         self.list_within(isolation, specs.into_iter().collect(), time_limit).await
     }
 
-    /// The future is boxed, so that it is compiled in this crate and not in each one that uses it.
+    /// Returns a boxed future, so that the code is compiled once here rather than in every calling
+    /// crate.
     fn list_within(
         &self,
         isolation: IsolationLevel,

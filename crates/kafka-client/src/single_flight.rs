@@ -26,7 +26,7 @@ impl<T: Clone> SingleFlight<T> {
         work: impl Future<Output = T> + Send + 'static,
     ) -> (Shared<BoxFuture<'static, T>>, bool) {
         let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // A finished result may be older than this call.
+        // Do not reuse finished work, since its result may predate this call.
         let running = current.as_ref().and_then(WeakShared::upgrade).filter(|work| work.peek().is_none());
         if let Some(work) = running {
             return (work, false);

@@ -37,20 +37,20 @@ pub struct ConfigValue {
 /// Where a value is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigSource {
-    /// In the topic.
+    /// In the topic's configuration.
     Topic,
     /// In the cluster metadata, for this broker.
     Broker,
     /// In the cluster metadata, for all brokers.
     Cluster,
-    /// When the broker was started.
+    /// In the broker's startup configuration.
     Startup,
-    /// Not set.
+    /// Nowhere; the built-in default applies.
     Default,
 }
 
 impl ConfigSource {
-    /// Converts Kafka's number (`DescribeConfigsResponse.ConfigSource`).
+    /// Converts Kafka's numeric code (`DescribeConfigsResponse.ConfigSource`).
     fn from_code(code: i8) -> Option<Self> {
         Some(match code {
             1 => Self::Topic,
@@ -64,8 +64,8 @@ impl ConfigSource {
 }
 
 impl Cluster {
-    /// Returns the settings that a leader of the topic applies. If the topic has no leader, queries
-    /// another broker. Retries for up to `max.block.ms`.
+    /// Returns a topic's settings as applied by one of its partition leaders. If no partition has a
+    /// leader, queries another broker. Retries for up to `max.block.ms`.
     ///
     /// # Errors
     /// Returns an error if the topic does not exist or the broker does not respond.

@@ -25,8 +25,7 @@ impl ApiVersions {
         }
     }
 
-    /// The level of the feature `transaction.version` in the cluster when the connection was
-    /// opened.
+    /// The cluster's `transaction.version` feature level at the time the connection was opened.
     pub fn transaction_version(&self) -> i16 {
         self.transaction_version
     }

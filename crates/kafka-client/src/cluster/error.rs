@@ -11,10 +11,10 @@ pub enum ClusterError {
     /// No known broker returned a usable response.
     #[error("no broker is available: {}", .errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     NoBroker {
-        /// The error of each broker.
+        /// The error from each broker that was tried.
         errors: Vec<RequestError>,
     },
-    /// The metadata contains no such broker, or no valid address for it.
+    /// The broker is missing from the metadata, or has no valid address.
     #[error("broker {0} is not in the cluster's metadata")]
     UnknownBroker(BrokerId),
     /// The topic cannot be used.

@@ -25,7 +25,7 @@ use crate::{
     versions::ApiVersions,
 };
 
-/// A cluster. Cheap to clone; clones share metadata and connections.
+/// A client for one cluster. Cheap to clone; clones share metadata and connections.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -40,10 +40,10 @@ struct Inner {
     jitter: f64,
     metadata: Mutex<Metadata>,
     refresh: SingleFlight<Result<(), ClusterError>>,
-    /// For requests that any broker can answer.
+    /// The connection for requests that any broker can answer.
     any_broker: SharedConnection<ClusterError>,
-    /// The index of the broker that the next search begins with; it changes with each search. The
-    /// first one is random because clients share the list of bootstrap brokers.
+    /// The index of the broker to try first when connecting to any broker; it advances each time.
+    /// The initial value is random because all clients use the same bootstrap list.
     next_broker: AtomicUsize,
     connections: Mutex<BTreeMap<BrokerId, Arc<SharedConnection<ClusterError>>>>,
 }
@@ -77,7 +77,7 @@ impl Retries {
 }
 
 impl Cluster {
-    /// Creates a client. It connects to a bootstrap broker with the first request.
+    /// Creates a client. It does not connect to a bootstrap broker until the first request.
     pub fn new(bootstrap: impl IntoIterator<Item = Address>, options: ClusterOptions) -> Self {
         let inner = Inner {
             options,
@@ -97,7 +97,7 @@ impl Cluster {
         &self.inner.options
     }
 
-    /// The pause after `failures` consecutive failures of the same operation.
+    /// The back-off after `failures` consecutive failures of the same operation.
     pub fn backoff(&self, failures: u32) -> Duration {
         let ClusterOptions { retry_backoff, retry_backoff_max, .. } = self.inner.options;
         BackOff::new(retry_backoff, retry_backoff_max).jittered_pause(failures, self.inner.jitter)
@@ -108,7 +108,7 @@ impl Cluster {
         self.lock().clone()
     }
 
-    /// The number of metadata responses so far; see [`Cluster::refresh`].
+    /// The number of metadata responses received so far; see [`Cluster::refresh`].
     pub fn generation(&self) -> u64 {
         self.lock().generation
     }
@@ -123,13 +123,14 @@ impl Cluster {
         self.lock().topics.get(topic).cloned()
     }
 
-    /// Applies a hint if it is newer than the cached metadata. Returns whether it was.
+    /// Applies a leader hint if it is newer than the cached metadata. Returns whether it was
+    /// applied.
     pub fn apply_hint(&self, topic: &str, partition: PartitionId, hint: &LeaderHint) -> bool {
         self.lock().apply_hint(topic, partition, hint)
     }
 
-    /// Returns the metadata of a topic. If the topic is not cached, requests it and waits up to
-    /// `max.block.ms` until it exists.
+    /// Returns a topic's metadata. If it is not cached, requests it and waits up to `max.block.ms`
+    /// for the topic to exist.
     ///
     /// # Errors
     /// Returns an error if the topic cannot be used.
@@ -143,7 +144,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the metadata of a topic. If the topic is not cached, requests it once.
+    /// Returns a topic's metadata. If it is not cached, requests it without retrying.
     ///
     /// # Errors
     /// Returns an error if the topic cannot be used, or does not exist yet.
@@ -160,8 +161,8 @@ impl Cluster {
         })
     }
 
-    /// Returns the leader of a partition. Refreshes the metadata for up to `max.block.ms` while
-    /// it has none.
+    /// Returns the leader of a partition. While the partition is leaderless, keeps refreshing the
+    /// metadata for up to `max.block.ms`.
     ///
     /// # Errors
     /// Returns an error if the partition does not exist or still has no leader when the timeout
@@ -205,7 +206,8 @@ impl Cluster {
         self.refresh_topics(topics.into_iter().map(str::to_owned).collect(), known_generation).await
     }
 
-    /// The future is boxed, so that it is compiled in this crate and not in each one that uses it.
+    /// Returns a boxed future, so that the code is compiled once here rather than in every calling
+    /// crate.
     fn refresh_topics(
         &self,
         topics: BTreeSet<String>,
@@ -217,7 +219,7 @@ impl Cluster {
                 let (refresh, started) =
                     self.inner.refresh.join(async move { cluster.request_topics(topics).await });
                 refresh.await?;
-                // A refresh that another caller started may lack some of the topics.
+                // A refresh started by another caller may not cover all of these topics.
                 if started {
                     break;
                 }
@@ -241,7 +243,7 @@ impl Cluster {
         let before = metadata.topics.clone();
         metadata.apply(&response);
         if metadata.topics == before {
-            // A broker that is disconnected from all controllers keeps returning old metadata.
+            // A broker that is disconnected from all controllers keeps returning stale metadata.
             self.inner.any_broker.forget_current();
         }
         Ok(())
@@ -260,7 +262,8 @@ impl Cluster {
         Ok(metadata.clone())
     }
 
-    /// The future is boxed, so that it is compiled in this crate and not in each one that uses it.
+    /// Returns a boxed future, so that the code is compiled once here rather than in every calling
+    /// crate.
     fn request_metadata(
         &self,
         request: MetadataRequest,
@@ -283,7 +286,7 @@ impl Cluster {
     ) -> Result<R::Response, ClusterError> {
         let time_limit = self.inner.options.metadata_timeout;
         let mut errors = Vec::new();
-        // The connected broker first, then each known address.
+        // Try the currently connected broker first, then each known address.
         for _ in 0..=self.addresses().len() {
             let connection = match self.any().await {
                 Ok(connection) => connection,
@@ -308,7 +311,7 @@ impl Cluster {
         Err(ClusterError::NoBroker { errors })
     }
 
-    /// Returns a connection to any broker, for requests that each broker can answer.
+    /// Returns a connection to an arbitrary broker, for requests that any broker can answer.
     ///
     /// # Errors
     /// Returns an error if no broker is reachable.
@@ -335,7 +338,7 @@ impl Cluster {
         Err(ClusterError::NoBroker { errors })
     }
 
-    /// Returns the shared connection to a broker. Opens a new one if there is none or it has ended.
+    /// Returns the shared connection to a broker, opening a new one if it is missing or closed.
     ///
     /// # Errors
     /// Returns an error if the broker is unknown or unreachable.
@@ -349,8 +352,8 @@ impl Cluster {
         shared.get(|open| *open.address() == address, async move { cluster.open(broker).await }).await
     }
 
-    /// Opens a separate connection to a broker, for example for fetches, which would delay other
-    /// requests on a shared connection.
+    /// Opens a dedicated connection to a broker. Use it for requests, such as fetches, that would
+    /// delay others on the shared connection.
     ///
     /// # Errors
     /// Returns an error if the broker is unknown or unreachable.
@@ -366,7 +369,7 @@ impl Cluster {
         self.inner.metadata.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts the retry state for an operation that may succeed later.
+    /// Creates the retry state for an operation that may fail temporarily.
     pub(crate) fn retries(&self) -> Retries {
         let deadline = Instant::now() + self.inner.options.max_block;
         Retries { cluster: self.clone(), deadline, failures: 0 }

@@ -59,12 +59,12 @@ impl TopicMetadata {
     }
 }
 
-/// The leader according to a broker that does not lead the partition (KIP-951).
+/// The current leader, as reported by a broker that does not lead the partition (KIP-951).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
     /// The new leader.
     pub leader: Leader,
-    /// Its address, if the broker reports it.
+    /// The leader's address, if the response includes it.
     pub address: Option<Address>,
 }
 
@@ -77,9 +77,9 @@ pub struct Metadata {
     pub brokers: BTreeMap<BrokerId, Address>,
     /// The requested topics that can be used.
     pub topics: BTreeMap<Arc<str>, Arc<TopicMetadata>>,
-    /// The error codes of the other requested topics.
+    /// The error codes of the requested topics that cannot be used.
     pub errors: BTreeMap<Arc<str>, ErrorCode>,
-    /// The number of metadata responses so far.
+    /// The number of metadata responses received so far.
     pub generation: u64,
 }
 
@@ -100,7 +100,7 @@ impl Metadata {
                 self.errors.remove(&name);
                 self.topics.insert(name, Arc::new(merged));
             } else {
-                // Forget only deleted topics; all other errors are temporary.
+                // Evict a topic only if it was deleted; all other errors are temporary.
                 if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
                     self.topics.remove(&name);
                 }
@@ -144,7 +144,8 @@ fn is_newer(leader: Leader, known: Option<Leader>) -> bool {
     leader.broker.0 >= 0 && known.is_none_or(|known| leader.epoch > known.epoch)
 }
 
-/// Combines a topic in a response with the cached one. Cached leaders with a higher epoch remain.
+/// Merges a topic from a response with its cached copy, keeping cached leaders whose epoch is
+/// higher.
 fn merge_topic(
     name: Arc<str>,
     topic: &MetadataResponseTopic,
@@ -155,7 +156,7 @@ fn merge_topic(
     let mut sorted: Vec<_> = topic.partitions.iter().collect();
     sorted.sort_by_key(|partition| partition.partition_index);
     for partition in sorted {
-        // Fill gaps with partitions without a leader, so that the index remains the partition id.
+        // Fill gaps with leaderless partitions, so that each index still equals its partition id.
         let index = usize::try_from(partition.partition_index).unwrap_or_default();
         if index > topic.partitions.len() {
             break;

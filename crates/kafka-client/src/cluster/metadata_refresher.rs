@@ -6,13 +6,13 @@ use tokio::time::Instant;
 
 use super::{Cluster, ClusterError, TopicMetadata};
 
-/// The state of the metadata that a producer or consumer works with.
+/// Tracks the freshness of a producer's or consumer's metadata.
 #[derive(Debug)]
 pub(crate) struct MetadataRefresher {
     cluster: Cluster,
     /// When the metadata was last refreshed.
     refreshed_at: Instant,
-    /// An error shows that the metadata is outdated.
+    /// Whether an error has indicated that the metadata is stale.
     is_stale: bool,
     is_refreshing: bool,
     next_attempt: Instant,
@@ -24,7 +24,7 @@ pub(crate) struct MetadataRefresher {
 pub(crate) type RefreshResult = Result<bool, ClusterError>;
 
 impl MetadataRefresher {
-    /// Starts with metadata that counts as fresh.
+    /// Creates a refresher that treats the current metadata as fresh.
     pub(crate) fn new(cluster: Cluster) -> Self {
         let now = Instant::now();
         Self {
@@ -61,7 +61,7 @@ impl MetadataRefresher {
     ) -> impl Future<Output = RefreshResult> + Send + use<> {
         (self.is_refreshing, self.is_stale) = (true, false);
         if now > self.next_attempt + self.cluster.options().retry_backoff_max {
-            // The last attempt was long ago and had a different cause.
+            // The last attempt was long ago and is unrelated, so reset the back-off.
             self.useless_attempts = 0;
         }
         self.next_attempt = now + self.cluster.backoff(self.useless_attempts + 1);

@@ -4,23 +4,25 @@ use std::time::Duration;
 
 use crate::connection::ConnectionOptions;
 
-/// Options of the cluster client, with Kafka's names.
+/// Cluster client options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
 pub struct ClusterOptions {
-    /// Options of each connection.
+    /// The options applied to every connection.
     pub connection: ConnectionOptions,
     /// Timeout of a metadata request. When it expires, the client asks another broker.
     pub metadata_timeout: Duration,
     /// How long to wait for a topic or for the leader of a partition: `max.block.ms`.
     pub max_block: Duration,
     /// The age at which metadata is refreshed even without errors: `metadata.max.age.ms`. A former
-    /// leader that is isolated from the cluster keeps answering, and only a refresh reveals it.
+    /// leader that is isolated from the cluster keeps responding, so only a refresh reveals the new
+    /// leader.
     pub metadata_max_age: Duration,
-    /// The pause after the first failure: `retry.backoff.ms`. Each further pause is about twice as
-    /// long (KIP-580). The default is 20 ms instead of Kafka's 100 ms because our clusters elect a
-    /// new leader within about 150 ms; longer pauses would dominate the client's delay.
+    /// The back-off after the first failure: `retry.backoff.ms`. It roughly doubles with each
+    /// further failure (KIP-580). The default is 20 ms instead of Kafka's 100 ms because our
+    /// clusters elect a new leader within about 150 ms; a longer back-off would dominate the
+    /// client's latency.
     pub retry_backoff: Duration,
-    /// The longest pause: `retry.backoff.max.ms`.
+    /// The maximum back-off: `retry.backoff.max.ms`.
     pub retry_backoff_max: Duration,
     /// Whether a metadata request may create a topic, if the brokers allow it:
     /// `allow.auto.create.topics`.

@@ -1,4 +1,4 @@
-//! The task of a connection: writes requests, reads responses and enforces timeouts.
+//! A connection's background task: writes requests, reads responses and enforces timeouts.
 
 use std::{
     collections::VecDeque,
@@ -35,12 +35,12 @@ pub(super) struct OutgoingRequest {
 #[derive(Debug)]
 pub(super) struct ResponseSlot {
     pub(super) correlation_id: i32,
-    /// If false, the request is complete when it is written.
+    /// If false, the request completes as soon as it has been written.
     pub(super) expects_response: bool,
     pub(super) sender: oneshot::Sender<ResponseResult>,
-    /// Measured from the moment when the driver starts to write the request.
+    /// The timeout, measured from when the driver starts writing the request.
     pub(super) time_limit: Duration,
-    /// Limits the requests in flight; released with the request.
+    /// Limits the number of requests in flight; released when the request completes.
     pub(super) permit: OwnedSemaphorePermit,
 }
 
@@ -53,7 +53,7 @@ struct InFlightRequest {
 
 #[derive(Debug, Default)]
 struct InFlightRequests {
-    /// In the order of their responses.
+    /// Requests awaiting a response, in the order in which the responses will arrive.
     awaiting_response: VecDeque<InFlightRequest>,
     /// Requests that expect no response. They are written together and complete once written.
     awaiting_write: Vec<InFlightRequest>,
@@ -80,7 +80,7 @@ impl InFlightRequests {
     }
 }
 
-/// State that the driver and the handles of a connection share.
+/// State shared between a connection's driver and its handles.
 #[derive(Debug)]
 pub(super) struct ConnectionState {
     pub(super) address: Address,
@@ -106,7 +106,7 @@ impl ConnectionState {
         self.end_reason.get().cloned()
     }
 
-    /// The error of a request that was not written.
+    /// Builds the error for a request that was never written.
     pub(super) fn not_sent(&self) -> RequestError {
         let reason = self.end_reason().unwrap_or_else(|| "the connection was closed".into());
         RequestError::NotSent { address: self.address.clone(), reason }
@@ -142,8 +142,9 @@ pub(super) async fn drive(
         // The caller may have stopped waiting.
         let _ = slot.sender.send(Err(error));
     }
-    // `try_recv` is not enough: a caller that has reserved a place in the channel may still send
-    // its request and would wait forever. `recv` returns `None` only when all places are released.
+    // `try_recv` is not enough: a caller that has reserved a channel slot may still send its
+    // request, and would then wait forever. `recv` returns `None` only after all slots have been
+    // released.
     while let Some(OutgoingRequest { slot, .. }) = requests.recv().await {
         if Mutant::ForgetQueuedRequests.is_active() {
             std::mem::forget(slot);
@@ -218,8 +219,8 @@ async fn read_responses(
     }
 }
 
-/// Fails the oldest request, to which the invalid frame belongs. A response that is too large gets
-/// its own error because a retry would fail in the same way.
+/// Fails the oldest request, since the invalid frame is its response. An oversized response gets a
+/// distinct error because a retry would fail in the same way.
 fn fail_oldest(error: FrameError, state: &ConnectionState) {
     let Some(InFlightRequest { slot, .. }) = state.in_flight().awaiting_response.pop_front() else { return };
     let address = state.address.clone();

@@ -32,7 +32,7 @@ pub enum RequestError {
     ResponseTooLarge {
         /// The broker.
         address: Address,
-        /// The announced size.
+        /// The size declared in the frame's length prefix.
         size_bytes: usize,
         /// [`ConnectionOptions::response_bytes_max`](super::ConnectionOptions::response_bytes_max).
         response_bytes_max: usize,
@@ -46,7 +46,7 @@ pub enum RequestError {
         source: DecodeError,
     },
     /// The broker and this client have no common version of the API.
-    #[error("broker {address} and this client have no version of {} in common", .api.name())]
+    #[error("broker {address} and this client support no common version of {}", .api.name())]
     Version {
         /// The broker.
         address: Address,
@@ -63,7 +63,7 @@ pub enum RequestError {
         /// The reason.
         reason: String,
     },
-    /// The request has a field that its version cannot encode.
+    /// The request sets a field that the negotiated version cannot encode.
     #[error(transparent)]
     Encode(#[from] EncodeError),
 }

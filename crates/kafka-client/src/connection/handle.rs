@@ -29,8 +29,8 @@ use super::{
 };
 use crate::{address::Address, versions::ApiVersions};
 
-/// The ApiVersions version that the client tries first, and the version in which a broker responds
-/// if it does not support the first one (KIP-511).
+/// The ApiVersions version that the client tries first, and the version that a broker falls back to
+/// if it does not support that one (KIP-511).
 const API_VERSIONS: (i16, i16) = (4, 0);
 
 /// The reason for a refused login. Brokers do not distinguish unknown users from wrong passwords.
@@ -49,7 +49,8 @@ pub struct Connection {
     _driver: JoinSet<()>,
 }
 
-/// A request without a response that is being written. Dropping this does not cancel the request.
+/// A pending write of a request that expects no response. Dropping this does not cancel the
+/// request.
 #[derive(Debug)]
 pub struct PendingWrite {
     written: oneshot::Receiver<ResponseResult>,
@@ -68,8 +69,8 @@ pub struct PendingResponse<R> {
 impl Connection {
     /// Connects to the broker and requests its API versions.
     ///
-    /// The future is boxed, so that the code for connections is compiled in this crate and not in
-    /// each one that uses it.
+    /// Returns a boxed future, so that the connection code is compiled once here rather than in
+    /// every calling crate.
     ///
     /// # Errors
     /// Returns an error if the broker is unreachable or does not implement the Kafka protocol.
@@ -106,7 +107,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Logs in with the user name and password of this process, if it has them.
+    /// Authenticates with this process's user name and password, if they are configured.
     async fn log_in(&self) -> Result<(), RequestError> {
         let failed = |reason: String| {
             let user = transport::login_user().unwrap_or_default().to_owned();
@@ -135,10 +136,10 @@ impl Connection {
         self.start(request, i16::MAX, Duration::ZERO).await?.response().await
     }
 
-    /// Sends a request without waiting for the response, in the highest common version up to
-    /// `version_max`. Requests are written in the order of these calls. The call waits while the
-    /// maximum number of requests is in flight. `broker_wait` is the time that the request allows
-    /// the broker to wait, for example the `max_wait_ms` of a fetch; it extends the timeout.
+    /// Sends a request without waiting for the response, using the highest common version up to
+    /// `version_max`. Requests are written in call order. Waits if the maximum number of requests
+    /// is already in flight. `broker_wait` is how long the request allows the broker to wait, such
+    /// as a fetch's `max_wait_ms`; it is added to the timeout.
     ///
     /// # Errors
     /// Returns an error if the request cannot be sent.
@@ -154,8 +155,8 @@ impl Connection {
         Ok(PendingResponse { response, version, connection: self.state.clone(), request: PhantomData })
     }
 
-    /// Sends a request that has no response: Produce with `acks=0`. It is in flight until it is
-    /// written.
+    /// Sends a request that gets no response, namely Produce with `acks=0`. The request counts as
+    /// in flight until it has been written.
     ///
     /// # Errors
     /// Returns an error if the request cannot be sent.
@@ -214,8 +215,8 @@ impl Connection {
         let (newest, oldest) = API_VERSIONS;
         let response = self.send(&request, newest, true, self.options.connection_setup_timeout).await?;
         let frame = receive(response, &self.state).await?;
-        // A broker that does not support the newest version responds in version 0 with its
-        // versions.
+        // A broker that does not support the newest version lists its supported versions in a
+        // version 0 response.
         let response = match decode_response::<ApiVersionsRequest>(&frame, newest) {
             Ok((_, response)) if response.error_code.is_none() => response,
             _ => self.check_decoded(decode_response::<ApiVersionsRequest>(&frame, oldest))?,
@@ -269,7 +270,7 @@ async fn receive(
     response: oneshot::Receiver<ResponseResult>,
     connection: &ConnectionState,
 ) -> Result<Bytes, RequestError> {
-    // The driver was dropped with the connection and may already have written the request.
+    // The driver was dropped along with the connection, possibly after writing the request.
     response.await.unwrap_or_else(|_| {
         let (address, reason) = (connection.address.clone(), "the connection was closed".into());
         Err(RequestError::NoResponse { address, reason })

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-/// Options of a connection, with Kafka's names.
+/// Connection options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
 pub struct ConnectionOptions {
     /// The name that the client sends with each request: `client.id`.
     pub client_id: String,
     /// Timeout for establishing a connection: `socket.connection.setup.timeout.ms`.
     pub connection_setup_timeout: Duration,
-    /// Timeout of a request, in addition to the time that the request allows the broker to wait:
-    /// `request.timeout.ms`. A timeout closes the connection because responses arrive in order, so
-    /// later requests would time out as well. Requests without a response must be written in this
-    /// time.
+    /// The request timeout, not counting the time that the request allows the broker to wait:
+    /// `request.timeout.ms`. A timeout closes the connection, because responses arrive in order and
+    /// later requests would time out as well. Requests that expect no response must be written
+    /// within this time.
     pub request_timeout: Duration,
     /// The maximum number of requests in flight. Further requests wait.
     pub max_in_flight: usize,
-    /// The maximum size of a response, in bytes. A larger one closes the connection.
+    /// The maximum response size, in bytes. A larger response closes the connection.
     pub response_bytes_max: usize,
 }
 

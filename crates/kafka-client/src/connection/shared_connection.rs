@@ -39,7 +39,8 @@ impl<E: Clone + Send + 'static> SharedConnection<E> {
         Ok(opened)
     }
 
-    /// Drops this connection. The next caller gets another one.
+    /// Discards `connection` if it is still the current one, so that the next caller gets a new
+    /// one.
     pub(crate) fn forget(&self, connection: &Arc<Connection>) {
         let mut current = self.lock();
         // Another caller may have replaced it already.

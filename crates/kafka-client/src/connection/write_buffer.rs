@@ -1,4 +1,4 @@
-//! A write buffer of frames that does not copy their bytes.
+//! A write buffer that queues frames without copying their bytes.
 
 use std::{collections::VecDeque, io::IoSlice};
 

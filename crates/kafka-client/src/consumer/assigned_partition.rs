@@ -13,12 +13,13 @@ pub(super) struct AssignedPartition {
     pub(super) position: Offset,
     /// Whether a fetch of this partition is in flight.
     pub(super) is_fetching: bool,
-    /// Whether an error stopped the partition until the next seek.
+    /// Whether the partition is stopped because of an error. The next seek resumes it.
     pub(super) is_stopped: bool,
-    /// Fetch the partition on its own, because a response for several partitions was too large.
+    /// Whether to fetch this partition separately, because a multi-partition response was too
+    /// large.
     pub(super) fetch_alone: bool,
     pub(super) retry_at: Option<Instant>,
-    /// Set while fetches fail.
+    /// Set while fetches are failing.
     pub(super) failure: Option<FailureState>,
 }
 

@@ -1,4 +1,4 @@
-//! Errors of partitions that cannot be read.
+//! Errors for partitions that cannot be read.
 
 use std::sync::Arc;
 
@@ -22,7 +22,8 @@ pub enum ConsumeError {
         /// The position of the consumer.
         offset: Offset,
     },
-    /// The broker rejected the fetch, permanently or for longer than `max.block.ms`.
+    /// The broker rejected the fetch with a permanent error, or kept rejecting it for longer than
+    /// `max.block.ms`.
     #[error("{topic}-{partition} cannot be read at offset {offset}: {code}")]
     Refused {
         /// The topic.

@@ -25,7 +25,7 @@ const VERSION_WITH_NAMES: i16 = 12;
 /// A partition to fetch.
 #[derive(Debug, Clone)]
 pub(super) struct FetchTarget {
-    /// The key of the partition in the consumer.
+    /// The partition's key in the consumer's partition map.
     pub(super) key: usize,
     pub(super) topic: Arc<str>,
     pub(super) topic_id: Uuid,
@@ -34,7 +34,7 @@ pub(super) struct FetchTarget {
     pub(super) offset: Offset,
 }
 
-/// Creates a request that names all partitions, and the highest version that can encode it.
+/// Builds a request that lists all partitions. Also returns the highest version that can encode it.
 pub(super) fn request(
     targets: &[FetchTarget],
     wait: Duration,

@@ -21,7 +21,7 @@ pub struct FetchedRecords {
     pub high_watermark: Offset,
     /// Complete batches.
     pub(super) batches: Bytes,
-    /// Aborted transactions: the producer and the first offset of each.
+    /// The producer id and first offset of each aborted transaction.
     pub(super) aborted: Vec<(ProducerId, Offset)>,
     pub(super) check_crcs: bool,
     pub(super) batch_bytes_max: usize,
@@ -67,14 +67,14 @@ impl FetchedRecords {
         Ok(())
     }
 
-    /// The end offset of the batch that contains `offset`, or of the next one.
+    /// The end offset of the batch that contains `offset`, or of the next batch if none does.
     pub fn end_of_batch(&self, offset: Offset) -> Option<Offset> {
         let ends = Batch::all(&self.batches).flatten().map(|batch| batch.header().next_offset());
         ends.into_iter().find(|end| *end > offset)
     }
 
-    /// The memory that [`for_each_record`](Self::for_each_record) needs for decompression, apart
-    /// from the largest record. 0 if no batch is compressed.
+    /// The memory that [`for_each_record`](Self::for_each_record) needs for decompression,
+    /// excluding the largest record. Returns 0 if no batch is compressed.
     pub fn decompression_memory_bytes(&self) -> usize {
         Batch::all(&self.batches).flatten().map(|batch| batch.decompression_memory_bytes()).max().unwrap_or(0)
     }

@@ -20,16 +20,16 @@ use crate::{
     offsets::{OffsetSpec, TopicPartition},
 };
 
-/// Reads assigned partitions. All work happens while [`next`](Self::next) is awaited.
+/// Reads assigned partitions. It makes progress only while [`next`](Self::next) is being awaited.
 pub struct Consumer {
     pub(super) cluster: Cluster,
     pub(super) options: ConsumerOptions,
     /// The keys are never reused, so a late response cannot affect another partition.
     pub(super) partitions: BTreeMap<usize, AssignedPartition>,
-    /// The key of the next partition.
+    /// The key for the next partition to be assigned.
     next_key: usize,
     pub(super) leaders: BTreeMap<BrokerId, LeaderState>,
-    /// Something has changed since the consumer last tried to start fetches.
+    /// Whether anything has changed since the consumer last tried to start fetches.
     pub(super) has_changed: bool,
     pub(super) ready: VecDeque<FetchedRecords>,
     pub(super) ready_bytes: usize,
@@ -95,7 +95,7 @@ impl Consumer {
         self.partitions.retain(|_, assigned| !assigned.is(topic, partition));
     }
 
-    /// Continues a partition at another offset and drops its buffered records.
+    /// Moves a partition's position to another offset and drops its buffered records.
     pub fn seek(&mut self, topic: &str, partition: PartitionId, position: Offset) {
         self.drop_ready(topic, partition);
         for assigned in self.partitions.values_mut().filter(|assigned| assigned.is(topic, partition)) {
@@ -111,13 +111,13 @@ impl Consumer {
 
     /// The offset of the next record that [`next`](Self::next) returns for a partition.
     pub fn position(&self, topic: &str, partition: PartitionId) -> Option<Offset> {
-        // Buffered records have advanced the position but are not returned yet.
+        // Buffered records have advanced the position but have not been returned yet.
         let ready = self.ready.iter().find(|records| records.is_from(topic, partition));
         let assigned = self.partitions.values().find(|assigned| assigned.is(topic, partition));
         ready.map(|ready| ready.from).or_else(|| assigned.map(|assigned| assigned.position))
     }
 
-    /// Returns the next records of any partition. Waits until there are some. Cancel safe.
+    /// Returns the next records from any partition, waiting until some are available. Cancel safe.
     ///
     /// # Errors
     /// Returns an error if a partition cannot be read. The other partitions continue.
@@ -147,8 +147,8 @@ impl Consumer {
     }
 }
 
-/// The start offset of each partition. This is not a method: the future must not borrow the
-/// consumer.
+/// Resolves each partition's start offset. This is a free function because the future must not
+/// borrow the consumer.
 async fn start_offsets(
     cluster: &Cluster,
     starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,

@@ -24,7 +24,8 @@ use crate::{
 /// A broker from which partitions are fetched.
 pub(super) struct LeaderState {
     pub(super) link: LeaderLink,
-    /// It outlives the connection: the leader may still remember it after a reconnect.
+    /// The session outlives the connection, since the leader may still have it cached after a
+    /// reconnect.
     pub(super) session: FetchSession,
 }
 
@@ -82,7 +83,7 @@ impl Consumer {
                 }
             }
         }
-        // A partition to retry must not wait behind a long fetch from the same leader.
+        // A partition that is due for a retry must not wait behind a long poll to the same leader.
         let until_retry =
             next_retry.map(|at| at.saturating_duration_since(now).max(Duration::from_millis(1)));
         let max_wait = self.options.fetch_max_wait;
@@ -102,7 +103,7 @@ impl Consumer {
         wake
     }
 
-    /// Whether the buffer is full, so that no further fetches start.
+    /// Whether the buffer is full, in which case no further fetches start.
     pub(super) fn is_full(&self) -> bool {
         self.ready_bytes >= self.options.fetch_max_bytes
     }
@@ -130,7 +131,7 @@ impl Consumer {
                     self.partitions.get(&target.key).is_some_and(|one| one.fetch_alone)
                 };
                 if let Some(index) = targets.iter().position(must_be_alone) {
-                    // The other partitions of this leader must not wait long.
+                    // Do not hold up this leader's other partitions.
                     (targets, wait) = (vec![targets.swap_remove(index)], Duration::ZERO);
                 }
                 for target in &targets {

@@ -6,7 +6,7 @@ use common::Offset;
 
 use crate::offsets::OffsetSpec;
 
-/// Options of a consumer, with Kafka's names.
+/// Consumer options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
     /// How long a broker may wait for `fetch.min.bytes` to accumulate: `fetch.max.wait.ms`.
@@ -17,14 +17,14 @@ pub struct ConsumerOptions {
     /// this size per broker. The first batch may be larger (KIP-74), up to
     /// [`ConnectionOptions::response_bytes_max`](crate::ConnectionOptions::response_bytes_max).
     pub fetch_max_bytes: usize,
-    /// The maximum size per partition in a response, with the same exception:
-    /// `max.partition.fetch.bytes`.
+    /// The maximum size per partition in a response: `max.partition.fetch.bytes`. Here too, the
+    /// first batch may be larger.
     pub partition_fetch_max_bytes: usize,
     /// Which transactional records are visible: `isolation.level`.
     pub isolation_level: IsolationLevel,
     /// Whether to verify the checksums of batches: `check.crcs`.
     pub check_crcs: bool,
-    /// The maximum size of a batch after decompression, in bytes. It limits time, not memory.
+    /// The maximum decompressed size of a batch, in bytes. This bounds CPU time, not memory use.
     pub batch_bytes_max: usize,
     /// The maximum size of a record after decompression, in bytes.
     pub record_bytes_max: usize,
@@ -51,13 +51,13 @@ pub enum IsolationLevel {
     /// All records, including those of open and aborted transactions.
     #[default]
     ReadUncommitted,
-    /// Only records of committed transactions and records without a transaction, up to the first
-    /// open transaction.
+    /// Only committed transactional records and non-transactional records, up to the first open
+    /// transaction.
     ReadCommitted,
 }
 
 impl IsolationLevel {
-    /// The value in requests.
+    /// The value used on the wire.
     pub(crate) fn code(self) -> i8 {
         match self {
             Self::ReadUncommitted => 0,
@@ -71,6 +71,7 @@ impl IsolationLevel {
 pub enum StartAt {
     /// At this offset.
     Offset(Offset),
-    /// At an offset to look up. If all records are older than the timestamp, at the end of the log.
+    /// At an offset looked up with ListOffsets. If all records are older than the requested
+    /// timestamp, reading starts at the end of the log.
     Listed(OffsetSpec),
 }

@@ -49,8 +49,8 @@ impl Consumer {
         let SentFetch { targets, is_incremental } = fetch;
         let code = response.error_code;
         let results = FetchResults::new(response);
-        // The response to a full request must contain all partitions. If some are missing, it is
-        // unknown whether the leader remembers them.
+        // The response to a full fetch must contain every partition. If any are missing, the
+        // leader's session may or may not include them.
         let is_complete = is_incremental || targets.iter().all(|target| results.get(target).is_some());
         if let Some(LeaderState { link, session }) = self.leaders.get_mut(&broker) {
             if let LeaderLink::Connected { is_busy, .. } = link {
@@ -78,7 +78,7 @@ impl Consumer {
         }
     }
 
-    /// Handles a fetch without a valid response.
+    /// Handles a fetch that got no valid response.
     fn handle_request_error(&mut self, target: &FetchTarget, error: &RequestError, was_alone: bool) {
         let RequestError::ResponseTooLarge { size_bytes, response_bytes_max, .. } = *error else {
             return self.retry_later(target, ErrorCode::NETWORK_EXCEPTION);
@@ -89,8 +89,7 @@ impl Consumer {
                 ConsumeError::BatchTooLarge { topic, partition, offset, size_bytes, response_bytes_max };
             return self.stop(target, error);
         }
-        // One of the partitions has a batch that is too large. Fetch each alone to find out which
-        // one.
+        // One of the partitions has an oversized batch. Fetch them separately to find out which.
         self.end_fetch(target);
         if let Some(assigned) = self.partitions.get_mut(&target.key) {
             assigned.fetch_alone = true;
@@ -155,7 +154,7 @@ impl Consumer {
         }
     }
 
-    /// Allows another fetch of a partition and resets its failures.
+    /// Allows the partition to be fetched again and clears its failure state.
     fn mark_healthy(&mut self, target: &FetchTarget) {
         if let Some(assigned) = self.partitions.get_mut(&target.key) {
             (assigned.is_fetching, assigned.fetch_alone, assigned.failure) = (false, false, None);

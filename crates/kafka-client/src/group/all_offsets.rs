@@ -22,16 +22,16 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// The position of a group in a partition.
+/// A group's committed offset for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedOffset {
     /// The offset of the next record to read.
     pub offset: Offset,
-    /// The text that the client has stored with the offset.
+    /// The metadata string that the client committed with the offset.
     pub metadata: String,
 }
 
-/// The positions of a group.
+/// A group's committed offsets, by partition.
 pub type CommittedOffsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 impl Cluster {
@@ -76,8 +76,7 @@ impl Cluster {
         Ok(group_ids)
     }
 
-    /// Returns the positions of a group in all partitions. Offsets in open transactions are not
-    /// included.
+    /// Returns all of a group's committed offsets, excluding those in open transactions.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not respond or refuses.
@@ -103,7 +102,7 @@ impl Cluster {
         Ok(offsets)
     }
 
-    /// Sets the positions of an empty group.
+    /// Sets the committed offsets of a group that has no members.
     ///
     /// # Errors
     /// Returns [`ClusterError::Refused`] with `UNKNOWN_MEMBER_ID` if the group has members.

@@ -10,8 +10,7 @@ use crate::offsets::TopicPartition;
 /// The subscriptions of all members, by member id.
 pub(super) type Members = BTreeMap<String, Subscription>;
 
-/// Assigns the partitions to the members. `counts` has the number of partitions of each existing
-/// topic.
+/// Assigns partitions to the members. `counts` holds the partition count of each existing topic.
 pub(super) fn assign(
     assignor: Assignor,
     members: &Members,
@@ -42,8 +41,8 @@ fn range(members: &Members, counts: &BTreeMap<String, i32>) -> BTreeMap<String, 
     assignments
 }
 
-/// Members keep their partitions. Unowned partitions go to the smallest assignments. Then
-/// partitions move from large to small assignments until those differ by at most one. A partition
+/// Members keep their partitions, and unowned partitions go to the least loaded members. Partitions
+/// then move from larger to smaller assignments until the sizes differ by at most one. A partition
 /// that moves is left unassigned in this generation, because its owner must revoke it first.
 fn cooperative_sticky(members: &Members, counts: &BTreeMap<String, i32>) -> BTreeMap<String, Partitions> {
     let owners = owners(members, counts);
@@ -81,9 +80,8 @@ fn cooperative_sticky(members: &Members, counts: &BTreeMap<String, i32>) -> BTre
     result
 }
 
-/// The owner of each partition, according to the subscriptions. If several members claim a
-/// partition, the one with the highest generation owns it; if there are several of those, none
-/// does.
+/// Determines each partition's owner from the subscriptions. If several members claim a partition,
+/// the highest generation wins; a tie leaves the partition unowned.
 fn owners<'a>(members: &'a Members, counts: &BTreeMap<String, i32>) -> BTreeMap<&'a TopicPartition, &'a str> {
     let mut claims: BTreeMap<&TopicPartition, (i32, BTreeSet<&str>)> = BTreeMap::new();
     for (member, subscription) in members {

@@ -105,8 +105,8 @@ async fn join(task: &MemberTask, assignor: Assignor) -> Result<JoinGroupResponse
     }
 }
 
-/// Sends a request that the coordinator answers when all members have joined. Sends heartbeats for
-/// this generation in the meantime.
+/// Sends a request that the coordinator does not answer until all members have joined. Keeps
+/// sending heartbeats for this generation in the meantime.
 async fn call_during_rebalance<R: Request>(
     task: &MemberTask,
     generation: i32,
@@ -135,9 +135,9 @@ async fn call_during_rebalance<R: Request>(
     }
 }
 
-/// Sends heartbeats while another request waits. Returns when the coordinator does not respond,
-/// because the other response will not arrive either. Without a generation, no session can expire,
-/// so this never returns.
+/// Sends heartbeats while another request is pending. Returns if the coordinator stops responding,
+/// since the pending request will not be answered either. Never returns if the member has no
+/// generation, because it then has no session that could expire.
 async fn heartbeats_until_disconnected(task: &MemberTask, generation: i32) -> Result<(), Interruption> {
     if generation < 0 {
         return pending().await;
@@ -146,8 +146,8 @@ async fn heartbeats_until_disconnected(task: &MemberTask, generation: i32) -> Re
         sleep(task.heartbeat_interval(task.options.heartbeat_interval)).await;
         let (sent, request) = (Instant::now(), heartbeat_request(task, generation));
         let result = task.link.call(&request, i16::MAX, Duration::ZERO, |response| response.error_code).await;
-        // Ignore the error that the generation has ended. The response to the other request is
-        // about to arrive and has more information.
+        // Ignore errors saying that the generation has ended. The response to the pending request
+        // is about to arrive and has more information.
         if task.check_response(sent, result, |response| response.error_code)?.is_none() {
             return Ok(());
         }
@@ -196,14 +196,14 @@ async fn load_leader(
     loop {
         tokio::select! {
             leader = &mut loading => return Ok(Some(leader)),
-            // If the coordinator is not available, `sync` finds it again.
+            // If the coordinator is unavailable, `sync` rediscovers it.
             disconnected = heartbeats_until_disconnected(task, joined.generation_id) => disconnected?,
         }
     }
 }
 
-/// Sends the assignment if this member is the leader, and returns its own. `None` if another
-/// rebalance has started.
+/// Returns this member's assignment, first submitting the group's assignment if it is the leader.
+/// Returns `None` if another rebalance has started.
 async fn sync(
     task: &MemberTask,
     assignor: Assignor,
@@ -231,8 +231,8 @@ async fn sync(
     }
 }
 
-/// Sends heartbeats until the caller has revoked partitions, or, without `done`, until the next
-/// rebalance.
+/// Sends heartbeats until the caller has finished revoking partitions or, if `done` is `None`,
+/// until the next rebalance.
 async fn send_heartbeats(
     task: &MemberTask,
     mut done: Option<oneshot::Receiver<()>>,

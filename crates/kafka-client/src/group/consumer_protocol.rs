@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{member_id::new_member_id, offsets::TopicPartition};
 
-/// The member epoch of a member that joins.
+/// The member epoch sent when joining.
 const JOIN_EPOCH: i32 = 0;
 
 /// The last known states of the coordinator and of the member.
@@ -32,8 +32,8 @@ struct ProtocolState {
     heartbeat_interval: Duration,
     /// The target assignment; `None` until the coordinator has sent one.
     assignment: Option<Assignment>,
-    /// The partitions that the coordinator knows to be owned by the member; `None` if that is
-    /// uncertain.
+    /// The owned partitions as last reported to the coordinator; `None` if the coordinator's view
+    /// is uncertain.
     reported: Option<Partitions>,
     /// The topic names that have been looked up, by topic id.
     topic_names: BTreeMap<Uuid, String>,
@@ -181,7 +181,7 @@ async fn look_up_topic_names(task: &MemberTask, state: &mut ProtocolState) {
         let topics = &task.options.topics;
         if refresh {
             let known_generation = task.cluster.generation();
-            // After a failure, the next heartbeat tries again.
+            // If the refresh fails, it is retried after the next heartbeat.
             let _ = task.cluster.refresh(topics.iter().map(String::as_str), known_generation).await;
         }
         let known = topics.iter().filter_map(|topic| Some((task.cluster.known_topic(topic)?.id, topic)));

@@ -40,7 +40,7 @@ impl GroupLeader {
         assignments.collect()
     }
 
-    /// Returns when the number of partitions has changed. Checks it every `metadata.max.age.ms`.
+    /// Returns when a topic's partition count changes, polling every `metadata.max.age.ms`.
     pub(super) async fn wait_for_new_partitions(&self, cluster: &Cluster) {
         loop {
             sleep(cluster.options().metadata_max_age).await;
@@ -54,7 +54,7 @@ impl GroupLeader {
         let topics =
             || self.members.values().flat_map(|subscription| &subscription.topics).map(String::as_str);
         let known_generation = cluster.generation();
-        // After an error, use the cached metadata.
+        // If the refresh fails, fall back to the cached metadata.
         let _ = cluster.refresh(topics(), known_generation).await;
         let counts = topics().filter_map(|topic| {
             let partitions = cluster.known_topic(topic)?.partitions.len();

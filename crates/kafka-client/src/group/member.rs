@@ -23,12 +23,12 @@ use crate::{
 /// The maximum number of changes that are queued for the caller.
 const CHANGE_QUEUE_SIZE: usize = 16;
 
-/// The member epochs in the last heartbeat of a KIP-848 member. A static member uses the second
-/// one, which announces that it will return.
+/// The member epochs that a KIP-848 member sends to leave the group. A static member uses the
+/// second one, which signals that it will rejoin.
 const LEAVE_EPOCH: i32 = -1;
 const STATIC_LEAVE_EPOCH: i32 = -2;
 
-/// A member of a group, which a background task keeps in the group. If it is dropped without
+/// A group member whose membership is kept alive by a background task. If it is dropped without
 /// [`leave`](Self::leave), the coordinator notices only when the session times out.
 #[derive(Debug)]
 pub struct GroupMember {
@@ -63,8 +63,8 @@ pub enum ChangeKind {
     /// [`AssignmentChange`]. Until then, their offsets can be committed.
     Revoked,
     /// The member has lost the partitions. Stop processing them immediately; commits are already
-    /// being rejected. They may include partitions whose revocation was pending, and partitions
-    /// whose assignment was not reported.
+    /// being rejected. The set may include partitions whose revocation was pending, and partitions
+    /// that were never reported as assigned.
     Lost,
 }
 
@@ -105,7 +105,7 @@ impl GroupMember {
         &self.options
     }
 
-    /// The identity of this member, for the offsets that a transaction commits (KIP-447).
+    /// This member's identity, for committing offsets in a transaction (KIP-447).
     ///
     /// # Errors
     /// Returns an error if the member is not in its group.
@@ -118,22 +118,22 @@ impl GroupMember {
         Ok(GroupMetadata { group_id, member_id, epoch: identity.epoch, instance_id })
     }
 
-    /// Whether the member is in its group and owns its partitions at this moment. After a suspended
-    /// process resumes, this is `false` immediately, whereas [`AssignmentChange`]s arrive later.
-    /// Check it before any operation that must not overlap with the next owner's; commits do so
-    /// themselves.
+    /// Whether the member is currently in its group and owns its partitions. When a suspended
+    /// process resumes, this is `false` immediately, before any [`AssignmentChange`] arrives. Check
+    /// it before any operation that must not overlap with the next owner's work; commits check it
+    /// automatically.
     pub fn is_in_group(&self) -> bool {
         self.membership.valid_identity().is_some()
     }
 
-    /// The time at which the coordinator can assign the member's partitions to others, unless the
-    /// member renews its session first. After a loss of the assignment, this is the end of the lost
-    /// session: the [`AssignmentChange`] can arrive later.
+    /// The time at which the coordinator may reassign the member's partitions, unless the member
+    /// renews its session first. If the assignment has been lost, this is when the lost session
+    /// ended, which can be before the [`AssignmentChange`] arrives.
     pub fn session_end(&self) -> Instant {
         self.membership.session_end()
     }
 
-    /// Returns the next change of the assignment. Omits assignments that are already lost. Cancel
+    /// Returns the next assignment change, skipping assignments that have already been lost. Cancel
     /// safe.
     ///
     /// # Errors
@@ -184,8 +184,8 @@ impl GroupMember {
         async move { offsets::fetch(&link, &group_id, &partitions).await }
     }
 
-    /// Leaves the group like Kafka's clients: a static member of a classic group sends nothing, and
-    /// a static member of a KIP-848 group announces that it will return. Does not retry.
+    /// Leaves the group as Kafka's clients do: a static member of a classic group sends nothing,
+    /// and a static member of a KIP-848 group signals that it will rejoin. Does not retry.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not respond. It then removes the member after the

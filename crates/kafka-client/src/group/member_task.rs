@@ -1,5 +1,5 @@
-//! The part of a member's background task that both protocols share: the current assignment,
-//! requests to the coordinator and notifications of the caller.
+//! The part of a member's background task that both protocols share: tracking the assignment,
+//! sending requests to the coordinator and notifying the caller.
 
 use std::{sync::Arc, time::Duration};
 
@@ -38,16 +38,17 @@ pub(super) struct MemberTask {
     pub(super) membership: Arc<Membership>,
     /// The partitions that the caller may process.
     pub(super) owned: Partitions,
-    /// For requests that the coordinator answers immediately.
+    /// The connection for requests that the coordinator answers immediately.
     pub(super) link: CoordinatorLink,
-    /// For requests that the coordinator answers when all members have joined. They would delay
-    /// others.
+    /// The connection for requests that block until all members have joined. On a shared
+    /// connection, they would delay other requests.
     pub(super) rebalance_link: CoordinatorLink,
     pub(super) changes: mpsc::Sender<AssignmentChange>,
 }
 
 impl MemberTask {
-    /// Runs the protocol. Rejoins after the membership is lost, until a permanent error.
+    /// Runs the protocol, rejoining whenever the membership is lost, until a permanent error
+    /// occurs.
     pub(super) async fn run(mut self) -> GroupError {
         let mut failures = 0;
         loop {
@@ -130,8 +131,8 @@ impl MemberTask {
         }
     }
 
-    /// Limits a heartbeat interval: short enough to keep the session, but not shorter than the
-    /// back-off.
+    /// Clamps a heartbeat interval so that it is short enough to keep the session alive, but not
+    /// shorter than the retry back-off.
     pub(super) fn heartbeat_interval(&self, requested: Duration) -> Duration {
         let max = self.options.session_timeout / HEARTBEATS_PER_SESSION;
         requested.max(self.cluster.options().retry_backoff).min(max)
@@ -143,7 +144,7 @@ impl MemberTask {
             return;
         }
         self.owned.extend(assigned.iter().cloned());
-        // Do not wait until the caller has handled the change.
+        // Do not wait for the caller to handle the change.
         drop(self.notify(ChangeKind::Assigned, assigned).await);
     }
 
@@ -157,7 +158,7 @@ impl MemberTask {
         is_done
     }
 
-    /// An error from the coordinator that stops the member permanently.
+    /// Converts a coordinator error into an interruption that stops the member permanently.
     pub(super) fn rejection(&self, action: &'static str, code: ErrorCode) -> Interruption {
         Interruption::Ended(GroupError::Refused { group_id: self.options.group_id.clone(), action, code })
     }

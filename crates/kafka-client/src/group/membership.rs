@@ -1,10 +1,10 @@
-//! The identity of a member and the time until which it is valid.
+//! A member's identity and its expiry time.
 //!
-//! The coordinator removes a member when it has not received a request from it for a session
-//! timeout. The member measures the same time from when it *sent* the last successful request,
-//! which is earlier. It therefore stops before another member can start, unless the clocks of the
-//! processes run at different speeds. The clock continues while the process is suspended (SIGSTOP,
-//! a debugger, a frozen container), so the identity has expired when the process resumes.
+//! The coordinator removes a member after a session timeout without any request from it. The member
+//! measures the same timeout from when it *sent* its last successful request, which is earlier. It
+//! therefore stops before another member can take over, unless the two clocks run at different
+//! rates. The clock keeps running while the process is suspended (SIGSTOP, a debugger, a frozen
+//! container), so the identity has expired by the time the process resumes.
 
 use std::time::Duration;
 
@@ -37,14 +37,15 @@ pub(super) struct Membership {
 #[derive(Debug)]
 struct State {
     identity: GroupIdentity,
-    /// When the coordinator may assign the member's partitions to others. Only valid in an epoch.
+    /// When the coordinator may reassign the member's partitions. Meaningful only while the member
+    /// has an epoch.
     expires_at: Instant,
     /// The number of times that the member has lost its assignment.
     losses: u64,
 }
 
 impl Membership {
-    /// Starts without an identity.
+    /// Creates a membership with no identity yet.
     pub(super) fn new(session_timeout: Duration) -> Self {
         let state = State { identity: GroupIdentity::NONE, expires_at: Instant::now(), losses: 0 };
         Self { state: watch::Sender::new(state), session_timeout }

@@ -15,8 +15,8 @@ pub struct GroupMetadata {
 }
 
 impl GroupMetadata {
-    /// For a client that reads its partitions without being a member. The coordinator does not
-    /// fence it.
+    /// Creates metadata for a client that reads partitions without joining the group. The
+    /// coordinator does not fence such a client.
     pub fn without_member(group_id: impl Into<String>) -> Self {
         Self { group_id: group_id.into(), member_id: String::new(), epoch: -1, instance_id: None }
     }

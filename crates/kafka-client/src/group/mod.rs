@@ -22,7 +22,7 @@
 //! arrive in order. Heartbeats are answered immediately, commits when they are replicated, and
 //! joins when all members have joined. The connection for joins is open only during rebalances.
 //! Kafka's classic Java consumer has one connection and sends no heartbeats during a join; it
-//! relies on the coordinator to keep its partitions.
+//! relies on the coordinator not to reassign its partitions.
 
 mod all_offsets;
 mod assignor;
@@ -51,7 +51,7 @@ use std::collections::BTreeSet;
 
 use crate::offsets::TopicPartition;
 
-/// A set of partitions of any topics.
+/// A set of partitions, possibly from different topics.
 pub type Partitions = BTreeSet<TopicPartition>;
 
 #[cfg(test)]

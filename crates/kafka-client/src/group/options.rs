@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Options of a group member, with Kafka's names.
+/// Group member options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
     /// `group.id`.
@@ -14,8 +14,9 @@ pub struct GroupOptions {
     /// The group protocol: `group.protocol`.
     pub protocol: GroupProtocol,
     /// The coordinator removes a member after this long without a heartbeat. In the classic
-    /// protocol the member chooses the timeout (`session.timeout.ms`). In the KIP-848 protocol the
-    /// brokers do (`group.consumer.session.timeout.ms`), and this value must not be longer.
+    /// protocol, the member chooses the timeout (`session.timeout.ms`). In the KIP-848 protocol,
+    /// the brokers choose it (`group.consumer.session.timeout.ms`), and this value must not exceed
+    /// theirs.
     pub session_timeout: Duration,
     /// How long a rebalance waits for this member to revoke partitions: `max.poll.interval.ms`.
     pub rebalance_timeout: Duration,
@@ -54,7 +55,7 @@ impl Assignor {
 }
 
 impl GroupOptions {
-    /// Options of a dynamic member, with Kafka's defaults.
+    /// Creates options for a dynamic member, with Kafka's defaults.
     pub fn new(
         group_id: impl Into<String>,
         topics: impl IntoIterator<Item = String>,

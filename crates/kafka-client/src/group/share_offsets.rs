@@ -23,7 +23,7 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// The version of both offset requests. Later versions only add the lag.
+/// The version used for both offset requests. Later versions only add the lag.
 const VERSION: i16 = 0;
 
 impl Cluster {
@@ -41,9 +41,8 @@ impl Cluster {
         Ok(members.map(|member| member.subscribed_topic_names).collect())
     }
 
-    /// Returns the first offset that a share group has not finished, in each partition that it
-    /// reads. Later records may already be finished. The result is empty if the group does not
-    /// exist.
+    /// Returns a share group's first unfinished offset in each partition that it reads. Later
+    /// records may already be finished. The result is empty if the group does not exist.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not respond or refuses.
@@ -65,8 +64,7 @@ impl Cluster {
         Ok(offsets)
     }
 
-    /// Sets the offsets at which a share group without members continues. Creates the group if
-    /// necessary.
+    /// Sets the start offsets of a share group that has no members. Creates the group if necessary.
     ///
     /// # Errors
     /// Returns [`ClusterError::Refused`] with `NON_EMPTY_GROUP` if the group has members.

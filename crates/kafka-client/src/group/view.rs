@@ -18,7 +18,7 @@ use crate::{
     offsets::TopicPartition,
 };
 
-/// Reads and changes a group from outside. Keeps a connection to the coordinator.
+/// Inspects and modifies a group without joining it. Keeps a connection to the coordinator.
 #[derive(Debug)]
 pub struct GroupView {
     group_id: String,
@@ -29,14 +29,16 @@ pub struct GroupView {
 /// The state and the members of a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// `Stable`, `Empty`, `PreparingRebalance`, `Reconciling` or another state in Kafka's spelling.
+    /// The state as Kafka names it, such as `Stable`, `Empty`, `PreparingRebalance` or
+    /// `Reconciling`.
     pub state: String,
     /// The assignment of each member, by member id.
     pub members: BTreeMap<String, Partitions>,
 }
 
 impl GroupView {
-    /// Creates a view of a group, which need not exist. It connects with the first request.
+    /// Creates a view of a group, which need not exist. It does not connect until the first
+    /// request.
     pub fn new(cluster: Cluster, group_id: impl Into<String>) -> Self {
         let group_id = group_id.into();
         let link = CoordinatorLink::new(cluster.clone(), CoordinatorKey::Group(group_id.clone()));

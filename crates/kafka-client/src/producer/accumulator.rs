@@ -29,7 +29,7 @@ pub(super) struct QueueId {
 pub(super) struct Accumulator {
     index: HashMap<Arc<str>, usize>,
     topics: Vec<TopicQueues>,
-    /// Chooses the first partition for records without a key.
+    /// Chooses the initial partition for records without a key.
     random: fastrand::Rng,
     /// Whether the batches belong to transactions.
     is_transactional: bool,
@@ -106,7 +106,7 @@ impl Accumulator {
         self.topics.get(queue_id.topic).map(|topic| &topic.metadata)
     }
 
-    /// The name and number of a partition.
+    /// The topic name and partition id of a queue.
     pub(super) fn topic_partition(&self, queue_id: QueueId) -> Option<TopicPartition> {
         let partition = PartitionId(i32::try_from(queue_id.partition).ok()?);
         Some(TopicPartition::new(&*self.topic(queue_id)?.name, partition))

@@ -5,7 +5,7 @@ use kafka_wire::ErrorCode;
 /// How to proceed with a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BatchStatus {
-    /// The batch is written.
+    /// The batch was written.
     Written,
     /// Send the batch again.
     Retry {
@@ -26,20 +26,20 @@ pub(super) enum BatchStatus {
 impl BatchStatus {
     /// Interprets the error code of a batch.
     ///
-    /// Kafka's storage error does not tell whether the batch was appended before the disk failed.
-    /// Our brokers set `nothing_appended` if it certainly was not, for example because the disk is
-    /// full.
+    /// Kafka's storage error does not indicate whether the batch was appended before the disk
+    /// failed. Our brokers set `nothing_appended` if it definitely was not, for example because the
+    /// disk is full.
     pub(super) fn from_code(code: ErrorCode, nothing_appended: bool) -> Self {
         match code {
             ErrorCode::KAFKA_STORAGE_ERROR if nothing_appended => {
                 Self::Retry { maybe_written: false, leader_changed: true }
             }
-            // A duplicate was written by an earlier attempt.
+            // A duplicate means that an earlier attempt wrote the batch.
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Self::Written,
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
             | ErrorCode::UNKNOWN_PRODUCER_ID
             | ErrorCode::INVALID_PRODUCER_EPOCH => Self::OutOfOrder,
-            // The broker checks these before it writes.
+            // The broker detects these errors before it appends anything.
             ErrorCode::NOT_ENOUGH_REPLICAS
             | ErrorCode::CORRUPT_MESSAGE
             | ErrorCode::CONCURRENT_TRANSACTIONS => {
@@ -48,8 +48,8 @@ impl BatchStatus {
             ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::INCONSISTENT_TOPIC_ID => {
                 Self::Retry { maybe_written: false, leader_changed: true }
             }
-            // A former leader also returns these codes to requests that wait for replicas. It has
-            // already written their batches.
+            // A former leader also returns these codes for requests that were waiting for
+            // replication, whose batches it has already appended.
             ErrorCode::NOT_LEADER_OR_FOLLOWER
             | ErrorCode::LEADER_NOT_AVAILABLE
             | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

@@ -1,4 +1,4 @@
-//! Passes the result of a batch to the senders of its records, and counts the memory in use.
+//! Reports a batch's result to the callers that sent its records, and tracks memory usage.
 
 use std::sync::{
     Arc, Mutex, PoisonError,
@@ -27,7 +27,7 @@ pub struct Ack {
     pub at: Instant,
 }
 
-/// The result of a record, once it is known. Dropping this does not cancel the record.
+/// A handle to a record's eventual result. Dropping this does not cancel the record.
 #[derive(Debug, Clone)]
 pub struct Delivery {
     batch: Arc<BatchResult>,
@@ -77,8 +77,8 @@ impl LastError {
         Self { reason: reason.into(), code: Some(code) }
     }
 
-    /// An error from a request that must succeed before batches can be sent. Only a permanent
-    /// refusal has a code.
+    /// Wraps an error from a request that must succeed before batches can be sent. The error code
+    /// is kept only for a permanent refusal.
     pub(super) fn from_cluster(error: &ClusterError) -> Self {
         let code = match error {
             ClusterError::Refused { code, .. } if !code.is_retriable() => Some(*code),
@@ -116,7 +116,7 @@ struct BatchResult {
     outcome: SetOnce<BatchOutcome>,
 }
 
-/// The resources that all unfinished batches of a producer use together.
+/// The combined resource usage of a producer's unfinished batches.
 #[derive(Debug)]
 pub(super) struct BufferUsage {
     /// Free memory, in bytes.
@@ -163,8 +163,8 @@ impl BufferUsage {
     }
 }
 
-/// Sets the result of a batch. The batch fails if this is dropped first, for example with the
-/// producer.
+/// Sets a batch's result. Dropping this without a result, for example along with the producer,
+/// fails the batch.
 #[derive(Debug)]
 pub(super) struct BatchCompletion {
     batch: Arc<BatchResult>,
@@ -181,7 +181,7 @@ impl BatchCompletion {
         Self { batch, buffer, memory_bytes: 0, maybe_written: false }
     }
 
-    /// Adds a record and takes over its memory.
+    /// Adds a record and takes ownership of its memory reservation.
     pub(super) fn add_record(&mut self, index: i32, memory_bytes: usize) -> Delivery {
         self.memory_bytes += memory_bytes;
         Delivery { batch: self.batch.clone(), index }
@@ -201,7 +201,7 @@ impl BatchCompletion {
         self.finish(Err(ProduceError::Refused { topic, partition, code, message }));
     }
 
-    /// Reports that the batch will not be sent again.
+    /// Fails the batch; it will not be retried.
     pub(super) fn fail(self, error: impl Into<LastError>) {
         let error = self.produce_error(error.into());
         self.finish(Err(error));

@@ -49,7 +49,7 @@ pub enum ProduceError {
     TooLarge {
         /// The estimated size.
         size_bytes: usize,
-        /// The maximum size of a request or of the buffer; the smaller value applies.
+        /// The maximum request size or the buffer size, if that is smaller.
         request_bytes_max: usize,
     },
     /// The partition is not available. The record was not sent.

@@ -35,7 +35,7 @@ pub(super) struct ProducerState {
     pub(super) wake: Notify,
     /// The current transaction of a [`TransactionalProducer`](super::TransactionalProducer).
     pub(super) transaction: Option<Arc<CurrentTransaction>>,
-    /// The number of running flushes. While there are any, batches do not linger.
+    /// The number of flushes in progress. Batches do not linger while this is nonzero.
     flushing: AtomicUsize,
 }
 
@@ -75,9 +75,9 @@ impl Producer {
         Self { state, _sender: Arc::new(sender) }
     }
 
-    /// Queues a record for `partition`, or for the partition of its key. Waits until there is
-    /// memory for it; the [`Delivery`] reports the result. Records of a partition are written in
-    /// the order of these calls.
+    /// Queues a record for `partition` or, if that is `None`, for the partition chosen from its
+    /// key. Waits until buffer memory is available; the [`Delivery`] reports the result. Within a
+    /// partition, records are written in call order.
     ///
     /// # Errors
     /// Returns an error if the record is too large or its partition is not available.
@@ -97,7 +97,7 @@ impl Producer {
             let appended = self.state.accumulator().append(topic, partition, record, size, options, buffer);
             if let Some(appended) = appended {
                 let (delivery, wake_sender) = appended?;
-                // The batch owns the memory now and releases it. The semaphore is never closed.
+                // The batch now owns the memory and will release it. The semaphore is never closed.
                 if let Ok(memory) = memory {
                     memory.forget();
                 }
@@ -135,7 +135,7 @@ impl Producer {
     }
 }
 
-/// Counts a running flush, even if the caller cancels it.
+/// Counts a flush as in progress until dropped, so that the count stays correct on cancellation.
 struct FlushGuard<'a>(&'a ProducerState);
 
 impl<'a> FlushGuard<'a> {

@@ -12,8 +12,8 @@ pub enum Acks {
     All,
     /// When the leader has stored it.
     Leader,
-    /// When it is written to the socket. The broker sends no response. If it does not read the
-    /// request within `request.timeout.ms`, the connection is closed.
+    /// When it has been written to the socket. The broker sends no response. If the broker does not
+    /// read the request within `request.timeout.ms`, the connection is closed.
     None,
 }
 
@@ -27,13 +27,13 @@ impl Acks {
     }
 }
 
-/// Options of a producer, with Kafka's names.
+/// Producer options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
     /// `acks`.
     pub acks: Acks,
-    /// `enable.idempotence`: batches have sequence numbers, so that a retry does not write them
-    /// again. Requires [`Acks::All`]. Without it, a retry may write a batch twice or after later
+    /// `enable.idempotence`: batches carry sequence numbers, so that retries do not create
+    /// duplicates. Requires [`Acks::All`]. Without idempotence, a retry may duplicate or reorder
     /// batches.
     pub enable_idempotence: bool,
     /// `compression.type`.
@@ -45,8 +45,8 @@ pub struct ProducerOptions {
     pub batch_bytes: usize,
     /// The maximum size of a request, and thus of a record: `max.request.size`.
     pub request_bytes_max: usize,
-    /// The memory for records that are waiting for a result: `buffer.memory`.
-    /// [`super::Producer::send`] waits while it is full.
+    /// The memory available for records awaiting a result: `buffer.memory`.
+    /// [`super::Producer::send`] waits while the buffer is full.
     pub buffer_bytes: usize,
     /// The maximum number of requests in flight per broker:
     /// `max.in.flight.requests.per.connection`. Brokers detect duplicates among the last five

@@ -3,8 +3,8 @@
 
 use common::PartitionId;
 
-/// The partition of a key, calculated like Java's default partitioner so that all clients agree.
-/// `None` for a topic without partitions.
+/// Returns the partition for a key, computed as in Java's default partitioner so that all clients
+/// agree. Returns `None` for a topic without partitions.
 pub fn partition_of_key(key: &[u8], partitions: usize) -> Option<PartitionId> {
     let partitions = u32::try_from(partitions).ok().filter(|count| *count > 0)?;
     let partition = (murmur2(key) & 0x7fff_ffff) % partitions;

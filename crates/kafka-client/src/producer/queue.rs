@@ -1,13 +1,13 @@
 //! The batches of one partition: their order, retries and sequence numbers. No I/O.
 //!
-//! Batches are sent in the order in which they were created. If one must be retried, it returns to
-//! its position, and nothing is sent until all batches in flight have returned. This restores the
-//! order, regardless of the result of each batch.
+//! Batches are sent in creation order. A batch that must be retried goes back to its original
+//! position, and nothing is sent until all in-flight requests have completed. This restores the
+//! order, regardless of each batch's result.
 //!
-//! An idempotent producer numbers its records (KIP-98). A batch keeps its sequence numbers while it
-//! may have been written with them. If the broker expects different numbers from those of the
-//! oldest batch, earlier batches have expired or the broker has forgotten the producer. The
-//! producer then bumps its epoch and renumbers all queued batches (KIP-360).
+//! An idempotent producer numbers its records (KIP-98). A batch keeps its sequence numbers as long
+//! as it may have been written with them. If the broker rejects the oldest batch's numbers, either
+//! earlier batches have expired or the broker has lost the producer's state. The producer then
+//! bumps its epoch and renumbers all queued batches (KIP-360).
 
 use std::{
     collections::VecDeque,
@@ -21,10 +21,10 @@ use tokio::time::{Duration, Instant};
 
 use super::delivery::{BatchCompletion, Delivery, LastError};
 
-/// The number of recent batches per producer and partition among which a broker detects duplicates.
-/// A batch is sent only if it is within this many batches of the oldest unfinished one. After a
-/// leader change, the oldest one may still be at the former leader. The new leader must recognize a
-/// retry of it, however many other batches it has written.
+/// The number of recent batches that a broker remembers per producer and partition to detect
+/// duplicates. A batch is sent only if it is within this many batches of the oldest unfinished one.
+/// After a leader change, that oldest batch may still be pending at the former leader, and the new
+/// leader must recognize its retry regardless of what it has written since.
 const DEDUPLICATED_BATCHES: u64 = 5;
 
 /// The id and epoch of an idempotent producer.
@@ -124,10 +124,11 @@ pub(super) struct PartitionQueue {
     /// Complete batches, and batches to retry.
     waiting: VecDeque<Batch>,
     in_flight: usize,
-    /// Numbers of the batches that were sent and may still need a retry, oldest first. The
-    /// reference is dead when the batch is finished.
+    /// Numbers of the batches that were sent and may still need a retry, oldest first. The weak
+    /// reference expires when the batch is finished.
     unfinished: VecDeque<(u64, Weak<()>)>,
-    /// A batch must be retried, so all batches in flight must return first.
+    /// Set when a batch must be retried. All in-flight batches must complete before sending
+    /// resumes.
     is_recovering: bool,
     /// Send one batch at a time until one is written. This is necessary in three cases:
     ///
@@ -220,7 +221,8 @@ impl PartitionQueue {
         if at <= now { Readiness::Ready } else { Readiness::ReadyAt(at) }
     }
 
-    /// Whether a broker that writes the next batch still recognizes the oldest unfinished one.
+    /// Whether a broker could still deduplicate the oldest unfinished batch after writing the next
+    /// one.
     fn can_deduplicate_oldest(&self) -> bool {
         let next = self.waiting.front().map_or(self.created_batches, |batch| batch.number);
         let oldest = self.unfinished.iter().find(|(_, batch)| batch.strong_count() > 0);
@@ -270,7 +272,7 @@ impl PartitionQueue {
         self.in_flight = self.in_flight.saturating_sub(1);
     }
 
-    /// The number of consecutive failures if a batch in flight fails now.
+    /// The consecutive failure count that would result if an in-flight batch failed now.
     pub(super) fn failures(&self) -> u32 {
         self.failures.saturating_add(u32::from(!self.is_recovering))
     }
@@ -281,7 +283,8 @@ impl PartitionQueue {
         self.last_error.as_ref().filter(|_| is_retrying)
     }
 
-    /// Returns a batch in flight to its position, to be retried at `not_before` or later.
+    /// Puts an in-flight batch back in its original position, to be retried no earlier than
+    /// `not_before`.
     pub(super) fn requeue(&mut self, batch: Batch, not_before: Instant) {
         self.failures = self.failures();
         self.in_flight = self.in_flight.saturating_sub(1);
@@ -318,11 +321,12 @@ impl PartitionQueue {
         self.waiting.iter_mut().for_each(Batch::clear_stamp);
     }
 
-    /// Resets the sequence numbers. The next batch gets an identity and begins at 0. All batches
-    /// must be finished.
+    /// Resets the sequence numbers. The next batch gets an identity and starts at 0. All batches
+    /// must have finished before this is called.
     ///
-    /// `checked` is the next identity if brokers require its first batch to begin at 0 (KIP-890).
-    /// A later batch then cannot overtake the first one, so it does not wait for its response.
+    /// `checked` is the next identity, given only if brokers require its first batch to start at 0
+    /// (KIP-890). Later batches then cannot overtake the first, so they need not wait for its
+    /// response.
     pub(super) fn forget_sequence(&mut self, checked: Option<ProducerIdentity>) {
         let identity = self.sequence.and(checked);
         self.sequence = identity.map(|identity| SequenceState { identity, next_number: 0 });

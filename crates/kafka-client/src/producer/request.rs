@@ -161,7 +161,7 @@ impl PartitionResult {
         let hint =
             (current.leader_id >= 0).then(|| LeaderHint { leader, address: address(current.leader_id) });
         let message = result.error_message.as_deref().or_else(|| {
-            // Without a message for the batch, use that of the first invalid record.
+            // If the batch has no error message, use the first invalid record's message.
             result.record_errors.iter().find_map(|error| error.batch_index_error_message.as_deref())
         });
         Self {

@@ -1,4 +1,5 @@
-//! The task of a producer: connects to partition leaders, sends batches and handles their results.
+//! The producer's background task: connects to partition leaders, sends batches and handles
+//! results.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -74,7 +75,7 @@ struct SendPlan {
     identify: bool,
     /// Partitions to add to the transaction before their batches are sent.
     add_partitions: BTreeSet<TopicPartition>,
-    /// The number of the transaction that needs these partitions.
+    /// The ordinal number of the transaction that needs these partitions.
     transaction_number: u64,
     refresh: bool,
     wake: Option<Instant>,
@@ -126,7 +127,7 @@ impl Sender {
         }
     }
 
-    /// Checks each queue: fails expired batches and removes those to send.
+    /// Scans the queues, failing expired batches and taking those that are ready to send.
     fn plan(&mut self) -> SendPlan {
         let now = Instant::now();
         let state = self.state.clone();
@@ -135,8 +136,8 @@ impl Sender {
         let mut plan = SendPlan::default();
         let mut ready = Vec::new();
         let mut accumulator = state.accumulator();
-        // Read under the lock. Otherwise the next transaction could begin in between. Its batches
-        // would get the old epoch, and a broker could acknowledge them as duplicates.
+        // Read the identity under the lock. Otherwise the next transaction could begin in between,
+        // its batches would get the old epoch, and a broker could acknowledge them as duplicates.
         if let Some(transaction) = &state.transaction {
             self.identity = Some(transaction.producer());
             plan.transaction_number = transaction.number();
@@ -198,7 +199,8 @@ impl Sender {
         self.identity
     }
 
-    /// Whether the broker can receive a request now. If not, plans to connect or to check again.
+    /// Whether a request can be sent to the broker now. If not, schedules a connection attempt or a
+    /// later check as needed.
     fn can_send(&self, broker: BrokerId, now: Instant, plan: &mut SendPlan) -> bool {
         match self.links.get(&broker) {
             Some(BrokerLink::Connected { in_flight, .. }) => {
@@ -216,7 +218,7 @@ impl Sender {
         }
     }
 
-    /// Starts the planned connections and requests for metadata and an identity.
+    /// Starts the planned connection attempts, metadata refresh and producer id request.
     fn start_operations(&mut self, plan: &SendPlan) {
         for broker in plan.connect.iter().copied() {
             let failures = match self.links.get(&broker) {
@@ -374,8 +376,8 @@ impl Sender {
                     accumulator.register(metadata);
                 }
             }
-            // The identity of a transaction cannot change. Unless a retry of earlier batches helps,
-            // the transaction has failed.
+            // The producer identity cannot change within a transaction. With no earlier batch left
+            // to retry, the transaction has failed.
             BatchStatus::OutOfOrder if state.transaction.is_some() && queue.is_oldest(&batch) => {
                 queue.batch_finished();
                 batch.completion.reject(code, result.message);
@@ -402,8 +404,8 @@ impl Sender {
         }
     }
 
-    /// Handles a request without a response: requeues its batches if a retry may help, otherwise
-    /// fails them.
+    /// Handles a request that got no response: requeues its batches if a retry may help, and fails
+    /// them otherwise.
     fn handle_request_error(&mut self, broker: BrokerId, batches: RequestBatches, error: &RequestError) {
         if let Some(BrokerLink::Connected { connection, .. }) = self.links.get(&broker)
             && connection.is_closed()
@@ -488,8 +490,8 @@ fn fail_expired(state: &ProducerState, queue: &mut PartitionQueue, now: Instant)
     }
 }
 
-/// The identity to use after the sequence numbers of a partition with `identity` were out of order:
-/// the next epoch, unless another partition has already bumped it. `None` if a new producer id is
+/// Returns the identity to use after an out-of-order sequence error under `identity`: the next
+/// epoch, unless another partition has already bumped it. Returns `None` if a new producer id is
 /// required.
 fn next_identity(
     current: Option<ProducerIdentity>,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use common::Offset;
 
-/// The reply of a consumer for a record, with the numbers of Kafka's `AcknowledgeType`.
+/// How a consumer acknowledges a record. The values match Kafka's `AcknowledgeType`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledgement {
     /// The record was processed successfully.
@@ -17,12 +17,13 @@ pub enum Acknowledgement {
     Renew = 4,
 }
 
-/// The type for offsets without a record. The consumer itself acknowledges them.
+/// The acknowledgement type for offsets without a record, which the consumer acknowledges
+/// automatically.
 pub(super) const GAP: i8 = 0;
 
 const RENEW: i8 = Acknowledgement::Renew as i8;
 
-/// Ranges that do not overlap: the first offset, the last one, and the type.
+/// Non-overlapping ranges, mapping each first offset to the last offset and acknowledgement type.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct AcknowledgedOffsets(BTreeMap<Offset, (Offset, i8)>);
 

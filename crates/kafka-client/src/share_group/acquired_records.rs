@@ -11,8 +11,8 @@ use uuid::Uuid;
 use super::share_partition::SharePartition;
 use crate::consumer::complete_batches;
 
-/// The maximum number of ranges of consecutive records in a partition of a response. Brokers limit
-/// the number of acquired records to a few thousand.
+/// The maximum number of contiguous record ranges per partition in a response. Brokers limit the
+/// number of acquired records to a few thousand.
 const RANGES_MAX: usize = 1 << 20;
 
 /// Records of one partition. Other consumers do not receive them until their locks expire.
@@ -27,7 +27,7 @@ pub struct AcquiredRecords {
     pub(super) topic_id: Uuid,
     /// The broker that delivered the records and receives the acknowledgements.
     pub(super) broker: BrokerId,
-    /// Complete batches, which can contain other records, too.
+    /// Complete batches, which may also contain records that were not acquired.
     pub(super) batches: Bytes,
     pub(super) check_crcs: bool,
     pub(super) batch_bytes_max: usize,
@@ -52,7 +52,7 @@ impl AcquiredRecords {
         lengths.map(|length| u64::try_from(length).unwrap_or(0)).sum()
     }
 
-    /// The batches as the broker stores them. They can contain other records, too.
+    /// The batches as the broker stores them. They may also contain records that were not acquired.
     pub fn batches(&self) -> &Bytes {
         &self.batches
     }
@@ -100,8 +100,8 @@ impl AcquiredRecords {
     }
 }
 
-/// Acquired offsets with and without a record. The latter belong to transaction markers, or to
-/// records that compaction has removed.
+/// Acquired offsets, with and without a record. An offset has no record if it belongs to a
+/// transaction marker or if compaction has removed the record.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct AcquiredOffsets {
     pub(super) records: Vec<AcquiredRange>,
@@ -150,8 +150,7 @@ impl AcquiredOffsets {
     }
 }
 
-/// Returns the acquired ranges up to the offset `last_known`, without offsets that an earlier range
-/// contains.
+/// Returns the acquired ranges up to `last_known`, excluding offsets that an earlier range covers.
 fn ascending_ranges(acquired: &[share_fetch::AcquiredRecords], last_known: Offset) -> Vec<AcquiredRange> {
     let (mut ranges, mut next) = (Vec::with_capacity(acquired.len()), Offset(0));
     for range in acquired {
@@ -165,8 +164,8 @@ fn ascending_ranges(acquired: &[share_fetch::AcquiredRecords], last_known: Offse
     ranges
 }
 
-/// Returns the first and the last offset of consecutive records. Batches without an offset in
-/// `searched` are omitted.
+/// Returns the first and last offset of each run of consecutive records. Skips batches that do not
+/// overlap `searched`.
 fn existing_records(
     batches: &[u8],
     searched: RangeInclusive<Offset>,

@@ -117,8 +117,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Replaces the topics of a consumer that has joined its group. The caller can still
-    /// acknowledge records of the others.
+    /// Replaces the subscription of a consumer that has joined its group. Records from unsubscribed
+    /// topics can still be acknowledged.
     pub fn subscribe(&mut self, topics: impl IntoIterator<Item = String>) {
         if let Some(member) = &self.member {
             let topics: Vec<String> = topics.into_iter().collect();
@@ -127,8 +127,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Returns the next records of a broker. Waits until there are some. Sends all acknowledgements
-    /// with the fetches. Cancel safe.
+    /// Returns the next records from any one broker, waiting until some are available. Pending
+    /// acknowledgements are sent with the fetches. Cancel safe.
     ///
     /// # Errors
     /// Returns an error if a request or an acknowledgement has failed. The consumer remains usable.
@@ -137,7 +137,7 @@ impl ShareConsumer {
             let wake = self.start_requests();
             if let Some((_, records)) = self.ready.pop_front() {
                 if self.options.acknowledgement_mode == AcknowledgementMode::Implicit {
-                    // Nothing is sent before the next call.
+                    // These acknowledgements are not sent until the next call.
                     for records in &records {
                         self.acknowledge(records, Acknowledgement::Accept);
                     }
@@ -173,8 +173,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Acknowledges all these records with the next request. A later acknowledgement of the same
-    /// records replaces this one until then.
+    /// Acknowledges all these records in the next request. Until that request is sent, a later
+    /// acknowledgement of the same records overrides this one.
     pub fn acknowledge(&mut self, records: &AcquiredRecords, reply: Acknowledgement) {
         for range in &records.ranges {
             self.acknowledge_range(records, range.first..=range.last, reply);
@@ -192,7 +192,7 @@ impl ShareConsumer {
     }
 
     /// Sends all acknowledgements and waits for the results, including those of earlier requests.
-    /// Cancel safe: [`next`](Self::next) then reports the failures.
+    /// Cancel safe: after cancellation, [`next`](Self::next) reports any failures.
     pub async fn commit(&mut self) -> AcknowledgeResults {
         loop {
             let idle = self.leaders.iter().filter(|(_, leader)| leader.in_flight == InFlight::Nothing);
@@ -210,14 +210,14 @@ impl ShareConsumer {
         }
     }
 
-    /// Sends all acknowledgements, returns all other records to the group, and leaves it.
+    /// Sends all acknowledgements, releases the remaining records, and leaves the group.
     ///
     /// # Errors
     /// Returns an error if acknowledgements have failed, or if the coordinator does not respond.
     /// The consumer is closed in any case.
     pub async fn close(mut self) -> Result<(), ShareError> {
         self.results = self.commit().await;
-        // A fetch could acquire records after the end of the session.
+        // Otherwise, an in-flight fetch could acquire records after the session has closed.
         while self.leaders.values().any(|leader| leader.in_flight != InFlight::Nothing) {
             if let Some(event) = self.events.next().await {
                 self.handle(event);
@@ -231,7 +231,7 @@ impl ShareConsumer {
         };
         let open = self.leaders.values().filter(|leader| leader.session.is_open());
         let connections: Vec<Arc<Connection>> = open.filter_map(|leader| leader.connection.clone()).collect();
-        // A broker that does not respond closes the session with the connection.
+        // If a broker does not respond, it still closes the session when the connection closes.
         join_all(connections.iter().map(|connection| connection.call(&request))).await;
         if let Some(member) = self.member.take() {
             member.leave().await?;
@@ -239,7 +239,8 @@ impl ShareConsumer {
         self.take_failed_acknowledgement().map_or(Ok(()), Err)
     }
 
-    /// Returns failed acknowledgements of a partition. Forgets the successful ones.
+    /// Returns the next partition's acknowledgement failure, if any, and discards successful
+    /// results.
     fn take_failed_acknowledgement(&mut self) -> Option<ShareError> {
         self.results.retain(|_, code| !code.is_none());
         let (TopicPartition { topic, partition }, code) = self.results.pop_first()?;

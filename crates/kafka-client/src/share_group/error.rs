@@ -11,13 +11,13 @@ use crate::{cluster::ClusterError, group::GroupError};
 /// A share consumer operation failed. The consumer retries when the caller asks for more records.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ShareError {
-    /// The consumer cannot be a member of its group. It continues with its current assignment.
+    /// The group membership has failed. The consumer continues with its current assignment.
     #[error(transparent)]
     Member(#[from] GroupError),
     /// A broker cannot be used.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// A broker rejected a request with all its partitions.
+    /// A broker rejected an entire request, rather than individual partitions.
     #[error("share group `{group_id}` cannot read from broker {broker}: {code}")]
     Broker {
         /// The group.
@@ -40,7 +40,7 @@ pub enum ShareError {
         code: ErrorCode,
     },
     /// Acknowledgements have failed. The records may be delivered again.
-    #[error("the acknowledgements for {topic}-{partition} have failed: {code}")]
+    #[error("failed to acknowledge records in {topic}-{partition}: {code}")]
     Acknowledgement {
         /// The topic.
         topic: String,

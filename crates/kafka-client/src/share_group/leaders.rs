@@ -1,4 +1,4 @@
-//! The brokers that lead partitions of the consumer, and the requests to them.
+//! The leaders of the consumer's partitions, and the requests sent to them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +33,7 @@ use crate::{
 /// A broker that delivers records.
 #[derive(Debug)]
 pub(super) struct LeaderState {
-    /// Opened with the first fetch, and after a failure.
+    /// Opened on the first fetch and reopened after a failure.
     pub(super) connection: Option<Arc<Connection>>,
     pub(super) session: ShareSession,
     /// Acknowledgements for the next request. Without an open session, there are none.
@@ -54,8 +54,8 @@ pub(super) enum InFlight {
     Acknowledgements,
 }
 
-/// The completion of an operation that the consumer has started. Requests name the partitions that
-/// they acknowledge.
+/// The completion of an operation that the consumer has started. Events for requests list the
+/// partitions that were acknowledged.
 pub(super) enum ShareEvent {
     Refreshed(RefreshResult),
     Fetched(BrokerId, BTreeSet<SharePartition>, Result<(Arc<Connection>, ShareFetchResponse), ClusterError>),
@@ -74,7 +74,7 @@ impl LeaderState {
         }
     }
 
-    /// Whether there are acknowledgements without a result.
+    /// Whether any acknowledgements are still pending or in flight.
     pub(super) fn has_acknowledgements(&self) -> bool {
         !self.pending.is_empty() || self.in_flight == InFlight::Acknowledgements
     }
@@ -114,7 +114,8 @@ impl ShareConsumer {
         wake
     }
 
-    /// Returns the assigned partitions of each leader, and whether one has no known leader.
+    /// Groups the assigned partitions by leader. Also returns whether any partition has no known
+    /// leader.
     fn partitions_by_leader(&mut self) -> (BTreeMap<BrokerId, BTreeSet<SharePartition>>, bool) {
         let known = self.topics.iter().filter_map(|topic| self.cluster.known_topic(topic));
         let known: BTreeMap<Uuid, Arc<TopicMetadata>> = known.map(|topic| (topic.id, topic)).collect();
@@ -134,15 +135,16 @@ impl ShareConsumer {
         (by_leader, lacks_leader)
     }
 
-    /// Starts a request to a broker that should deliver records of these partitions, if it has no
-    /// other request. Returns when to call this again after a failure.
+    /// Starts a request to a broker for these partitions, unless one is already in flight. If the
+    /// broker is in back-off, returns when to call this again.
     fn start_request(
         &mut self,
         broker: BrokerId,
         partitions: BTreeSet<SharePartition>,
         now: Instant,
     ) -> Option<Instant> {
-        // The locks on its records are already running, so do not acquire more.
+        // The locks on this broker's unread records are already counting down, so do not acquire
+        // more.
         let has_unread_records = self.ready.iter().any(|(from, _)| *from == broker);
         let leader = self.leaders.entry(broker).or_insert_with(|| LeaderState::new(now));
         if leader.in_flight != InFlight::Nothing {
@@ -246,14 +248,14 @@ impl ShareConsumer {
         }
     }
 
-    /// Returns a partition of a response.
+    /// Resolves a topic id and partition index from a response.
     pub(super) fn find_partition(&self, topic_id: Uuid, index: i32) -> Option<SharePartition> {
         let topic = Arc::clone(self.topic_names.get(&topic_id)?);
         Some(SharePartition { topic_id, partition: PartitionId(index), topic })
     }
 }
 
-/// Sends a fetch on the connection, or on a new one.
+/// Sends a fetch on the given connection, opening one if necessary.
 async fn fetch(
     cluster: Cluster,
     broker: BrokerId,

@@ -17,7 +17,7 @@ use crate::{
     member_id::new_member_id,
 };
 
-/// The epochs of heartbeats with which a member joins and leaves.
+/// The member epochs that a heartbeat carries to join or leave the group.
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 
@@ -70,8 +70,8 @@ impl ShareMember {
         self.topics.send_replace(topics.into_iter().collect());
     }
 
-    /// Whether the coordinator has assigned partitions to the member. The group then has a state
-    /// for each of them.
+    /// Whether the coordinator has assigned partitions to the member. If so, their share partition
+    /// state has been initialized.
     pub fn has_partitions(&self) -> bool {
         !self.assigned.borrow().is_empty()
     }
@@ -123,7 +123,7 @@ struct HeartbeatTask {
 }
 
 impl HeartbeatTask {
-    /// Sends heartbeats until a permanent error.
+    /// Sends heartbeats until a permanent error occurs.
     async fn run(mut self) -> GroupError {
         let (mut epoch, mut failures) = (JOIN_EPOCH, 0);
         loop {

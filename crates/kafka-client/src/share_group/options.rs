@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-/// Options of a share consumer, with Kafka's names and defaults.
+/// Share consumer options, with the same names and defaults as in Kafka.
 ///
-/// Which transactional records are visible is a setting of the group: `share.isolation.level`.
+/// The visibility of transactional records is controlled by the group's `share.isolation.level`.
 #[derive(Debug, Clone)]
 pub struct ShareConsumerOptions {
     /// `group.id`.
@@ -13,7 +13,7 @@ pub struct ShareConsumerOptions {
     pub acknowledgement_mode: AcknowledgementMode,
     /// `share.acquire.mode`.
     pub acquire_mode: AcquireMode,
-    /// The number of records after which a response ends: `max.poll.records`.
+    /// The target maximum number of records per response: `max.poll.records`.
     pub max_poll_records: usize,
     /// How long a broker may wait for records: `fetch.max.wait.ms`.
     pub fetch_max_wait: Duration,
@@ -24,7 +24,7 @@ pub struct ShareConsumerOptions {
     pub fetch_max_bytes: usize,
     /// Whether to verify the checksums of batches: `check.crcs`.
     pub check_crcs: bool,
-    /// The maximum size of a batch after decompression, in bytes. It limits time, not memory.
+    /// The maximum decompressed size of a batch, in bytes. This bounds CPU time, not memory use.
     pub batch_bytes_max: usize,
     /// The maximum size of a record after decompression, in bytes.
     pub record_bytes_max: usize,
@@ -33,7 +33,7 @@ pub struct ShareConsumerOptions {
 /// How records are acknowledged: `share.acknowledgement.mode`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AcknowledgementMode {
-    /// The next call of the consumer accepts all records that the last one returned. Until then,
+    /// Each call to the consumer accepts all records that the previous call returned. Until then,
     /// the caller can acknowledge them differently.
     #[default]
     Implicit,
@@ -52,7 +52,7 @@ pub enum AcquireMode {
 }
 
 impl AcquireMode {
-    /// The value in requests.
+    /// The value used on the wire.
     pub(super) fn code(self) -> i8 {
         match self {
             Self::BatchOptimized => 0,
@@ -62,7 +62,7 @@ impl AcquireMode {
 }
 
 impl ShareConsumerOptions {
-    /// Options for a group, with Kafka's defaults.
+    /// Creates options for a group, with Kafka's defaults.
     pub fn new(group_id: impl Into<String>) -> Self {
         Self {
             group_id: group_id.into(),

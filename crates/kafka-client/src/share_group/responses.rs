@@ -209,8 +209,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Handles a request without a valid response. The broker closes the session with the
-    /// connection.
+    /// Handles a request that got no valid response. The broker closes the session when the
+    /// connection closes.
     fn disconnect(&mut self, broker: BrokerId, acknowledged: &BTreeSet<SharePartition>, error: ClusterError) {
         if let Some(leader) = self.leaders.get_mut(&broker) {
             leader.connection = None;
@@ -231,8 +231,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Lets the next fetch open a new session. It cannot contain acknowledgements, so all current
-    /// ones fail.
+    /// Makes the next fetch open a new session. That fetch cannot carry acknowledgements, so all
+    /// outstanding ones fail.
     fn restart_session(
         &mut self,
         broker: BrokerId,

@@ -39,7 +39,7 @@ impl ShareSession {
         !self.partitions.is_empty()
     }
 
-    /// Returns the content of a fetch after which the session has exactly the partitions `wanted`.
+    /// Returns the topics to fetch and to forget, so that the session contains exactly `wanted`.
     pub(super) fn change_to(
         &mut self,
         wanted: BTreeSet<SharePartition>,
@@ -52,7 +52,7 @@ impl ShareSession {
             acknowledgement_batches: acknowledged.get(one).map(batches).unwrap_or_default(),
         };
         let topics = group_by_topic(named.into_iter().map(|one| (one.topic_id, partition(one))));
-        // A broker adds all partitions that a request names.
+        // The broker adds every partition listed in a request to the session.
         let known: BTreeSet<&SharePartition> = self.partitions.iter().chain(acknowledged.keys()).collect();
         let removed = known.into_iter().filter(|one| !wanted.contains(*one));
         let forgotten = group_by_topic(removed.map(|one| (one.topic_id, one.partition.0)));

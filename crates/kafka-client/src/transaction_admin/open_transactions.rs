@@ -34,7 +34,7 @@ pub struct OpenTransaction {
     pub coordinator_epoch: i32,
     /// The offset of its first record.
     pub start: Offset,
-    /// The timestamp of its last batch, in ms since 1970.
+    /// The timestamp of its last batch, in Unix milliseconds.
     pub last_timestamp_ms: i64,
 }
 
@@ -62,7 +62,8 @@ impl Cluster {
         Ok(open)
     }
 
-    /// Sends one request to each leader. Removes the partitions from `missing` that have a result.
+    /// Sends one request to each leader, and removes the partitions that got a result from
+    /// `missing`.
     async fn describe_producers(
         &self,
         missing: &mut BTreeSet<TopicPartition>,
@@ -87,9 +88,8 @@ impl Cluster {
         missing.first().map_or(Ok(()), |partition| Err(refused(partition, ErrorCode::NOT_LEADER_OR_FOLLOWER)))
     }
 
-    /// Returns the transactions that are open in these partitions, but that no coordinator will
-    /// end. Ignores those whose last record is not older than `written_before_ms`, in ms since
-    /// 1970.
+    /// Returns the transactions that are open in these partitions but that no coordinator will end.
+    /// Considers only those last written to before `written_before_ms`, in Unix milliseconds.
     ///
     /// # Errors
     /// Returns an error if a leader or a coordinator does not respond.
@@ -122,7 +122,7 @@ impl Cluster {
         Ok(hanging)
     }
 
-    /// Aborts a transaction in one partition, without its coordinator. Use this only for hanging
+    /// Aborts a transaction in one partition, bypassing its coordinator. Use this only for hanging
     /// transactions: any other transaction would lose some of its records.
     ///
     /// # Errors

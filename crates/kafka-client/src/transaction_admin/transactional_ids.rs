@@ -25,11 +25,11 @@ pub struct TransactionFilter {
     pub states: Vec<String>,
     /// Producer ids.
     pub producer_ids: Vec<i64>,
-    /// Only transactions that began longer ago than this.
+    /// Matches only transactions that have been running for longer than this.
     pub longer_than: Option<Duration>,
 }
 
-/// A transactional id in a list.
+/// An entry in a ListTransactions result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedTransaction {
     /// The transactional id.
@@ -38,7 +38,7 @@ pub struct ListedTransaction {
     pub coordinator: BrokerId,
     /// The id of its producer.
     pub producer_id: i64,
-    /// The state, with Kafka's name.
+    /// The state, as Kafka names it.
     pub state: String,
 }
 
@@ -47,17 +47,17 @@ pub struct ListedTransaction {
 pub struct TransactionDescription {
     /// The transactional id.
     pub transactional_id: String,
-    /// The state, with Kafka's name.
+    /// The state, as Kafka names it.
     pub state: String,
     /// The id of its producer.
     pub producer_id: i64,
     /// The epoch of its producer.
     pub producer_epoch: i16,
-    /// The coordinator aborts a transaction that is open for longer.
+    /// The coordinator aborts a transaction that stays open longer than this.
     pub timeout: Duration,
-    /// When the transaction began, in ms since 1970. `None` if there was none.
+    /// When the transaction began, in Unix milliseconds. `None` if no transaction has begun.
     pub started_ms: Option<i64>,
-    /// The partitions of the transaction that are not complete.
+    /// The partitions in which the transaction has not yet completed.
     pub partitions: BTreeSet<TopicPartition>,
 }
 
@@ -79,7 +79,7 @@ impl Cluster {
         }
     }
 
-    /// Sends one request to each broker, all at the same time.
+    /// Sends one request to each broker, concurrently.
     async fn list_transactions(
         &self,
         filter: &TransactionFilter,

@@ -32,7 +32,7 @@ const END_TXN_WITH_IDENTITY: i16 = 5;
 /// The first level of `transaction.version` with [`TransactionProtocol::V2`].
 const TRANSACTION_VERSION_2: i16 = 2;
 
-/// How a transaction works. The client chooses this when a transaction begins.
+/// The transaction protocol version. The client chooses it at the start of each transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TransactionProtocol {
     /// KIP-98: the client adds partitions and groups, and its epoch usually stays the same.
@@ -59,8 +59,8 @@ pub(super) struct TransactionCoordinator {
     transactional_id: String,
     transaction_version_max: i16,
     link: CoordinatorLink,
-    /// Held during a request with its retries. AddPartitionsToTxn must not arrive after EndTxn, or
-    /// the partition would belong to the next transaction.
+    /// Held for the duration of a request, including retries. AddPartitionsToTxn must not arrive
+    /// after EndTxn, or the partition would be added to the next transaction.
     turn: Mutex<()>,
 }
 
@@ -94,9 +94,9 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Requests an identity and aborts an open transaction. Without `current`, this fences all
-    /// other producers with the same transactional id. With it, the request fails if this producer
-    /// is fenced itself (KIP-360).
+    /// Requests an identity and aborts any open transaction. Without `current`, this fences all
+    /// other producers with the same transactional id. With `current`, the request fails if this
+    /// producer has itself been fenced (KIP-360).
     pub(super) async fn init_producer_id(
         &self,
         timeout: Duration,
@@ -114,7 +114,7 @@ impl TransactionCoordinator {
         Ok(ProducerIdentity { id: ProducerId(response.producer_id), epoch: response.producer_epoch })
     }
 
-    /// Adds partitions to the transaction. Required before the first record in each of them.
+    /// Adds partitions to the transaction. This must precede the first write to each partition.
     ///
     /// `start` is called when no other request can overtake this one. If it returns `None`, nothing
     /// is sent. Returns whether the partitions were added.
@@ -160,11 +160,12 @@ impl TransactionCoordinator {
         self.call("AddOffsetsToTxn", &request, i16::MAX, |response| response.error_code).await.map(drop)
     }
 
-    /// Ends the transaction. Returns the identity for the next one with
-    /// [`TransactionProtocol::V2`].
+    /// Ends the transaction. Under [`TransactionProtocol::V2`], returns the identity for the next
+    /// transaction.
     ///
-    /// With [`TransactionProtocol::V1`], it is an error to abort a transaction without partitions.
-    /// That happens after AddPartitionsToTxn has failed, and means that nothing is open.
+    /// Under [`TransactionProtocol::V1`], the coordinator rejects an abort of a transaction that
+    /// has no partitions. This happens after AddPartitionsToTxn has failed, and means that nothing
+    /// is open.
     pub(super) async fn end(
         &self,
         producer: ProducerIdentity,
@@ -201,8 +202,8 @@ impl TransactionCoordinator {
     }
 }
 
-/// The error that rejected the request. The coordinator adds either all partitions or none, so
-/// valid partitions have OPERATION_NOT_ATTEMPTED.
+/// The error that caused the request to be rejected. The coordinator adds either all partitions or
+/// none, so the valid partitions report `OPERATION_NOT_ATTEMPTED`.
 fn added_code(response: &AddPartitionsToTxnResponse) -> ErrorCode {
     let partitions =
         response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);

@@ -27,7 +27,7 @@ struct TransactionState {
     protocol: TransactionProtocol,
     /// The partitions that the coordinator has added.
     partitions: BTreeSet<TopicPartition>,
-    /// Whether a broker may know about the transaction. If not, it ends without a request.
+    /// Whether a broker may know about the transaction. If not, ending it requires no request.
     is_started: bool,
     /// Whether batches that were not sent yet should fail.
     is_aborting: bool,
@@ -89,8 +89,9 @@ impl CurrentTransaction {
         accepts
     }
 
-    /// Adds partitions to the transaction with this [`number`](Self::number), unless it is being
-    /// aborted or has ended. The request would then open a transaction that only a timeout ends.
+    /// Adds partitions to the transaction with this [`number`](Self::number). Does nothing if that
+    /// transaction is aborting or has ended, since the request would open a new one that only a
+    /// timeout could end.
     pub(in crate::producer) async fn add_partitions(
         &self,
         number: u64,

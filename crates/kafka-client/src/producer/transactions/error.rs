@@ -11,8 +11,8 @@ pub enum TransactionError {
     /// Only this transaction has failed. Abort it and repeat its work in another one.
     #[error("the transaction must be aborted: {0}")]
     Abortable(TransactionFailure),
-    /// Another producer has the transactional id, or the id has expired. Close this producer. If it
-    /// should continue, create a new one.
+    /// Another producer has taken over the transactional id, or the id has expired. Close this
+    /// producer, and create a new one to continue.
     #[error("the producer was replaced or has expired: {0}")]
     Fenced(ClusterError),
     /// No broker returned a result in time. Repeat the same call.
@@ -41,7 +41,7 @@ pub enum TransactionFailure {
     #[error(transparent)]
     Coordinator(ClusterError),
     /// The call that commits offsets was cancelled.
-    #[error("the offsets of the group may be missing, because the call was cancelled")]
+    #[error("the group's offsets may be missing because the call was cancelled")]
     OffsetsCancelled,
 }
 

@@ -21,8 +21,8 @@ use crate::{
 /// records of a transaction or none.
 ///
 /// If a call returns [`TransactionError::Abortable`], call [`abort`](Self::abort) and repeat the
-/// work in another transaction. All calls except [`send`](Self::send) can be repeated after they
-/// were cancelled.
+/// work in a new transaction. All calls except [`send`](Self::send) can be retried after
+/// cancellation.
 #[derive(Debug)]
 pub struct TransactionalProducer {
     cluster: Cluster,
@@ -32,7 +32,7 @@ pub struct TransactionalProducer {
     phase: Phase,
     /// The reason why the open transaction cannot commit, apart from failed records.
     failure: Option<TransactionFailure>,
-    /// The group whose offsets were committed last.
+    /// The group for which offsets were most recently committed.
     group: Option<GroupOffsets>,
 }
 
@@ -40,8 +40,8 @@ pub struct TransactionalProducer {
 enum Phase {
     /// No transaction is open.
     Idle,
-    /// No transaction is open, and the next one needs a new epoch. Brokers may have written batches
-    /// whose sequence numbers would be used again.
+    /// No transaction is open, and the next one needs a new epoch. Otherwise it could reuse
+    /// sequence numbers of batches that brokers may already have written.
     NeedsEpoch,
     Open,
     /// The producer has requested the end of the transaction, and the result is unknown.
@@ -53,7 +53,7 @@ enum Phase {
 }
 
 impl Phase {
-    /// The error of an operation that this phase does not allow.
+    /// Builds the error for an operation that is not allowed in this phase.
     fn rejection(&self, operation: &'static str) -> TransactionError {
         let state = match self {
             Self::Idle | Self::NeedsEpoch => "no transaction is open",
@@ -67,8 +67,8 @@ impl Phase {
 }
 
 impl TransactionalProducer {
-    /// Fences all other producers with this transactional id, aborts their transaction and creates
-    /// a producer. Its records always have `acks=all` and idempotence.
+    /// Creates a producer, fencing all others with this transactional id and aborting their open
+    /// transaction. The producer always uses `acks=all` and idempotence.
     ///
     /// # Errors
     /// Returns an error if the coordinator is not available or rejects the options.
@@ -115,8 +115,8 @@ impl TransactionalProducer {
         Ok(())
     }
 
-    /// Queues a record, as [`Producer::send`] does. A transaction with a record that is not written
-    /// cannot commit.
+    /// Queues a record, as [`Producer::send`] does. If any record fails to be written, the
+    /// transaction cannot commit.
     ///
     /// # Errors
     /// Returns an error if no transaction is open, or if the record cannot be queued.
@@ -151,7 +151,7 @@ impl TransactionalProducer {
         }
         self.check_failure()?;
         if offsets.is_empty() {
-            // Brokers ignore the request, and would reject the commit of an empty transaction.
+            // Brokers would ignore the request and then reject the commit of an empty transaction.
             return Ok(());
         }
         let coordinator = match self.group.take().filter(|current| current.group_id == group.group_id) {

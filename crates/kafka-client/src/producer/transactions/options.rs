@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-/// Options of a transactional producer, with Kafka's names.
+/// Transactional producer options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
 pub struct TransactionOptions {
     /// `transactional.id`. A new producer fences the previous one with the same id and aborts its
     /// transaction.
     pub transactional_id: String,
-    /// `transaction.timeout.ms`: the coordinator aborts a transaction that is open for longer.
+    /// `transaction.timeout.ms`: the coordinator aborts a transaction that stays open longer than
+    /// this.
     pub timeout: Duration,
-    /// The highest level of the feature `transaction.version` to use. With 1, the producer works as
-    /// before KIP-890, even if the cluster has a higher level.
+    /// The highest `transaction.version` feature level to use. Level 1 selects the protocol that
+    /// predates KIP-890, even if the cluster supports a higher level.
     pub transaction_version_max: i16,
 }
 
