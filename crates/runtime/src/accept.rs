@@ -1,4 +1,4 @@
-//! Accepts the connections of all servers.
+//! The accept loop shared by all servers.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -14,8 +14,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The minimum time between two warnings about connections that were not accepted.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Accepts connections until the task has to end. `start` begins to serve a connection, or returns
-/// the reason for a refusal. Refusals are logged with the name `event`.
+/// Accepts connections until `stop` is requested. `start` either begins serving a connection or
+/// returns the reason for refusing it. Refusals are logged under the event name `event`.
 pub async fn accept_connections(
     listener: Listener,
     stop: &StopSignal,

@@ -1,8 +1,8 @@
-//! Blocking work, such as file access and compression, outside of the threads that run tasks.
+//! Runs blocking work, such as file access and compression, off the async worker threads.
 //!
 //! All blocking work starts here or in [`Tasks::spawn_blocking`](crate::Tasks::spawn_blocking), so
-//! that a simulation can run it without threads. Work that lasts as long as the process needs the
-//! latter, because it must have an owner and an end.
+//! that a simulation can run it without threads. Work that lasts as long as the process must use
+//! the latter, so that it is supervised and stopped at shutdown.
 
 use std::{
     any::Any,
@@ -16,11 +16,11 @@ use std::{
 use tokio::task::JoinHandle;
 use transport::simulation;
 
-/// Runs `work` on a thread for blocking work.
+/// Runs `work` on the blocking thread pool.
 ///
-/// The work starts immediately, and it continues if the returned future is dropped. While it runs,
-/// tokio's paused time does not advance. In a simulation, which has a single thread, the work is a
-/// task.
+/// The work starts immediately and continues even if the returned future is dropped. While it runs,
+/// tokio's paused time does not advance. In a simulation, which is single-threaded, it runs as an
+/// ordinary task.
 ///
 /// # Panics
 /// Panics outside of a tokio runtime. If `work` panics, the panic is propagated to the returned

@@ -1,7 +1,7 @@
 //! [`ClientSession`]: the client of a Kafka connection or of an HTTP request.
 //!
-//! Only authenticators create a [`Principal`]: this file and the crate `access`. Clients that have
-//! no certificate and have not logged in are `User:ANONYMOUS`.
+//! Only authenticators, namely this module and the `access` crate, create a [`Principal`]. Clients
+//! that have no certificate and have not logged in are `User:ANONYMOUS`.
 
 use std::{
     fmt,
@@ -21,23 +21,23 @@ use crate::authorizer::Login;
 /// logs.
 const SOFTWARE_CHARS_MAX: usize = 100;
 
-/// How often a connection checks whether the credentials of its client still exist.
+/// How often a connection rechecks that its client's credentials are still valid.
 pub const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 
 /// The properties of a connection that identify its client.
 #[derive(Debug, Clone, Default)]
 pub struct ConnectionIdentity {
     is_encrypted: bool,
-    /// The process of this cluster that the certificate names.
+    /// The cluster member named in the certificate.
     node: Option<ClusterMember>,
-    /// The subject of the user's certificate, as Kafka writes it. Empty if it is not readable.
+    /// The user certificate's subject, formatted as in Kafka. Empty if it cannot be parsed.
     certificate: Option<Arc<str>>,
     /// The certificate of the node or user.
     peer_certificate: Option<Arc<PeerCertificate>>,
 }
 
 impl ConnectionIdentity {
-    /// Returns the identity that a connection has proven.
+    /// Returns the authenticated identity of a connection.
     pub fn of(stream: &Stream) -> Self {
         let subject = |name| distinguished_name::format_parts(name).unwrap_or_default();
         Self {
@@ -71,7 +71,7 @@ pub(crate) struct UnmappedName;
 pub struct ClientSession {
     listener: ListenerName,
     connection: ConnectionIdentity,
-    /// The login with a password or a token.
+    /// The password or token login, if any.
     login: Option<Login>,
     peer: SocketAddr,
     address: IpAddr,
@@ -112,8 +112,8 @@ impl ClientSession {
         }
     }
 
-    /// Returns the session of the user that the connection's certificate names, or `Ok(None)` if
-    /// the connection has no certificate.
+    /// Returns a session for the user named in the connection's certificate, or `Ok(None)` if the
+    /// connection has no certificate.
     pub(crate) fn with_certificate_name(
         &self,
         names: &CertificateNames,
@@ -129,8 +129,8 @@ impl ClientSession {
         Self { principal, roles, login: Some(login), ..self.clone() }
     }
 
-    /// Returns the session of a user whose request `broker` has forwarded. The connection's
-    /// certificate names this broker.
+    /// Returns a session for a user whose request was forwarded by `broker`. The connection's
+    /// certificate must identify that broker.
     pub(crate) fn forwarded_by_node(&self, broker: BrokerId, user: ForwardedUser) -> Self {
         Self {
             listener: self.listener.clone(),
@@ -145,7 +145,7 @@ impl ClientSession {
         }
     }
 
-    /// Returns the session of a user whose request `broker` has forwarded on this connection.
+    /// Returns a session for a user whose request was forwarded by `broker` on this connection.
     pub fn forwarded_by(&self, broker: ProvenBroker, user: ForwardedUser) -> Self {
         self.forwarded_by_node(broker.id(), user)
     }
@@ -155,7 +155,7 @@ impl ClientSession {
         &self.listener
     }
 
-    /// Returns the other end of the connection.
+    /// Returns the remote address of the connection.
     pub fn peer(&self) -> SocketAddr {
         self.peer
     }
@@ -177,7 +177,7 @@ impl ClientSession {
         self.is_encrypted() || self.peer.ip().to_canonical().is_loopback()
     }
 
-    /// Returns the process of this cluster that the connection's certificate names.
+    /// Returns the cluster member named in the connection's certificate.
     pub fn node(&self) -> Option<ClusterMember> {
         self.connection.node
     }
@@ -229,7 +229,7 @@ impl ClientSession {
     }
 }
 
-/// Writes the author of a change: `User:alice at 10.0.0.7 via broker 101`.
+/// Formats the client as the author of a change: `User:alice at 10.0.0.7 via broker 101`.
 impl fmt::Display for ClientSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at {}", self.principal.name(), self.address)?;

@@ -1,4 +1,4 @@
-//! The current time. Pure crates receive it as an argument.
+//! The current time. Pure crates take the time as an argument instead of reading it.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,7 +16,7 @@ pub fn unix_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, as_ms)
 }
 
-/// Returns the wall clock time as the timestamp of a record.
+/// Returns the wall clock time as a record timestamp.
 pub fn timestamp_ms() -> i64 {
     i64::try_from(unix_ms()).unwrap_or(i64::MAX)
 }
@@ -36,7 +36,7 @@ pub fn as_ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Like [`as_ms`], for the signed numbers of Kafka's protocol and of the REST API.
+/// Like [`as_ms`], but signed, as in the Kafka protocol and the REST API.
 pub fn as_signed_ms(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
@@ -54,7 +54,7 @@ impl MonotonicClock {
         Self { origin: Instant::now() }
     }
 
-    /// Returns the milliseconds since the start.
+    /// Returns the milliseconds elapsed since the clock was started.
     pub fn now_ms(&self) -> u64 {
         as_ms(self.origin.elapsed())
     }

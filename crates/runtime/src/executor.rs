@@ -7,8 +7,8 @@ use crate::{
     telemetry::{self, LogOptions},
 };
 
-/// Runs `main` to completion on a runtime with `worker_threads` threads, which the environment
-/// variable `DMQ_WORKER_THREADS` overrides.
+/// Runs `main` to completion on a runtime with `worker_threads` threads. The `DMQ_WORKER_THREADS`
+/// environment variable overrides that number.
 ///
 /// Raises the open file limit first. Returns without waiting for blocking work that is still
 /// running.
@@ -42,7 +42,7 @@ pub fn run_server(
     match block_on(worker_threads, server) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => {
-            // Line breaks within an event are escaped.
+            // Log each line separately, since line breaks within an event would be escaped.
             for line in error.to_string().lines() {
                 tracing::error!(event = "process.failed", "{line}");
             }

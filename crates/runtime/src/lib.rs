@@ -8,7 +8,7 @@
 //! | [`blocking`] | run blocking work outside of async tasks |
 //! | [`audit`] | collect logins and refused requests for the audit log |
 //! | [`authorizer`] | identify users and check their permissions |
-//! | [`quotas`] | limit clients to their quotas |
+//! | [`quotas`] | enforce client quotas |
 //! | [`client_session`] | the listener, the address, the software and the user of a client |
 //! | [`accept_connections`] | accept the connections of a listener, for all servers |
 //! | [`http`] | serve an axum router with limits, timeouts and a graceful shutdown |

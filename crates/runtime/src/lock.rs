@@ -1,4 +1,4 @@
-//! Locks that a panic has poisoned.
+//! Handling of locks poisoned by a panic.
 //!
 //! A thread that panics while it holds a lock can leave inconsistent state behind. The standard
 //! library then marks the lock as poisoned. A panic in the task of a connection or request is only
@@ -12,8 +12,8 @@
 
 use std::sync::LockResult;
 
-/// Returns the guard of a lock. Ends the process if a thread panicked while it held the lock. After
-/// a restart, the process reads the state from disk or from other nodes.
+/// Returns the lock guard, or aborts the process if a thread panicked while holding the lock. After
+/// a restart, the process reloads its state from disk or from other nodes.
 pub fn abort_if_poisoned<G>(locked: LockResult<G>) -> G {
     match locked {
         Ok(guard) => guard,
@@ -23,7 +23,8 @@ pub fn abort_if_poisoned<G>(locked: LockResult<G>) -> G {
                 "a thread panicked while it changed shared state; the process exits because the state may \
                  be inconsistent"
             );
-            // `exit` would run destructors, which could write the inconsistent state.
+            // Abort rather than `exit`, which would run destructors that could persist inconsistent
+            // state.
             std::process::abort()
         }
     }

@@ -25,7 +25,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Creates a registry. `register` adds the metrics of the parts of the process.
+    /// Creates a registry. `register` adds each component's metrics.
     pub fn new(register: impl FnOnce(&mut Registry)) -> Self {
         let mut registry = Registry::default();
         register(&mut registry);

@@ -32,10 +32,10 @@ pub fn limit() -> usize {
     getrlimit(Resource::RLIMIT_NOFILE).map_or(1_024, |(soft, _)| usize::try_from(soft).unwrap_or(usize::MAX))
 }
 
-/// The number of descriptors that each part of a broker can use.
+/// The file descriptor budget for each part of a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileShares {
-    /// Log files that stay open between two uses.
+    /// Log files that are kept open between uses.
     pub log_files: usize,
     /// Connections of Kafka clients and followers.
     pub kafka_connections: usize,
@@ -44,8 +44,8 @@ pub struct FileShares {
 }
 
 impl FileShares {
-    /// Divides `limit`. Connections get most of it, because logs work with any number of open
-    /// files.
+    /// Divides `limit`. Connections get most of it, because logs can make do with any number of
+    /// open files.
     pub fn of(limit: usize) -> Self {
         let reserve = (limit / 8).min(RESERVE_MAX);
         let log_files = (limit / 4).min(8_192);

@@ -11,8 +11,8 @@
 /// The environment variable that contains the process id of the parent.
 pub const PARENT_PID_VAR: &str = "DMQ_PARENT_PID";
 
-/// Ends this process when its parent dies, if the parent has requested it. Exits immediately if the
-/// parent has already died.
+/// Arranges for this process to exit when its parent dies, if the parent requested that. Exits
+/// immediately if the parent has already died.
 pub fn die_with_parent() {
     let Some(parent) = std::env::var(PARENT_PID_VAR).ok().and_then(|pid| pid.parse::<i32>().ok()) else {
         return;

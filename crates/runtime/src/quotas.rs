@@ -1,4 +1,4 @@
-//! [`QuotaLimiter`]: limits the clients of a process to their quotas.
+//! [`QuotaLimiter`]: enforces quotas on the clients of a process.
 
 use std::{
     fmt,
@@ -21,7 +21,7 @@ use crate::{ClientSession, clock};
 /// The prefix of the client ids that brokers use.
 pub const BROKER_CLIENT_IDS: &str = "dmq-broker-";
 
-/// The keys that limit at least one client.
+/// The quota keys that are set for at least one client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LimitedKeys(u8);
 
@@ -36,7 +36,7 @@ impl LimitedKeys {
         self.0 == 0
     }
 
-    /// Whether this key limits a client.
+    /// Whether this quota key is set for any client.
     pub fn contains(self, key: QuotaKey) -> bool {
         self.0 & Self::bit(key) != 0
     }
@@ -50,8 +50,8 @@ impl LimitedKeys {
 pub struct QuotaLimiter {
     /// See [`LimitedKeys`]. In a cluster without quotas, requests read only this field.
     limited_keys: AtomicU8,
-    /// Whether brokers are identified by their client ids. If the process does not check
-    /// permissions, each client can choose an id without a quota anyway.
+    /// Whether brokers are recognized by their client ids. This is harmless if permissions are not
+    /// checked, since any client could then pick an id without a quota anyway.
     trusts_client_ids: bool,
     started_at: Instant,
     quotas: RwLock<Quotas>,
@@ -80,12 +80,12 @@ impl QuotaLimiter {
         }
     }
 
-    /// Returns the keys that limit at least one client.
+    /// Returns the quota keys that are set for at least one client.
     pub fn limited_keys(&self) -> LimitedKeys {
         LimitedKeys(self.limited_keys.load(Ordering::Relaxed))
     }
 
-    /// Subtracts units that a client has used. Returns the time that it must wait before its next
+    /// Charges a client for units that it has used. Returns how long it must wait before its next
     /// request.
     pub fn charge(&self, key: QuotaKey, client: &ClientSession, client_id: &str, units: f64) -> Duration {
         match self.effective_quota(key, client, client_id) {
@@ -94,7 +94,7 @@ impl QuotaLimiter {
         }
     }
 
-    /// Subtracts units that a client wants to use, if its quota is not exhausted.
+    /// Charges a client in advance for `units`, unless its quota is exhausted.
     ///
     /// # Errors
     /// Returns the time after which the client can try again.
@@ -111,7 +111,7 @@ impl QuotaLimiter {
         }
     }
 
-    /// Counts a new connection of a client.
+    /// Charges a new connection against the connection rate quota for the client's address.
     ///
     /// # Errors
     /// Returns the time after which its address can connect again.
@@ -126,7 +126,7 @@ impl QuotaLimiter {
         }
     }
 
-    /// Returns the maximum size of a response to a fetch of this client, if it has a quota.
+    /// Returns the maximum fetch response size for this client, if it has a quota.
     pub fn fetch_bytes_max(&self, client: &ClientSession, client_id: &str) -> Option<usize> {
         if self.is_exempt(client, client_id) {
             return None;
@@ -147,8 +147,8 @@ impl QuotaLimiter {
         self.quotas().effective(key, client.principal().name().user(), client_id)
     }
 
-    /// Whether the client is a node of this cluster. A broker that forwards a user's request has
-    /// already counted it.
+    /// Whether the client is exempt because it is a node of this cluster. A forwarded user request
+    /// has already been charged by the broker that forwarded it.
     fn is_exempt(&self, client: &ClientSession, client_id: &str) -> bool {
         let has_broker_id = || {
             client_id.starts_with(BROKER_CLIENT_IDS)
@@ -157,7 +157,8 @@ impl QuotaLimiter {
         client.node().is_some() || client.via().is_some() || (self.trusts_client_ids && has_broker_id())
     }
 
-    /// The quotas stay valid after a panic, because they are replaced as a whole.
+    /// Ignores lock poisoning: the quotas are replaced atomically, so they stay valid after a
+    /// panic.
     fn quotas(&self) -> RwLockReadGuard<'_, Quotas> {
         self.quotas.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -181,8 +182,8 @@ pub fn percent_of_a_thread(time: Duration) -> f64 {
     time.as_secs_f64() * 100.0
 }
 
-/// Runs a future. Returns its result and the time that threads have spent on it, excluding time
-/// spent waiting.
+/// Runs a future. Returns its result and the time spent polling it, which excludes time spent
+/// waiting.
 pub async fn measure<F: Future>(future: F) -> (F::Output, Duration) {
     let mut future = pin!(future);
     let mut spent = Duration::ZERO;

@@ -1,5 +1,5 @@
-//! The recent log lines of this process, for `GET /api/v1/logs`. They are in memory, so they are
-//! also available on machines whose log files are elsewhere.
+//! This process's recent log lines, for `GET /api/v1/logs`. They are kept in memory, so they are
+//! available regardless of where the log files are stored.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -32,7 +32,7 @@ const LINE_BYTES: usize = 200;
 /// The default number of lines in a response.
 const LIMIT_DEFAULT: u32 = 100;
 
-/// The lines of this process. Logging is global, too.
+/// This process's recent lines. Global, like logging itself.
 static RECENT: Mutex<RecentLines> = Mutex::new(RecentLines::new());
 
 /// Returns the selected lines, oldest first.
@@ -91,7 +91,7 @@ fn size(line: &LogLine) -> usize {
     LINE_BYTES + line.message.len() + fields.sum::<usize>()
 }
 
-/// Adds all events to the lines of this process.
+/// A tracing layer that adds every event to the recent lines.
 pub(crate) struct RecentLogsLayer;
 
 impl<S: Subscriber> Layer<S> for RecentLogsLayer {

@@ -12,26 +12,26 @@ use crate::clock;
 /// The time between two ticks.
 const TICK: Duration = Duration::from_millis(100);
 
-/// The maximum time that is counted between two ticks. A session lasts at least one second, so most
-/// of it remains after a pause. On a slow machine the clock runs slow, but it never stops.
+/// The most that the clock advances between two ticks. A session lasts at least one second, so most
+/// of it survives a pause. On an overloaded machine the clock runs slow, but it never stops.
 const STEP_MAX: Duration = Duration::from_millis(200);
 
 /// Pauses of at least this length are logged.
 const HELD_UP: Duration = Duration::from_secs(2);
 
-/// Measures the time during which this process runs, for the sessions and leases of its clients.
+/// Measures the time that this process has spent running, for client sessions and leases.
 ///
-/// While a process is paused, it cannot receive heartbeats and renewals. On the monotonic clock,
-/// all sessions could expire when it resumes, before it reads the requests that arrived meanwhile.
-/// [`Tasks::running_clock`](crate::Tasks::running_clock) returns the clock of a process. Clones
-/// share it.
+/// A paused process cannot receive heartbeats or renewals. With the monotonic clock, all sessions
+/// could expire as soon as it resumes, before it reads the requests that arrived in the meantime.
+/// [`Tasks::running_clock`](crate::Tasks::running_clock) returns the process's clock, which all
+/// clones share.
 #[derive(Debug, Clone)]
 pub struct RunningClock(Arc<Mutex<Tick>>);
 
 #[derive(Debug)]
 struct Tick {
     at: Instant,
-    /// The time of the clock at this moment.
+    /// The clock's reading at this tick.
     time: Duration,
 }
 
@@ -50,8 +50,8 @@ impl RunningClock {
         clock::as_signed_ms(self.now())
     }
 
-    /// Returns the earliest moment at which the clock can reach `time`, for
-    /// `tokio::time::sleep_until`. Compare the time again afterwards: pauses delay it.
+    /// Returns the earliest instant at which the clock can reach `time`, for
+    /// `tokio::time::sleep_until`. Check the clock again after sleeping, since a pause delays it.
     pub fn earliest(&self, time: Duration) -> Instant {
         let remaining = time.saturating_sub(self.now());
         Instant::now() + remaining
@@ -77,7 +77,7 @@ impl RunningClock {
         }
     }
 
-    /// Returns the time since the last tick.
+    /// Advances the clock. Returns the real time elapsed since the previous tick.
     fn tick(&self) -> Duration {
         let mut last = self.lock();
         let at = Instant::now();

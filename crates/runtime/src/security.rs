@@ -1,4 +1,4 @@
-//! Encrypts the connections of a server, and watches its certificates.
+//! Sets up TLS for a server and watches its certificates.
 
 use std::{fmt, path::Path, sync::Arc, time::Duration};
 
@@ -14,10 +14,10 @@ use transport::{CertificateError, CertificateExpiry, Tls};
 
 use crate::{StartError, TaskKind, Tasks, blocking, clock, http};
 
-/// How often the certificates are read, to detect changes.
+/// How often the certificate files are checked for changes.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How often a certificate that expires soon is logged.
+/// How often to warn about a certificate that is about to expire.
 const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Certificates that expire within this time are reported.
@@ -25,8 +25,8 @@ const EXPIRES_SOON_S: u64 = 30 * 24 * 3600;
 
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 
-/// Checks that a process may listen on `hosts`. Other machines can connect only if the file sets
-/// `security.mode`.
+/// Checks that a process may listen on `hosts`. Addresses that other machines can reach are allowed
+/// only if `security.mode` is set explicitly.
 ///
 /// # Errors
 /// Returns [`StartError::Configuration`] with the setting that is missing.
@@ -51,8 +51,8 @@ pub async fn check_hosts(
     Ok(())
 }
 
-/// Uses these settings for all connections of this process, which is `name`. Call it before any
-/// connection is opened.
+/// Applies these settings to all connections of this process, which identifies itself as `name`.
+/// Call this before opening any connection.
 ///
 /// # Errors
 /// Returns [`CertificateError`]. The process should exit with code 2.
@@ -96,13 +96,13 @@ async fn watch(tls: Arc<Tls>) {
             Err(error) => Some(error.to_string()),
         };
         if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-            tracing::error!(event = "tls.invalid", "the former certificates stay in use: {error}");
+            tracing::error!(event = "tls.invalid", "keeping the previous certificates: {error}");
         }
         last_error = error;
     }
 }
 
-/// The check `certificates` of `/readyz`. `None` if connections are plain.
+/// The `certificates` check for `/readyz`. `None` if TLS is off.
 pub fn check() -> Option<Check> {
     let first = transport::installed()?.expiries().into_iter().min_by_key(|expiry| expiry.expires_at)?;
     let name = "certificates".to_owned();
@@ -124,7 +124,7 @@ fn describe(expiry: &CertificateExpiry) -> String {
     }
 }
 
-/// Metrics of the certificates and of the accepted connections.
+/// Collects metrics about certificates and accepted connections.
 #[derive(Debug)]
 pub(crate) struct TlsCollector;
 

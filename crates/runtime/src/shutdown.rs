@@ -26,7 +26,7 @@ pub enum ShutdownReason {
         /// A description of the failure.
         detail: String,
     },
-    /// The process stops itself, for a reason that is not a failure.
+    /// The process has decided to stop for a reason other than a failure.
     Requested(String),
 }
 
@@ -90,8 +90,8 @@ impl Shutdown {
 const SIGNALS: [(&str, SignalKind, i32); 2] =
     [("SIGINT", SignalKind::interrupt(), 2), ("SIGTERM", SignalKind::terminate(), 15)];
 
-/// Signals within this time after the first one count as the same request. A shell, a supervisor
-/// and `timeout` may each forward a signal that the user sent once.
+/// Signals that arrive within this time of the first one are treated as duplicates. A shell, a
+/// supervisor and `timeout` may each forward a signal that the user sent only once.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(250);
 
 /// Handles SIGINT and SIGTERM. Call this once per process.

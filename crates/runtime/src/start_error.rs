@@ -2,7 +2,7 @@
 
 use crate::http::BindError;
 
-/// The reason why a server did not start, or ended without a request to shut down.
+/// The reason why a server failed to start or stopped unexpectedly.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The options or `services.json` are invalid.
@@ -12,7 +12,7 @@ pub enum StartError {
     /// uses them, or they belong to another cluster.
     #[error("{0}")]
     Refused(String),
-    /// The disk is full. The server can start when it has space.
+    /// The disk is full. The server can start once space has been freed.
     #[error("{0}")]
     DiskFull(String),
     /// Any other error.

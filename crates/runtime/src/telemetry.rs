@@ -1,8 +1,8 @@
-//! Log lines on stderr, as text for people or as JSON for machines. Each event is one line. The
-//! last lines are also in memory, see [`recent_logs`](crate::recent_logs).
+//! Logging to stderr, as text for people or as JSON for machines. Each event is one line. The most
+//! recent lines are also kept in memory; see [`recent_logs`](crate::recent_logs).
 //!
-//! Each event has a stable name in the field `event`, for example `shutdown.begin` or
-//! `raft.leader`. Messages can change, names cannot.
+//! Each event has a stable name in its `event` field, for example `shutdown.begin` or
+//! `raft.leader`. Messages may change, but names must not.
 //!
 //! Line breaks within a value are escaped, so a value cannot forge a log line. Do not log secrets.
 //! Database URLs are logged as [`DatabaseUrl`](settings::services_json::DatabaseUrl), which omits
@@ -37,7 +37,7 @@ pub enum LogFormat {
 }
 
 impl LogFormat {
-    /// Returns the name on the command line.
+    /// Returns the name used on the command line.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Text => "text",
@@ -64,7 +64,7 @@ impl FromStr for LogFormat {
     }
 }
 
-/// The logging flags of all servers.
+/// The logging flags shared by all servers.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct LogOptions {
     /// Format of the log lines on stderr: `text` or `json`
@@ -149,7 +149,7 @@ fn parse_filter(filter: &str) -> Result<Targets, TelemetryError> {
     if filter.trim().is_empty() {
         return Err(invalid("the filter is empty".to_owned()));
     }
-    // `Targets` would interpret an unknown level as a target with all levels enabled.
+    // Validate levels first, since `Targets` would treat an unknown one as a target name.
     for part in filter.split(',').filter(|part| !part.contains('=')) {
         LevelFilter::from_str(part.trim()).map_err(|_| invalid(format!("{part:?} is not a level")))?;
     }

@@ -13,21 +13,21 @@ use crate::{Authorizer, StopSignal};
 /// entry.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// The number of entries in a request.
+/// The maximum number of entries per request.
 const BATCH_ENTRIES: usize = 20;
 
-/// The maximum number of entries that wait while the audit log is not available.
+/// The maximum number of entries buffered while the audit log is unavailable.
 const WAITING_MAX: usize = 2 * ENTRIES_MAX;
 
 /// The timeout of the final delivery. During a shutdown, the audit log may be moving to another
 /// broker.
 const LAST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The pause between two attempts of the last delivery.
+/// The pause between attempts during the final delivery.
 const LAST_PAUSE: Duration = Duration::from_millis(100);
 
-/// Delivers events until `stop` is requested, and then the last ones. `send` returns whether the
-/// entries are in the audit log. If a response is lost, they are sent again.
+/// Delivers events until `stop` is requested, then flushes the remainder. `send` returns whether
+/// the entries were written to the audit log. If a response is lost, they are sent again.
 pub async fn deliver<F: Future<Output = bool>>(
     authorizer: Arc<Authorizer>,
     process: ClusterMember,

@@ -15,18 +15,18 @@ use crate::clock;
 /// The maximum number of entries that are collected between deliveries.
 pub(super) const ENTRIES_MAX: usize = 2_000;
 
-/// The maximum number of distinct details per client and activity. Further events of this client
-/// are merged, so that it cannot displace those of others.
+/// The maximum number of distinct details per client and activity. Further events from that client
+/// are merged, so that it cannot displace other clients' events.
 const DETAILS_MAX: usize = 50;
 
 /// The maximum number of unknown user names that are recorded for one address. Further entries omit
 /// the name, so that guessed names cannot displace other clients' events.
 const UNKNOWN_USERS_MAX: usize = 50;
 
-/// The detail of merged events.
+/// The detail text for events that were merged after reaching the limit.
 const OTHERS: &str = "further events";
 
-/// The maximum length of a detail. It can contain a name from a request.
+/// The maximum length of a detail, which can contain a client-supplied name.
 const DETAIL_CHARS_MAX: usize = 300;
 
 /// The events since the last delivery.
@@ -58,7 +58,7 @@ struct Occurrences {
 }
 
 impl AuditRecorder {
-    /// Records an event. If there are too many, it only counts the event.
+    /// Records an event, or merely counts it if the buffer is full.
     pub fn record(&self, activity: AuditActivity, user: Option<&str>, address: IpAddr, detail: &str) {
         let detail = detail.chars().filter(|char| !char.is_control()).take(DETAIL_CHARS_MAX).collect();
         let event = Event { activity, user: user.map(str::to_owned), address, detail };
@@ -66,7 +66,7 @@ impl AuditRecorder {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).add(event, clock::unix_ms());
     }
 
-    /// Records a refused login with the name of a user that does not exist.
+    /// Records a refused login for a user name that does not exist.
     pub(crate) fn record_unknown_user(&self, name: &PrincipalName, address: IpAddr) {
         let event = Event {
             activity: AuditActivity::LoginRefused,

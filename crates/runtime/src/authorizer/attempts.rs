@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::Authorizer;
 use crate::ClientSession;
 
-/// A limit for attempts.
+/// A rate limit for login attempts.
 struct Limit {
-    /// The time that each attempt is charged.
+    /// The time charged for each attempt.
     cost: Duration,
     /// The maximum total time that can be charged for unfinished attempts.
     total_max: Duration,
@@ -28,11 +28,11 @@ struct Limit {
 /// The limit for attempts from one network to log in as one user.
 const USER: Limit = Limit { cost: Duration::from_millis(100), total_max: Duration::from_secs(10) };
 
-/// The limit for all attempts from one network. It is higher, so that a client with an old password
-/// does not delay other users with the same address.
+/// The limit for all attempts from one network. It is more generous, so that a client with an
+/// outdated password does not delay other users at the same address.
 const NETWORK: Limit = Limit { cost: Duration::from_millis(10), total_max: Duration::from_secs(2) };
 
-/// The time after which a client that has reached a limit tries again.
+/// How long an attempt that has hit a limit waits before checking again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The maximum number of remembered networks and users.
@@ -41,7 +41,7 @@ const KEYS_MAX: usize = 10_000;
 /// A network, and the user that it tries to log in as. `None` means all users.
 type Key = (IpAddr, Option<PrincipalName>);
 
-/// The time at which all attempts of a network have ended.
+/// For each key, the time at which all attempts charged to it will have ended.
 #[derive(Debug, Default)]
 pub(super) struct LoginAttempts(Mutex<BTreeMap<Key, Instant>>);
 
@@ -107,8 +107,8 @@ impl LoginAttempts {
 }
 
 impl Authorizer {
-    /// Waits until the client may try to log in as `user`. Call it before each check, and then
-    /// [`Authorizer::end_login`] or [`Authorizer::delay_failed_login`].
+    /// Waits until the client may try to log in as `user`. Call this before each credential check,
+    /// and call [`Authorizer::end_login`] or [`Authorizer::delay_failed_login`] afterwards.
     pub async fn begin_login(&self, session: &ClientSession, user: Option<&str>) -> LoginAttempt {
         let user = user.and_then(|user| PrincipalName::of_user(user).ok());
         loop {
@@ -124,8 +124,7 @@ impl Authorizer {
         self.login_attempts.end(attempt);
     }
 
-    /// Waits until the client may learn that its login as `user` has failed, and records the
-    /// failure.
+    /// Records a failed login as `user` and waits until the failure may be reported to the client.
     pub async fn delay_failed_login(
         &self,
         session: &ClientSession,

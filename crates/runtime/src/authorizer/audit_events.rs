@@ -12,7 +12,7 @@ use super::{Authorizer, login::Credential};
 use crate::{ClientSession, audit::AuditRecorder};
 
 impl Authorizer {
-    /// Returns the events for the audit log.
+    /// Returns the recorder that collects events for the audit log.
     pub fn audit(&self) -> &AuditRecorder {
         &self.audit
     }
@@ -36,8 +36,9 @@ impl Authorizer {
         }
     }
 
-    /// Records a failed login with the name that the client has sent. Users sometimes type a
-    /// password into this field, so only the audit log contains it. API tokens are omitted.
+    /// Records a failed login under the user name that the client sent. Users sometimes type a
+    /// password into this field, so the name is written only to the audit log. API tokens are
+    /// omitted.
     pub(super) fn record_failed_login(&self, session: &ClientSession, user: Option<&str>) {
         if self.mode == AuthorizationMode::Off {
             return;
@@ -55,7 +56,7 @@ impl Authorizer {
         }
     }
 
-    /// Logs that a client lacks a permission, and records it.
+    /// Logs a permission denial and records it for the audit log.
     pub(super) fn record_denial(&self, mode: Mode, subject: &Subject, reason: impl fmt::Display) {
         let Some(user) = subject.name() else { return };
         let reason = reason.to_string();

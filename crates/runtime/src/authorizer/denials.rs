@@ -16,10 +16,10 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of denials that are remembered.
 const REMEMBERED_MAX: usize = 1_000;
 
-/// The maximum length of the description of a denial. It contains a name from the request.
+/// The maximum length of a denial's description, which contains a client-supplied name.
 const CHARS_MAX: usize = 500;
 
-/// The denials that were logged recently, with the time of the log line.
+/// Recently logged denials, and when each was logged.
 #[derive(Debug, Default)]
 pub(super) struct DenialLog(Mutex<BTreeMap<String, Instant>>);
 

@@ -18,13 +18,14 @@ use tokio::{
 /// to this time.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The minimum time between two requests that unknown keys trigger. Anyone can send such tokens.
+/// The minimum time between key requests triggered by unknown keys, since anyone can send a token
+/// with an unknown key.
 const UNKNOWN_KEY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The back-off after failed requests.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(1), Duration::from_secs(60));
 
-/// The timeout of a key request. It is shorter than the time that clients have for a login.
+/// The timeout for a key request. It is shorter than the clients' login timeout.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Verifies the tokens of one issuer.
@@ -100,7 +101,7 @@ impl TokenIssuer {
         }
     }
 
-    /// Waits for a token with an unknown key, and until `time`.
+    /// Waits until a token with an unknown key has been seen and `time` has passed.
     async fn unknown_key_after(&self, time: Instant) {
         self.unknown_key.notified().await;
         sleep_until(time).await;
@@ -120,7 +121,12 @@ impl TokenIssuer {
             if let Ok(keys) = fetched
                 && keys != *known.keys
             {
-                tracing::info!(event = "oidc.keys", issuer, keys = keys.len(), "new keys for OIDC tokens");
+                tracing::info!(
+                    event = "oidc.keys",
+                    issuer,
+                    keys = keys.len(),
+                    "fetched new OIDC signing keys"
+                );
                 known.keys = Arc::new(keys);
             }
         });

@@ -23,7 +23,7 @@ const DESCRIPTION: &str = "/.well-known/openid-configuration";
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
-/// An issuer, and the directory with its CA.
+/// A request for an issuer's keys: the issuer and the directory that holds its CA certificate.
 #[derive(Debug, Clone)]
 pub(super) struct KeyRequest {
     pub(super) issuer: String,
@@ -44,7 +44,7 @@ impl KeyRequest {
     /// Returns a description of the failure.
     pub(super) async fn send(self) -> Result<KeySet, String> {
         let ca_file = self.security_directory.join(CA_FILE);
-        // The file can change.
+        // Read the file each time, since it can change.
         let connector = blocking::run(move || WebConnector::new(&ca_file)).await;
         let connector = connector.map_err(|error| error.to_string())?;
         let url = format!("{}{DESCRIPTION}", self.issuer.trim_end_matches('/'));

@@ -19,8 +19,7 @@ use uuid::Uuid;
 use super::Authorizer;
 use crate::{ClientSession, TaskKind, Tasks, blocking};
 
-/// The number of passwords that are checked at the same time. A check takes milliseconds of CPU
-/// time.
+/// The maximum number of concurrent password checks. Each check takes milliseconds of CPU time.
 const CHECKS_MAX: usize = 2;
 
 /// The maximum number of remembered passwords.
@@ -38,7 +37,7 @@ pub struct Login {
 /// The credential with which a user has logged in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Credential {
-    /// The key changes with the password.
+    /// A password. The stored key changes whenever the password does.
     Password {
         mechanism: ScramMechanism,
         stored_key: SecretBytes,
@@ -59,24 +58,24 @@ impl Login {
         &self.principal
     }
 
-    /// The roles that an OIDC token names. All other roles are in the metadata.
+    /// The roles named in the OIDC token. All other roles come from the metadata.
     pub fn roles(&self) -> &Arc<[RoleName]> {
         &self.roles
     }
 
-    /// Returns the login after a SCRAM exchange.
+    /// Creates a login from a completed SCRAM exchange.
     pub fn with_scram(mechanism: ScramMechanism, login: ScramLogin) -> Self {
         Self::new(login.principal, Credential::Password { mechanism, stored_key: login.stored_key })
     }
 }
 
-/// Checks passwords, and remembers the valid ones. HTTP clients send theirs with each request.
+/// Checks passwords and caches the valid ones, since HTTP clients send theirs with every request.
 #[derive(Debug)]
 pub(super) struct PasswordChecks {
     slots: Arc<Semaphore>,
     /// A random key, so that the hashes in `valid` are useless outside of this process.
     salt: [Uuid; 2],
-    /// The users, keyed by a hash of name and password, with the credential that accepted it.
+    /// Maps a hash of user name and password to the matching credential and its user.
     valid: Mutex<BTreeMap<Vec<u8>, (ScramCredential, Principal)>>,
 }
 
@@ -116,8 +115,9 @@ impl PasswordChecks {
 }
 
 impl Authorizer {
-    /// Returns the session of a client with the user in its certificate. `None`: no rule maps the
-    /// certificate to a user, and the client must be refused.
+    /// Returns the session, identified as the user named by the client's certificate, if any.
+    /// Returns `None` if no rule maps the certificate to a user, in which case the client must be
+    /// refused.
     pub fn identify(&self, session: &Arc<ClientSession>) -> Option<Arc<ClientSession>> {
         let Some(identified) = session.with_certificate_name(&self.certificate_names).ok()? else {
             return Some(Arc::clone(session));
@@ -141,7 +141,8 @@ impl Authorizer {
         let principal = match remembered {
             Some(principal) => principal,
             None => {
-                // The thread continues if the client disconnects, so it owns the slot.
+                // The blocking task keeps running if the client disconnects, so it must own the
+                // slot.
                 let slot = Arc::clone(&self.passwords.slots).acquire_owned().await;
                 let checked = credential.clone();
                 let verified = blocking::run(move || {
@@ -158,13 +159,13 @@ impl Authorizer {
         Some(Login::new(principal, Credential::Password { mechanism, stored_key: secret.stored_key }))
     }
 
-    /// Returns the login of the owner of an API token, if the token is valid.
+    /// Logs in as the owner of an API token, if the token is valid.
     pub fn log_in_with_token(&self, token: &ApiToken) -> Option<Login> {
         let principal = self.rules().users.verify_token(token, self.now_ms())?;
         Some(Login::new(principal, Credential::Token(token.digest())))
     }
 
-    /// Starts the task that fetches the keys for OIDC tokens, if they are configured.
+    /// Starts the task that fetches the issuer's keys, if OIDC is configured.
     pub fn start(&self, tasks: &Tasks) {
         if let Some((issuer, request)) = self.issuer.clone() {
             tasks.spawn(TaskKind::Background, "oidc.keys", move |_| async move {
@@ -183,7 +184,7 @@ impl Authorizer {
         self.accepts_oidc() || !self.rules().users.is_empty()
     }
 
-    /// Returns the login of the user whom a valid OIDC token names.
+    /// Logs in as the user named in an OIDC token, if the token is valid.
     pub async fn log_in_with_oidc(&self, token: &str) -> Option<Login> {
         let (issuer, _) = self.issuer.as_ref()?;
         match issuer.verify(token, self.now_ms()).await {
@@ -197,7 +198,7 @@ impl Authorizer {
         }
     }
 
-    /// Starts a SCRAM exchange. `nonce` is random.
+    /// Starts a SCRAM exchange. `nonce` must be random.
     ///
     /// # Errors
     /// Returns the error of an invalid message. For an unknown user, the exchange fails only at the

@@ -1,7 +1,7 @@
 //! [`Authorizer`]: identifies clients and checks their permissions, for all servers.
 //!
-//! Users and ACLs are replicated state. They are read again after each change, so that it takes
-//! effect immediately. OIDC tokens are verified with the keys of their issuer.
+//! Users and ACLs are replicated state. They are reloaded after each change, so changes take effect
+//! immediately. OIDC tokens are verified with their issuer's keys.
 
 mod attempts;
 mod audit_events;
@@ -25,8 +25,8 @@ use self::{
 };
 use crate::{StartError, audit::AuditRecorder, clock};
 
-/// The default of `security.certificateNames`: the common name. Java writes `\` before special
-/// characters in names, so `CN=` occurs only at the start of an attribute.
+/// The default for `security.certificateNames`, which selects the common name. Java escapes special
+/// characters in names with `\`, so `CN=` occurs only at the start of an attribute.
 const COMMON_NAME: &str = r"RULE:^(?:.*?,)?CN=((?:\\.|[^,\\])+)(?:,.*)?$/$1/";
 
 /// The replicated users and ACLs. Clones share their data.
@@ -46,12 +46,12 @@ pub struct Authorizer {
     rules: Box<dyn Fn() -> AccessRules + Send + Sync>,
     /// Returns a number that changes whenever the rules change, or `None` if it is unknown.
     rules_version: Box<dyn Fn() -> Option<u64> + Send + Sync>,
-    /// For the mode `off`, which ignores all rules.
+    /// An empty rule set for `off` mode, which ignores all rules.
     no_rules: AccessRules,
     passwords: PasswordChecks,
     /// The issuer of OIDC tokens, and the request for its keys.
     issuer: Option<(Arc<TokenIssuer>, KeyRequest)>,
-    /// The wall clock in Unix milliseconds, for the expiry of tokens.
+    /// Returns the wall clock time in Unix milliseconds, for checking token expiry.
     clock: Box<dyn Fn() -> u64 + Send + Sync>,
     login_attempts: LoginAttempts,
     denials: DenialLog,
@@ -112,8 +112,8 @@ impl Authorizer {
         self
     }
 
-    /// Lets connections keep their copy of the users and ACLs until `version` returns a different
-    /// number. Otherwise, they read them for each check.
+    /// Lets connections cache the users and ACLs until `version` returns a different number.
+    /// Without this, they reload the rules for every check.
     #[must_use]
     pub fn with_rules_version(mut self, version: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         self.rules_version = Box::new(move || Some(version()));
@@ -125,7 +125,7 @@ impl Authorizer {
         (self.clock)()
     }
 
-    /// Whether ACLs limit the users.
+    /// Returns the authorization mode, which determines whether ACLs are enforced.
     pub fn mode(&self) -> AuthorizationMode {
         self.mode
     }

@@ -23,14 +23,14 @@ pub struct Permissions {
     cache: Arc<Mutex<PermissionCache>>,
 }
 
-/// The data that the requests of a connection share.
+/// Data shared by all requests on a connection.
 #[derive(Debug, Default)]
 struct PermissionCache {
     rules: Option<ClientRules>,
     topics: AllowedTopics,
 }
 
-/// The rules for a client at one version.
+/// The rules that apply to a client, as of one rules version.
 #[derive(Debug)]
 struct ClientRules {
     version: Option<u64>,
@@ -56,7 +56,7 @@ impl Permissions {
         self.login.as_ref().is_none_or(|login| self.authorizer.is_valid(login))
     }
 
-    /// Waits until the client's password or token is changed, is deleted or expires.
+    /// Waits until the client's password or token is changed, deleted or expired.
     pub async fn login_end(&self) {
         if self.login.is_none() {
             std::future::pending::<()>().await;
@@ -66,8 +66,8 @@ impl Permissions {
         }
     }
 
-    /// Calls `check` with the gate of a request, and logs the denials. `check` must not call other
-    /// methods of this type.
+    /// Calls `check` with a gate for the current request, and logs any denials. `check` must not
+    /// call other methods of this type.
     pub fn with_gate<T>(&self, check: impl FnOnce(&mut Gate<'_>) -> T) -> T {
         self.with_gate_in(self.mode(), check)
     }
@@ -75,7 +75,7 @@ impl Permissions {
     fn with_gate_in<T>(&self, mode: Mode, check: impl FnOnce(&mut Gate<'_>) -> T) -> T {
         let authorizer = self.authorizer.as_ref();
         if self.is_unlimited() {
-            // Nothing is denied or cached, so requests take no lock if authorization is off.
+            // With authorization off, nothing is denied or cached, so no lock is needed.
             let (acls, mut cache) = (&authorizer.no_rules.acls, AllowedTopics::default());
             return check(&mut Gate::new(mode, &authorizer.policy, acls, &self.subject, &mut cache));
         }
@@ -117,7 +117,7 @@ impl Permissions {
     }
 
     /// Logs that the client lacks a right that ACLs cannot grant. Returns whether the request is
-    /// still allowed, because denials are only reported.
+    /// allowed anyway, which is the case in `report` mode.
     pub(crate) fn allow_without(&self, requirement: &'static str) -> bool {
         let mode = self.mode();
         self.authorizer.record_denial(mode, &self.subject, format_args!("{requirement} is missing"));
@@ -148,8 +148,8 @@ impl Permissions {
         self.allow(operation, ResourceType::Cluster, CLUSTER_NAME)
     }
 
-    /// Whether the client may change users, ACLs and metadata nodes. The mode `report` enforces
-    /// this permission, too, because such changes would remain valid under `enforce`.
+    /// Whether the client may change users, ACLs and metadata nodes. This is enforced even in
+    /// `report` mode, because such changes would persist after a switch to `enforce`.
     pub fn may_change_access(&self) -> bool {
         let may_alter =
             |gate: &mut Gate<'_>| gate.permits(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME);
@@ -171,8 +171,8 @@ impl Permissions {
         self.is_unlimited() || self.with_gate(|gate| gate.permits_any(operation, resource_type))
     }
 
-    /// Whether the client may describe, create, read or write at least one resource. A missing
-    /// permission is not a denial.
+    /// Whether the client may describe, create, read or write at least one resource. A negative
+    /// result is not recorded as a denial.
     pub(crate) fn has_any(&self) -> bool {
         let ClientRules { acls, subject, .. } = self.read_rules(None);
         let types = [ResourceType::Topic, ResourceType::Group, ResourceType::Cluster, ResourceType::Key];
@@ -197,8 +197,8 @@ impl Permissions {
         self.is_unlimited() || self.with_gate(|gate| gate.check_or_cluster::<Delete, _>(topic).is_ok())
     }
 
-    /// Whether the client may use idempotent writes: it may write to at least one topic, or has the
-    /// permission IdempotentWrite on the cluster.
+    /// Whether the client may use idempotent writes, which requires Write on at least one topic or
+    /// `IdempotentWrite` on the cluster.
     pub fn may_write_anywhere(&self) -> bool {
         let is_allowed = |gate: &mut Gate<'_>| {
             gate.sees(Operation::IdempotentWrite, ResourceType::Cluster, CLUSTER_NAME)
@@ -208,7 +208,8 @@ impl Permissions {
     }
 
     /// Limits a set of operations on a resource to those that the client may perform. Bit N stands
-    /// for the operation with code N, as in KIP-430. Empty without Describe.
+    /// for the operation with code N, as in KIP-430. The result is empty if the client lacks
+    /// Describe.
     pub fn operations(&self, resource_type: ResourceType, name: &str, requested: i32) -> i32 {
         if self.is_unlimited() {
             return requested;
@@ -220,13 +221,13 @@ impl Permissions {
         allowed.iter().fold(0, |set, operation| set | bit(operation))
     }
 
-    /// Whether a list may contain the group `id`. The corresponding cluster permission also
-    /// suffices.
+    /// Whether the group `id` is visible to the client in listings. The corresponding cluster
+    /// permission also suffices.
     pub fn sees_group(&self, id: &str) -> bool {
         self.sees(ResourceType::Cluster, CLUSTER_NAME) || self.sees(ResourceType::Group, id)
     }
 
-    /// Whether a list may contain a key of the key-value store with its value.
+    /// Whether a key-value store entry, including its value, is visible to the client in listings.
     pub fn sees_key(&self, key: &str) -> bool {
         let sees = |gate: &mut Gate<'_>| gate.sees(Operation::Read, ResourceType::Key, key);
         self.is_unlimited() || self.with_gate(sees)
@@ -249,16 +250,16 @@ impl Permissions {
         self.is_unlimited() || self.with_gate(sees)
     }
 
-    /// Whether a list may contain a resource. Omitted resources are not denials, because the client
-    /// did not name them.
+    /// Whether a resource is visible to the client in listings. Omitted resources do not count as
+    /// denials, because the client did not request them by name.
     pub fn sees(&self, resource_type: ResourceType, name: &str) -> bool {
         self.is_unlimited() || self.with_gate(|gate| gate.sees(Operation::Describe, resource_type, name))
     }
 }
 
 impl Authorizer {
-    /// Returns the permissions of a client. Nodes have all permissions, even if they forward a
-    /// user's request, because they have already checked it.
+    /// Returns a client's permissions. Nodes have all permissions, even when forwarding a user's
+    /// request, because the forwarding node has already authorized it.
     pub fn permissions(self: &Arc<Self>, session: &ClientSession) -> Permissions {
         let is_unlimited = self.mode == AuthorizationMode::Off || session.node().is_some();
         let subject = if is_unlimited {

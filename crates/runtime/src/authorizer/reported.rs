@@ -1,4 +1,4 @@
-//! [`ReportedDenials`]: the requests that the mode `report` allows and `enforce` would refuse.
+//! [`ReportedDenials`]: requests that `report` mode allows but `enforce` mode would refuse.
 
 use std::{
     collections::BTreeMap,
@@ -15,13 +15,13 @@ use http_api::would_refuse::{ReportedDenial, WouldRefuse};
 
 use super::Authorizer;
 
-/// The maximum number of different denials. Clients choose the names of the resources.
+/// The maximum number of distinct denials. A limit is needed because clients choose resource names.
 const DENIALS_MAX: usize = 1_000;
 
-/// How long a denial is kept after its last request, in milliseconds.
+/// How long a denial is kept after it last occurred, in milliseconds.
 const KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// The denials by user and by the missing permission.
+/// The denials, keyed by user and missing permission.
 #[derive(Debug, Default)]
 pub(super) struct ReportedDenials(Mutex<List>);
 
@@ -60,7 +60,7 @@ impl From<Denial> for Missing {
 }
 
 impl ReportedDenials {
-    /// Counts a request of `subject` at `now_ms`.
+    /// Counts a request made by `subject` at `now_ms`.
     pub(super) fn record(&self, subject: &Subject, missing: Missing, now_ms: u64) {
         let Some(user) = subject.name() else { return };
         let mut list = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -80,7 +80,7 @@ impl ReportedDenials {
         list.denials.insert(key, Requests { count: 1, last_at: now_ms, last_address: subject.host() });
     }
 
-    /// Returns the denials until `now_ms`.
+    /// Returns the denials as of `now_ms`.
     pub(super) fn list(&self, now_ms: u64) -> WouldRefuse {
         let mut list = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         list.remove_old(now_ms);
@@ -102,8 +102,8 @@ impl ReportedDenials {
 }
 
 impl Authorizer {
-    /// Returns the requests of the last day that were allowed only because permissions are not
-    /// enforced.
+    /// Returns the requests from the last 24 hours that were allowed only because permissions are
+    /// not enforced.
     pub fn would_refuse(&self) -> WouldRefuse {
         self.reported.list(self.now_ms())
     }
@@ -134,7 +134,7 @@ impl Missing {
         }
     }
 
-    /// Returns the ACL that gives a user the permission.
+    /// Returns the ACL that would grant `user` the missing permission.
     fn acl(&self, user: &PrincipalName) -> Option<AclBinding> {
         let Self::Acl(operation, resource_type, name) = self else { return None };
         Some(AclBinding {

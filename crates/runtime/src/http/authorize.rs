@@ -30,8 +30,8 @@ use crate::{
     authorizer::{Authorizer, Login, Permissions},
 };
 
-/// A middleware that refuses requests without permission. Handlers receive the session and the
-/// [`Permissions`] of the user.
+/// Middleware that rejects unauthorized requests. Handlers receive the user's session and
+/// [`Permissions`].
 pub async fn authorize(State(authorizer): State<Arc<Authorizer>>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let permissions = match check(&authorizer, &mut parts).await {
@@ -40,7 +40,7 @@ pub async fn authorize(State(authorizer): State<Arc<Authorizer>>, request: Reque
     };
     tokio::select! {
         response = next.run(Request::from_parts(parts, body)) => response,
-        // A request can still be waiting for records when its user is deleted.
+        // A request may still be waiting for records when its user is deleted.
         () = permissions.login_end() => {
             let detail = "the password or token was changed, was deleted or expired during the request";
             refuse(Problem::new(ErrorCode::NotAuthenticated, detail))
@@ -59,7 +59,7 @@ impl<S: Sync> FromRequestParts<S> for Permissions {
 }
 
 impl Permissions {
-    /// Requires the permission for an operation on the topic `name`.
+    /// Requires permission to perform `operation` on the topic `name`.
     ///
     /// # Errors
     /// Returns PERMISSION_DENIED, whether or not the topic exists.
@@ -73,8 +73,8 @@ impl Permissions {
 }
 
 impl Permissions {
-    /// Checks the permission that is required to set a group setting to this value: Write on the
-    /// topic to which brokers will write the dead letters.
+    /// Checks that the client may set a group setting to this value. Setting the dead letter topic
+    /// requires Write on that topic, since brokers will write to it.
     ///
     /// # Errors
     /// Returns PERMISSION_DENIED.
@@ -86,7 +86,7 @@ impl Permissions {
         self.require_topic(Operation::Write, topic)
     }
 
-    /// Requires the permission to create the topic `name`.
+    /// Requires permission to create the topic `name`.
     ///
     /// # Errors
     /// Returns PERMISSION_DENIED.
@@ -99,12 +99,13 @@ impl Permissions {
 }
 
 impl Permissions {
-    /// Requires the permission for an operation on a key of the key-value store.
+    /// Requires permission to perform `operation` on a key in the key-value store.
     ///
     /// # Errors
     /// Returns PERMISSION_DENIED, whether or not the key exists.
     pub fn require_key(&self, operation: Operation, key: &str) -> Result<(), Problem> {
-        // A mirror copies with the permissions of a broker, even after the mode `report` has ended.
+        // A mirror runs with a broker's permissions and outlives `report` mode, so always enforce
+        // this.
         if operation == Operation::Write && key.starts_with(MIRROR_KEYS) && !self.may_change_access() {
             return Err(self.denied(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME));
         }
@@ -114,7 +115,7 @@ impl Permissions {
         Err(self.denied(operation, ResourceType::Key, key))
     }
 
-    /// Requires the permission for an operation on at least one key.
+    /// Requires permission to perform `operation` on at least one key.
     ///
     /// # Errors
     /// Returns PERMISSION_DENIED.
@@ -131,7 +132,7 @@ impl Permissions {
     }
 }
 
-/// Identifies the client and checks its permission. Returns all its permissions.
+/// Authenticates the client and authorizes the request. Returns the client's permissions.
 async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permissions, Problem> {
     let session = parts.extensions.get::<Arc<ClientSession>>().cloned();
     let session = session.ok_or_else(|| Problem::new(ErrorCode::Internal, "the request has no session"))?;
@@ -139,7 +140,7 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
     let permissions = authorizer.permissions(&session);
     let template = parts.extensions.get::<MatchedPath>().cloned();
     if let Some(template) = template.filter(|_| !permissions.is_unlimited()) {
-        // Only nodes send requests to routes that are not in the table, such as those of Raft.
+        // Routes that are missing from the table, such as Raft's, are only for nodes.
         let right = rights::find(parts.method.as_str(), template.as_str()).unwrap_or(Right::Node);
         let is_detailed = template.as_str() == paths::READYZ && parts.uri.query().is_some();
         let right = if is_detailed { Right::Cluster(Operation::Describe) } else { right };
@@ -153,8 +154,8 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
     Ok(permissions)
 }
 
-/// Returns the topic, group or key in the path. It is the first parameter of all routes that have
-/// one.
+/// Returns the topic, group or key named in the path. In every route that has one, it is the first
+/// parameter.
 async fn resource_name(parts: &mut Parts) -> String {
     let params = RawPathParams::from_request_parts(parts, &()).await;
     let first = params.ok().and_then(|params| params.iter().next().map(|(_, value)| value.to_owned()));
@@ -166,9 +167,10 @@ fn allows(permissions: &Permissions, right: Right, resource: &str) -> bool {
     match right {
         Right::Anyone => true,
         Right::User => has_login() || permissions.allow_without("a login"),
-        // An empty list would hide that the login is missing, and a body would use memory.
+        // Refuse up front: an empty list would mask the missing login, and reading a body costs
+        // memory.
         Right::Contents => has_login() || permissions.has_any() || permissions.allow_without("a login"),
-        // The permissions of nodes are unlimited.
+        // Nodes have unlimited permissions and never reach this check.
         Right::Node => permissions.allow_without("the certificate of a node"),
         Right::Everything => [Operation::Describe, Operation::DescribeConfigs].into_iter().all(|operation| {
             permissions.cluster(operation)
@@ -218,8 +220,8 @@ fn lacking_any_key(user: &str, operation: Operation) -> Problem {
     lacking(&format!("{operation} on at least one key"), &format!("a command such as `{command}`"))
 }
 
-/// Returns the error for a user who lacks permissions on a resource, with the commands that grant
-/// them.
+/// Builds the error for a user who lacks permissions on a resource, including the commands that
+/// would grant them.
 fn denied(user: &str, operations: &[Operation], resource_type: ResourceType, name: &str) -> Problem {
     let resource = match resource_type {
         ResourceType::Cluster => "the cluster".to_owned(),
@@ -264,8 +266,8 @@ async fn identify(
         })?,
     };
     if !is_off {
-        // Only nodes may name another user. The header is replaced, so that requests to other
-        // brokers contain the verified user.
+        // Only nodes may act on behalf of another user. Overwrite the header, so that requests
+        // forwarded to other brokers carry the verified user.
         let user = identified.to_forwarded_user().to_string();
         headers.remove(headers::ON_BEHALF_OF);
         if let Ok(user) = HeaderValue::from_bytes(user.as_bytes()) {
@@ -288,7 +290,8 @@ fn forwarded_session(
     Some(Arc::new(session.forwarded_by_node(broker, user)))
 }
 
-/// The future is boxed, so that it is compiled in this crate and not in each one with a router.
+/// Returns a boxed future, so that the code is compiled once here rather than in every crate that
+/// builds a router.
 fn log_in<'a>(
     authorizer: &'a Authorizer,
     session: &'a ClientSession,

@@ -1,9 +1,9 @@
-//! Serves the requests of one connection and enforces the time limits.
+//! Serves the requests on one connection and enforces timeouts.
 //!
-//! The limits are enforced in the transport below hyper ([`TimeoutStream`]). Only there can an idle
-//! connection be distinguished from one that has begun to send a request. Requests do not start
-//! timers: each connection has a single timer, which runs to the next relevant deadline and is
-//! reset if it fires too early.
+//! Timeouts are enforced in the transport below hyper ([`TimeoutStream`]), the only layer that can
+//! distinguish an idle connection from one that has begun sending a request. Requests do not start
+//! their own timers: each connection has a single timer, which is set to the next relevant deadline
+//! and rearmed if it fires too early.
 
 use std::{
     any::Any,
@@ -49,7 +49,7 @@ use crate::{
     tasks::{StopSignal, panic_message},
 };
 
-/// The router and the names of the server.
+/// The server's router and host names.
 #[derive(Debug, Clone)]
 pub(super) struct Service {
     pub(super) router: Router,
@@ -60,7 +60,7 @@ pub(super) struct Service {
 /// How long a request may still run after the client's certificate has become invalid.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The response to a client without TLS if TLS is required.
+/// The response sent to a plaintext client when TLS is required.
 const TLS_REQUIRED: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
     This port accepts only TLS. Use https:// instead of http://.\n";
@@ -130,14 +130,14 @@ pub(super) async fn serve(
         }
     };
     if let Err(error) = result {
-        // Errors that clients cause are not worth a warning.
+        // Errors caused by clients do not merit a warning.
         tracing::debug!(event = "http.connection_error", %peer, %error, "connection ended");
     }
 }
 
 /// Explains the refusal to the client, if that is possible without waiting.
 fn refuse_plain(socket: &TcpStream) {
-    // The system discards the response if the request has not been read.
+    // Drain the request first; otherwise the operating system discards the response on close.
     let _ = socket.try_read(&mut [0; 4096]);
     let _ = socket.try_write(TLS_REQUIRED);
 }
@@ -184,8 +184,8 @@ fn session<B>(request: &Request<B>, peer: SocketAddr, identity: ConnectionIdenti
     session
 }
 
-/// Rewrites the URLs of nodes in the headers for a client that uses TLS. In `services.json`, they
-/// begin with `http://`.
+/// Rewrites node URLs in response headers to `https://` for a client that uses TLS. `services.json`
+/// always lists them with `http://`.
 fn encrypt_urls(response_headers: &mut HeaderMap) {
     for name in [LOCATION, HeaderName::from_static(headers::CONTROLLER_URL)] {
         let url = response_headers.get(&name).and_then(|url| url.to_str().ok());
@@ -240,9 +240,9 @@ struct TimeoutStream {
     limits: HttpLimits,
     activity: Arc<Activity>,
     timer: Pin<Box<Sleep>>,
-    /// The reader's state, with the request count and the time at which that state began.
+    /// The read state, along with the request count and the time when that state was entered.
     state: (ReadState, u64, Instant),
-    /// The time left for the client to read. Present only while a write is pending.
+    /// The deadline for the client to read more of the response. Set only while a write is pending.
     write_timeout: Option<Pin<Box<Sleep>>>,
 }
 
@@ -263,8 +263,8 @@ impl TimeoutStream {
         Self { stream, limits, activity, timer, state, write_timeout: None }
     }
 
-    /// Changes the state. If it is the same state for the same request, the deadline does not
-    /// change.
+    /// Updates the state. Setting the same state again for the same request does not extend the
+    /// deadline.
     fn set_state(&mut self, state: ReadState) {
         let requests = self.activity.requests.load(Ordering::Relaxed);
         let (old_state, old_requests, _) = self.state;
@@ -283,15 +283,15 @@ impl TimeoutStream {
         }
     }
 
-    /// Returns the deadline of the current state, and the error if it passes.
+    /// Returns the current state's deadline, and the error to report if it passes.
     fn deadline(&self) -> (Instant, Option<&'static str>) {
         let HttpLimits { header_timeout, idle_timeout, .. } = self.limits;
         match self.state {
             (ReadState::Head, _, since) => (since + header_timeout, Some("request head too slow")),
             (ReadState::Idle, 0, since) => (since + header_timeout, Some("no request")),
             (ReadState::Idle, _, since) => (since + idle_timeout, Some("idle for too long")),
-            // This deadline is not an error. However, hyper keeps a read pending and may not read
-            // again after it has sent the response. The timer wakes it.
+            // Reaching this deadline is not an error. However, hyper keeps a read pending and may
+            // not poll it again after sending the response, so the timer has to wake it.
             (ReadState::Active, _, since) => (since + idle_timeout, None),
         }
     }

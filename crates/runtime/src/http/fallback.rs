@@ -5,7 +5,7 @@ use http_api::{ErrorCode, Problem};
 
 use super::ProblemResponse;
 
-/// The maximum number of characters of a path that a response echoes.
+/// The maximum number of path characters echoed in a response.
 const SHOWN_CHARS_MAX: usize = 200;
 
 /// Returns the response for an unknown path. `hint` suggests what to try instead.

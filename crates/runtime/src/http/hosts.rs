@@ -1,7 +1,7 @@
 //! Rejects cross-site requests from web pages.
 //!
-//! A browser sends requests from any page to any address that the machine can reach, including
-//! `localhost`. Two checks detect them, because a page cannot change these headers:
+//! A browser lets any page send requests to any address that the machine can reach, including
+//! `localhost`. Two checks detect such requests, based on headers that a page cannot forge:
 //!
 //! - `Origin` and `Sec-Fetch-Site` identify the site of the page. Only pages of this server can
 //!   call it.
@@ -33,7 +33,7 @@ const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const SEC_FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 
-/// The maximum number of characters of a header that responses and log lines echo.
+/// The maximum number of header characters echoed in responses and log lines.
 const SHOWN_CHARS_MAX: usize = 200;
 
 /// The host names by which clients can reach this server. IP addresses, `localhost` and subdomains
@@ -81,9 +81,8 @@ impl HostPattern {
 }
 
 impl KnownHosts {
-    /// Collects the hosts of all nodes of the cluster, `listen_host`, the name of this machine, and
-    /// `additional` names. `listen_host` is the address that this process listens on, if a flag
-    /// changes it.
+    /// Collects the hosts of all cluster nodes, `listen_host`, this machine's name, and the
+    /// `additional` names. `listen_host` is this process's listen address, if a flag overrides it.
     pub fn of(config: &ClusterConfig, listen_host: Option<&str>, additional: &[HostPattern]) -> Self {
         let nodes = config.metadata_nodes.iter().map(|node| (&node.host, &node.url));
         let brokers = config.brokers.iter().map(|broker| (&broker.host, &broker.url));
@@ -99,8 +98,8 @@ impl KnownHosts {
         Self { patterns: Arc::new(patterns), allows_links: false }
     }
 
-    /// Also accepts requests that follow a link on another site. This applies only to paths outside
-    /// of `/api/`. Their pages are the same for all users and change nothing.
+    /// Also accepts navigation through links on other sites. This applies only to paths outside
+    /// `/api/`, whose pages are the same for all users and have no side effects.
     #[must_use]
     pub fn with_links(self) -> Self {
         Self { allows_links: true, ..self }
@@ -162,8 +161,8 @@ enum Host {
 }
 
 impl Authority {
-    /// Parses strictly. Rejects user names, paths and everything else that parsers interpret
-    /// differently.
+    /// Parses strictly, rejecting user names, paths and anything else that different parsers
+    /// interpret differently.
     fn parse(text: &str) -> Option<Self> {
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => {
@@ -217,7 +216,7 @@ impl Host {
     }
 }
 
-/// Whether a browser sends the request to show a page in a tab, not in a frame.
+/// Whether the request is a top-level browser navigation, as opposed to loading a frame.
 fn is_link<B>(request: &Request<B>) -> bool {
     let is = |name: HeaderName, value: &str| {
         request.headers().get(name).is_some_and(|found| found.as_bytes() == value.as_bytes())

@@ -14,14 +14,14 @@ use serde_path_to_error::{Path, Segment};
 
 use super::{HttpLimits, ProblemResponse};
 
-/// The maximum number of characters of an invalid value that a response echoes.
+/// The maximum number of characters echoed from an invalid value.
 const SHOWN_CHARS_MAX: usize = 200;
 
 /// The fields whose values are never echoed in a response.
 const SECRET_FIELDS: [&str; 2] = ["password", SECRET_KEY];
 
-/// The maximum size of JSON bodies, in bytes. To set it for some routes, add it as a layer with
-/// `axum::Extension`. The default comes from [`HttpLimits`].
+/// The maximum size of JSON bodies, in bytes. To override it for specific routes, add it as an
+/// `axum::Extension` layer. The default comes from [`HttpLimits`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct JsonBytesMax(pub usize);
 
@@ -63,7 +63,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for OptionalJsonBody<T>
         if bytes.is_empty() {
             return Ok(Self(None));
         }
-        // serde would accept an array with the values of the fields in order.
+        // Reject arrays explicitly, since serde would accept one as a positional list of fields.
         if bytes.trim_ascii_start().starts_with(b"[") {
             let detail = "the body is an array; it must be a JSON object";
             return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
@@ -97,7 +97,7 @@ fn explain<T: DeserializeOwned>(bytes: &[u8], headers: &HeaderMap) -> ProblemRes
     explain_error(bytes, headers, parsed.err())
 }
 
-/// Separate from [`explain`], so that it is compiled once and not for each type of request.
+/// Kept separate from [`explain`], so that it is compiled once rather than per request type.
 fn explain_error(
     bytes: &[u8],
     headers: &HeaderMap,
@@ -143,8 +143,8 @@ fn is_secret(path: &Path) -> bool {
     })
 }
 
-/// Returns the error for a body that is not valid JSON. If the content type is not JSON, the error
-/// says so, except for the type that `curl -d` sets.
+/// Builds the error for a body that is not valid JSON. The error mentions a non-JSON content type,
+/// unless it is the one that `curl -d` sets by default.
 fn invalid_json(error: &serde_json::Error, headers: &HeaderMap) -> ProblemResponse {
     let media_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("");
     let essence = media_type.split(';').next().unwrap_or("").trim().to_ascii_lowercase();
@@ -176,7 +176,7 @@ fn value_at<'a>(whole: &'a Value, path: &Path) -> Option<&'a Value> {
     })
 }
 
-/// Returns a short value unchanged, and truncates a long value to the start of its text.
+/// Truncates a long value to a prefix of its JSON text. Short values are returned unchanged.
 fn shorten(value: &Value) -> Value {
     let text = value.to_string();
     match text.char_indices().nth(SHOWN_CHARS_MAX) {

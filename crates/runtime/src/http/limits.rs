@@ -10,17 +10,17 @@ pub struct HttpLimits {
     /// Maximum size of a request body, in bytes. Larger bodies receive a 413. A route can override
     /// it with `axum::extract::DefaultBodyLimit`.
     pub body_bytes_max: usize,
-    /// Maximum time to receive a request head, measured from its first byte. Also the maximum time
-    /// until a new connection sends its first byte.
+    /// Maximum time to receive a request head, measured from its first byte. Also limits how long a
+    /// new connection may take to send its first byte.
     pub header_timeout: Duration,
     /// Maximum time without progress while a request body is received.
     pub body_stall_timeout: Duration,
-    /// Maximum time without progress while a response is sent. Slow clients are served as long as
-    /// they read.
+    /// Maximum time without progress while sending a response. Slow clients are served as long as
+    /// they keep reading.
     pub response_stall_timeout: Duration,
-    /// Maximum time between two requests. It exceeds the timeout of common clients (90 s), so the
-    /// client closes the connection. If the server closed it, a client that reuses it would see an
-    /// error.
+    /// Maximum idle time between requests. It exceeds the idle timeout of common clients (90 s), so
+    /// that the client closes the connection first. Otherwise, a client could reuse a connection
+    /// that the server has just closed and see an error.
     pub idle_timeout: Duration,
 }
 

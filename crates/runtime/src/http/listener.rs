@@ -13,7 +13,7 @@ use crate::{
     tasks::{TaskKind, Tasks},
 };
 
-/// The response to a connection that exceeds the limit.
+/// The response sent when the connection limit has been reached.
 const OVERLOADED: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
@@ -52,7 +52,7 @@ impl BindError {
         Self::Resolve { host: host.to_owned(), port, source }
     }
 
-    /// Converts the error of a system call that binds to `address` or listens on it.
+    /// Converts an error from binding to or listening on `address`.
     pub fn new(address: SocketAddr, source: io::Error) -> Self {
         if source.kind() == io::ErrorKind::AddrInUse {
             Self::InUse { address }

@@ -1,5 +1,5 @@
-//! `GET /livez`: shows that the process is running. With `?watch=true`, the response lasts as long
-//! as the process.
+//! `GET /livez`: reports that the process is running. With `?watch=true`, the response stays open
+//! for as long as the process runs.
 
 use std::convert::Infallible;
 
@@ -16,12 +16,12 @@ use http_api::{Livez, paths};
 
 use crate::tasks::{StopSignal, TaskKind, Tasks};
 
-/// Returns the route `GET /livez`. `livez` identifies the process; its incarnation is new at each
+/// Returns the `GET /livez` route. `livez` identifies the process; its incarnation changes on every
 /// start.
 ///
-/// `GET /livez` returns [`Livez`]. `GET /livez?watch=true` sends it as the first line and `leaving`
-/// as the last line, when the shutdown begins. If the process ends in any other way, the connection
-/// breaks. A watch costs an idle connection, but no timer.
+/// `GET /livez` returns [`Livez`]. `GET /livez?watch=true` sends it as the first line, then sends
+/// `leaving` as the last line when shutdown begins. If the process ends in any other way, the
+/// connection breaks. A watch costs one idle connection and no timer.
 pub fn livez(tasks: &Tasks, livez: Livez) -> Router {
     let stop = tasks.stop_signal(TaskKind::Connection);
     let handler = move |RawQuery(query): RawQuery| async move {

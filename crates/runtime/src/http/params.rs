@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use super::ProblemResponse;
 
-/// The maximum number of characters of an invalid value that a response echoes.
+/// The maximum number of characters echoed from an invalid value.
 const SHOWN_CHARS_MAX: usize = 200;
 
 /// The path parameters, parsed as `T`.
@@ -57,7 +57,7 @@ fn invalid_path(error: FailedToDeserializePathParams) -> ProblemResponse {
     problem.into()
 }
 
-/// Describes a Rust type for users.
+/// Describes a Rust type in user-facing terms.
 fn describe_type(rust_type: &str) -> String {
     match rust_type {
         "i32" => format!("whole number from {} to {}", i32::MIN, i32::MAX),
@@ -78,7 +78,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T>
     }
 }
 
-/// For calls without query parameters. Rejects requests that have any.
+/// An extractor for routes that take no query parameters. Rejects requests that have any.
 #[derive(Debug)]
 pub struct NoQueryParams;
 

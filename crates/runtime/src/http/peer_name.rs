@@ -1,16 +1,16 @@
-//! The node that sends a request, from its certificate.
+//! Identifies the node that sent a request by its certificate.
 
 use std::{convert::Infallible, sync::Arc};
 
 use axum::{extract::FromRequestParts, http::request::Parts};
 use common::{ClusterMember, NodeName};
 
-/// The node that the certificate of the request's connection names. Most clients are not nodes.
+/// The node named in the client certificate, if any. Most clients are not nodes.
 #[derive(Debug, Clone, Default)]
 pub struct PeerName(pub(super) Option<Arc<NodeName>>);
 
 impl PeerName {
-    /// Whether the request can come from the process `member` of this cluster.
+    /// Whether the request could have come from the cluster member `member`.
     pub fn may_be(&self, member: ClusterMember) -> bool {
         transport::may_be(self.0.as_deref(), member)
     }

@@ -11,7 +11,7 @@ use http_api::{ErrorCode, Problem, headers};
 pub struct ProblemResponse(Box<Problem>);
 
 impl ProblemResponse {
-    /// Creates a response from a code and a sentence.
+    /// Creates a response from an error code and a detail message.
     pub fn because(code: ErrorCode, detail: impl Into<String>) -> Self {
         Problem::new(code, detail).into()
     }

@@ -8,8 +8,8 @@ use http_api::{
 
 use crate::spans::{self, Span, TRACEPARENT, TraceContext};
 
-/// Starts the span of a request, if it has one. Requests between nodes have none. If the client
-/// sends no trace context, only modifying requests and record reads get a span, because consoles
+/// Starts a span for a request, if it is traced. Requests between nodes never are. If the client
+/// sends no trace context, only modifying requests and record reads are traced, because consoles
 /// poll all other paths.
 pub(super) fn start<B>(request: &Request<B>) -> Option<Span> {
     if !spans::is_enabled() {
@@ -29,7 +29,7 @@ pub(super) fn start<B>(request: &Request<B>) -> Option<Span> {
     Some(span)
 }
 
-/// Ends the span when the head of the response is known.
+/// Ends the span once the response head is available.
 pub(super) fn end(span: Option<Span>, status: StatusCode) {
     let Some(mut span) = span else { return };
     span.set("http.response.status_code", i32::from(status.as_u16()));

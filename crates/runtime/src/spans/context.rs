@@ -1,4 +1,4 @@
-//! [`TraceContext`]: identifies a span in other processes.
+//! [`TraceContext`]: identifies a span across processes.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ const INVALID_VERSION: u128 = 0xff;
 /// The flag that marks a trace as sampled.
 const SAMPLED: u128 = 1;
 
-/// The ids of a span, as the header `traceparent` contains them (W3C Trace Context).
+/// A span's ids, as carried in the `traceparent` header (W3C Trace Context).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
     /// The id of the trace. Not 0.
@@ -27,7 +27,7 @@ impl TraceContext {
         let trace_id = parse_hex(parts.next()?, 32)?;
         let span_id = u64::try_from(parse_hex(parts.next()?, 16)?).ok()?;
         let flags = parse_hex(parts.next()?, 2)?;
-        // Later versions can have more parts.
+        // Future versions may append more fields.
         let is_known = version != INVALID_VERSION && (version > 0 || parts.next().is_none());
         let is_valid = is_known && trace_id != 0 && span_id != 0;
         is_valid.then_some(Self { trace_id, span_id, is_sampled: flags & SAMPLED != 0 })
@@ -41,7 +41,7 @@ impl fmt::Display for TraceContext {
     }
 }
 
-/// Parses a number with exactly this many lower case digits.
+/// Parses a number with exactly this many lowercase hex digits.
 fn parse_hex(text: &str, digits: usize) -> Option<u128> {
     let is_valid = text.len() == digits && text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
     if is_valid { u128::from_str_radix(text, 16).ok() } else { None }

@@ -29,13 +29,13 @@ const BATCH_DELAY: Duration = Duration::from_millis(500);
 /// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The maximum size of a response, which has no information that this process needs.
+/// The maximum size of a collector response. Its content is discarded.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// The minimum time between two warnings about lost spans.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Sends finished spans to the collector. Spans of failed requests are lost and counted.
+/// Sends finished spans to the collector. If an export fails, its spans are dropped and counted.
 pub(super) struct Exporter {
     url: Uri,
     /// Describes this process.

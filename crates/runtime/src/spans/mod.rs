@@ -1,14 +1,14 @@
-//! Spans of requests for an OpenTelemetry collector, for example Jaeger.
+//! Request tracing for an OpenTelemetry collector such as Jaeger.
 //!
 //! [`start`] reads the environment. Without `OTEL_EXPORTER_OTLP_ENDPOINT`, nothing is recorded, and
 //! each function below only checks a pointer.
 //!
 //! - [`start_request`]: the span of a request. It is sampled, or continues the trace of a client.
-//! - [`start_part`]: a part of the current request. The task finds it through [`within`].
+//! - [`start_part`]: a child span of the current request, which [`within`] sets.
 //! - [`start_rare`]: a rare operation, such as an election. It always has a span.
 //!
 //! A span ends when it is dropped. Finished spans wait in a bounded queue. If the collector is too
-//! slow, they are dropped and counted, and requests never wait.
+//! slow, they are discarded and counted, so requests never block.
 
 mod context;
 mod exporter;
@@ -32,15 +32,15 @@ pub(crate) use self::recorder::SpanMetrics;
 /// The header that contains a [`TraceContext`] (W3C Trace Context).
 pub const TRACEPARENT: &str = "traceparent";
 
-/// The recorder of this process. Empty if nothing is recorded.
+/// This process's recorder. Unset if tracing is disabled.
 static RECORDER: OnceLock<Recorder> = OnceLock::new();
 
 tokio::task_local! {
-    /// The span to which the parts of the current request belong.
+    /// The parent for child spans of the current request.
     static CURRENT: TraceContext;
 }
 
-/// Starts the export of spans if the environment names a collector. `name` is this process.
+/// Starts exporting spans if the environment specifies a collector. `name` identifies this process.
 pub fn start(name: &NodeName, tasks: &Tasks) {
     let options = match SpanOptions::from_environment() {
         Ok(Some(options)) => options,
@@ -72,14 +72,14 @@ pub fn start_request(name: &'static str, parent: Option<TraceContext>) -> Option
     RECORDER.get()?.start_request(name, parent)
 }
 
-/// Starts the span of a part of the current request. Returns `None` if the request has no span.
+/// Starts a child span of the current request. Returns `None` if the request has no span.
 pub fn start_part(name: &'static str) -> Option<Span> {
     let recorder = RECORDER.get()?;
     Some(recorder.start_span(name, Some(current()?)))
 }
 
-/// Starts the span of an operation that is too rare to be sampled. It belongs to the current
-/// request if that has a span.
+/// Starts a span for an operation that is rare enough to always be recorded. If the current request
+/// has a span, the new span is its child.
 pub fn start_rare(name: &'static str) -> Option<Span> {
     let recorder = RECORDER.get()?;
     Some(recorder.start_span(name, current()))
@@ -91,7 +91,7 @@ pub fn current() -> Option<TraceContext> {
     CURRENT.try_with(|context| *context).ok()
 }
 
-/// Runs `work` as a part of the span `context`.
+/// Runs `work` with `context` as the current span.
 pub async fn within<F: Future>(context: Option<TraceContext>, work: F) -> F::Output {
     let work = pin!(work);
     match context {

@@ -1,4 +1,4 @@
-//! [`SpanOptions`]: the collector of spans, from the environment variables of OpenTelemetry.
+//! [`SpanOptions`]: collector settings, read from the OpenTelemetry environment variables.
 
 use http::Uri;
 
@@ -11,7 +11,7 @@ const RATIO: &str = "OTEL_TRACES_SAMPLER_ARG";
 /// The path for spans, after the base URL (OTLP/HTTP).
 const PATH: &str = "/v1/traces";
 
-/// Where and how often spans are exported.
+/// Where spans are exported, and what fraction of requests is sampled.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct SpanOptions {
     /// The URL that receives spans.
@@ -31,7 +31,7 @@ impl SpanOptions {
 
     fn parse(endpoint: &str, ratio: Option<&str>) -> Result<Self, String> {
         if endpoint.contains('@') {
-            // Logs must not contain the password.
+            // Do not echo the URL, since it may contain a password.
             return Err(format!("{ENDPOINT} contains a user name, which is not supported"));
         }
         let url = format!("{}{PATH}", endpoint.trim_end_matches('/')).parse::<Uri>().ok();

@@ -54,7 +54,7 @@ impl From<u64> for AttributeValue {
     }
 }
 
-/// An attribute of a span, of an event or of this process.
+/// An attribute of a span, an event or this process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Attribute {
     pub(super) key: &'static str,
@@ -85,7 +85,7 @@ pub(super) struct SpanRecord {
     pub(super) status: Option<SpanStatus>,
 }
 
-/// Whether a span is a request from another process.
+/// Whether a span represents an incoming request or an internal operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum SpanKind {
     #[default]

@@ -17,7 +17,7 @@ use super::{
     otlp::{SpanKind, SpanRecord},
 };
 
-/// The maximum number of spans that wait for the exporter. They use about 5 MB.
+/// The maximum number of spans queued for the exporter. A full queue uses about 5 MB.
 pub(super) const QUEUE_MAX: usize = 8_192;
 
 /// 2^64 divided by the golden ratio. Its multiples modulo 2^64 are evenly distributed, even if only
@@ -44,8 +44,8 @@ impl Recorder {
         (Self { queue, threshold, requests, exported, dropped }, finished)
     }
 
-    /// Starts the span of a request if the client records its trace or, without a trace, if the
-    /// request is sampled.
+    /// Starts a span for a request if the client's trace is sampled or, if the client sent no trace
+    /// context, if local sampling selects the request.
     pub(super) fn start_request(
         &'static self,
         name: &'static str,
@@ -55,7 +55,7 @@ impl Recorder {
         is_recorded.then(|| Span::start(self, name, SpanKind::Server, parent))
     }
 
-    /// Starts any other span.
+    /// Starts an internal span.
     pub(super) fn start_span(&'static self, name: &'static str, parent: Option<TraceContext>) -> Span {
         Span::start(self, name, SpanKind::Internal, parent)
     }
@@ -80,13 +80,13 @@ impl Recorder {
         self.dropped.fetch_add(spans as u64, Ordering::Relaxed);
     }
 
-    /// Returns the number of spans that the collector has received, and the number of lost ones.
+    /// Returns the numbers of exported and dropped spans.
     pub(super) fn counts(&self) -> (u64, u64) {
         (self.exported.load(Ordering::Relaxed), self.dropped.load(Ordering::Relaxed))
     }
 }
 
-/// The number of spans, if this process records any.
+/// Collects the span counters, if tracing is enabled.
 #[derive(Debug)]
 pub(crate) struct SpanMetrics;
 

@@ -22,7 +22,7 @@ pub struct Span {
     recorder: &'static Recorder,
     /// Boxed, so that requests without a span do not reserve memory for it.
     record: Box<SpanRecord>,
-    /// The start on the wall clock and on the monotonic clock.
+    /// The start time, on both the wall clock and the monotonic clock.
     started: (u64, Instant),
 }
 
@@ -48,13 +48,13 @@ impl Span {
         Self { recorder, record: Box::new(record), started: (started_ns, Instant::now()) }
     }
 
-    /// Returns the ids of the span, for its parts and for other processes.
+    /// Returns the span's ids, for use by child spans and other processes.
     pub fn context(&self) -> TraceContext {
         TraceContext { trace_id: self.record.trace_id, span_id: self.record.span_id, is_sampled: true }
     }
 
-    /// Replaces the name. It must not contain ids or names of users, because collectors group spans
-    /// by name.
+    /// Replaces the name. It must not contain ids or user names, because collectors group spans by
+    /// name.
     pub fn set_name(&mut self, name: String) -> &mut Self {
         self.record.name = Cow::Owned(name);
         self
@@ -71,7 +71,7 @@ impl Span {
         self.record.status = Some(SpanStatus::failed(reason.to_string()));
     }
 
-    /// Adds an event that has already happened, and moves the start of the span to it if necessary.
+    /// Adds a past event, moving the span's start time back to it if necessary.
     pub fn add_event(&mut self, name: impl Into<String>, time_us: u64) {
         let time_ns = time_us.saturating_mul(NS_PER_US);
         self.record.start_ns = self.record.start_ns.min(time_ns);

@@ -1,4 +1,4 @@
-//! [`StopSignal`] and [`TaskHandle`]: the connection between a task and its owner.
+//! [`StopSignal`] and [`TaskHandle`]: the link between a task and its owner.
 
 use std::future::Future;
 
@@ -18,18 +18,18 @@ impl StopSignal {
         Self(CancellationToken::new())
     }
 
-    /// Whether the task has to end.
+    /// Whether the task has been asked to stop.
     pub fn is_requested(&self) -> bool {
         self.0.is_cancelled()
     }
 
-    /// Waits until the task has to end. Cancel safe.
+    /// Waits until the task is asked to stop. Cancel safe.
     pub async fn requested(&self) {
         self.0.cancelled().await;
     }
 
-    /// Runs `work` until it completes or the task has to end. In the latter case, `work` is dropped
-    /// and the result is `None`.
+    /// Runs `work` until it completes or the task is asked to stop. In the latter case, drops
+    /// `work` and returns `None`.
     pub async fn or<F: Future>(&self, work: F) -> Option<F::Output> {
         self.0.run_until_cancelled(work).await
     }
@@ -43,7 +43,7 @@ pub struct TaskHandle {
 }
 
 impl TaskHandle {
-    /// Drops the task at its next `await`. This does not count as a failure, even of a critical
+    /// Drops the task at its next `await`. This does not count as a failure, even for a critical
     /// task.
     pub fn abort(&self) {
         self.abort.cancel();

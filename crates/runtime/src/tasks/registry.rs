@@ -26,7 +26,7 @@ use crate::{
     shutdown::{Shutdown, ShutdownReason},
 };
 
-/// The time that aborted tasks have to end before the shutdown continues without them.
+/// How long shutdown waits for aborted tasks to end before continuing without them.
 const ABORT_GRACE: Duration = Duration::from_millis(200);
 
 /// All tasks of a process or of a test. Cheap to clone; clones share the same tasks.
@@ -48,7 +48,8 @@ struct Inner {
 struct StepTasks {
     /// Signals the tasks to end.
     stop: CancellationToken,
-    /// Aborts the tasks that have not ended in time. The `abort` token of each task is its child.
+    /// Aborts the tasks that have not ended in time. Each task's `abort` token is a child of this
+    /// one.
     abort: CancellationToken,
     tracker: TaskTracker,
     /// Names of the running tasks by id, for log messages about tasks that do not end.
@@ -91,7 +92,7 @@ impl Tasks {
 
     /// Returns the signal that ends the tasks of `kind`.
     pub fn stop_signal(&self, kind: TaskKind) -> StopSignal {
-        // Each poll of a token takes its lock, so tasks do not share one.
+        // Polling a token takes its lock, so give each task its own to avoid contention.
         StopSignal::new(self.step(kind).stop.child_token())
     }
 
@@ -210,7 +211,7 @@ impl Tasks {
         aborted
     }
 
-    /// Returns the names of all running tasks, by shutdown step and start time.
+    /// Returns the names of all running tasks, ordered by shutdown step and then by start time.
     pub fn running(&self) -> Vec<&'static str> {
         self.inner.steps.iter().flat_map(StepTasks::names).collect()
     }
@@ -250,7 +251,7 @@ impl StepTasks {
     }
 }
 
-/// The registration of a running task. It ends when this is dropped, even if the runtime drops the
+/// A running task's registration. Dropping it deregisters the task, even if the runtime drops the
 /// task before it completes.
 #[derive(Debug)]
 struct RunningTask {
