@@ -5,7 +5,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The maximum size of all large buffers.
+/// The maximum combined size of all large buffers.
 const BYTES_MAX: usize = 128 * 1024 * 1024;
 
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);

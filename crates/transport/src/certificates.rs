@@ -25,21 +25,21 @@ use crate::{
     verifiers::{ClientVerifier, ServerVerifier, node_name},
 };
 
-/// The certificate of the CA that signs node certificates. The file can contain several, so that
-/// the CA can be replaced.
+/// The certificate of the CA that signs node certificates. The file may contain several
+/// certificates, to allow CA rotation.
 pub const CA_FILE: &str = "ca.crt";
 
 /// The certificate of the CA that signs user certificates.
 const USERS_CA_FILE: &str = "users-ca.crt";
 
-/// The name of the certificate and key with which a program logs in as a user.
+/// The base name of the certificate and key files with which a program authenticates as a user.
 const CLIENT_FILE: &str = "client";
 
 /// The list of revoked certificates.
 const REVOKED_FILE: &str = "revoked.crl";
 
-/// The name of this process's certificate and key, unless there are files with the name of the
-/// process, such as `broker-101.crt`.
+/// The base name of this process's certificate and key files. Files named after the process, such
+/// as `broker-101.crt`, take precedence.
 const OWN_FILE: &str = "node";
 
 /// The reason why certificates cannot be used.
@@ -72,7 +72,7 @@ pub struct CertificateExpiry {
     pub expires_at: u64,
 }
 
-/// The files of a directory by their name, to detect changes.
+/// The contents of the certificate files, by file name. Compared to detect changes.
 #[derive(PartialEq, Eq)]
 pub(crate) struct CertificateFiles {
     directory: PathBuf,
@@ -84,7 +84,7 @@ pub(crate) struct CertificateFiles {
 /// The certificates in use, and the rustls configurations built from them.
 pub(crate) struct Credentials {
     pub(crate) files: CertificateFiles,
-    /// `None` for programs without a certificate of their own.
+    /// `None` for programs that do not accept TLS connections.
     pub(crate) server: Option<Arc<ServerConfig>>,
     pub(crate) client: Arc<ClientConfig>,
     pub(crate) expiries: Vec<CertificateExpiry>,
@@ -100,7 +100,7 @@ impl fmt::Debug for Credentials {
 }
 
 impl CertificateFiles {
-    /// Reads all files. `own` is the process that needs a certificate.
+    /// Reads all files. `own` names this process, if it needs its own certificate.
     pub(crate) fn read(directory: &Path, own: Option<&NodeName>) -> Result<Self, CertificateError> {
         let own = own.map(|name| {
             let specific = name.member.to_string();
@@ -176,10 +176,10 @@ impl CertificateFiles {
 }
 
 impl Credentials {
-    /// Checks the files and prepares connections with them. `name` is the process that needs a
-    /// certificate.
+    /// Validates the files and builds the TLS configurations. `name` names this process, if it
+    /// needs its own certificate.
     pub(crate) fn new(files: CertificateFiles, name: Option<&NodeName>) -> Result<Self, CertificateError> {
-        // Explicit, because the default provider of the process may be a different one.
+        // Choose the provider explicitly, since the process-wide default may be a different one.
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let revoked: Vec<CertificateRevocationListDer<'static>> = files.objects(REVOKED_FILE)?;
         let clients = |file: &str| {
@@ -215,7 +215,7 @@ impl Credentials {
         Ok(Self { files, server: server.map(Arc::new), client: Arc::new(client), expiries, nodes, users })
     }
 
-    /// Returns the process that has these certificates, if the node CA has signed them.
+    /// Returns the node that this certificate chain identifies, if the node CA signed it.
     pub(crate) fn identify(&self, certificates: &[CertificateDer<'_>]) -> Option<NodeName> {
         let (own, intermediates) = certificates.split_first()?;
         let name = node_name(own)?;
@@ -231,8 +231,8 @@ impl Credentials {
         })
     }
 
-    /// Returns the subject of a user's certificate, if the user CA has signed it. The form is DER
-    /// without the outer sequence.
+    /// Returns the subject of a user's certificate, if the user CA signed it. The subject is
+    /// DER-encoded, without the outer sequence.
     pub(crate) fn identify_user(&self, certificates: &[CertificateDer<'_>]) -> Option<Vec<u8>> {
         let (own, intermediates) = certificates.split_first()?;
         self.users.as_ref()?.verify_client_cert(own, intermediates, UnixTime::now()).ok()?;
@@ -241,7 +241,7 @@ impl Credentials {
     }
 }
 
-/// A certificate with its issuers, and its key.
+/// A certificate chain and its private key.
 struct OwnCertificate {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -257,8 +257,8 @@ impl CertificateFiles {
         Ok(Some(OwnCertificate { chain, key }))
     }
 
-    /// Returns the certificate of this process. Other nodes would refuse an invalid one, so it is
-    /// checked here.
+    /// Loads and validates this process's certificate, since other nodes would reject an invalid
+    /// one.
     fn own_certificate(
         &self,
         own: &str,
@@ -309,7 +309,7 @@ fn server_config(
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(Arc::new(clients))
         .with_single_cert(own.chain, own.key)?;
-    // A resumed session would not check whether the client's certificate is still valid.
+    // Disable session resumption, which would skip revalidating the client's certificate.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(config)

@@ -41,7 +41,7 @@ fn unix_seconds(tag: u8, text: &str) -> Option<u64> {
     if year < 1970 || !(1..=12).contains(&month) || day == 0 {
         return None;
     }
-    // Years that begin in March have their leap day at the end.
+    // Start the year in March, so that the leap day falls at its end.
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 1;
     // Days from 0000-03-01 to 1970-01-01.

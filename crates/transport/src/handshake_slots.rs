@@ -69,7 +69,7 @@ impl HandshakeSlots {
 }
 
 impl Handshakes {
-    /// Returns the handshake that must end before `network` can begin another one.
+    /// Returns the handshake to evict, if any, before `network` can begin another.
     fn surplus(&self, network: IpAddr) -> Option<u64> {
         let of_network = self.networks.get(&network);
         match of_network.filter(|handshakes| handshakes.len() >= NETWORK_SLOTS_MAX) {
@@ -92,7 +92,7 @@ impl Handshakes {
 }
 
 impl HandshakeSlot<'_> {
-    /// Waits until a newer handshake needs the slot. Then this one must end.
+    /// Waits until a newer handshake takes over the slot, at which point this one must be aborted.
     pub(crate) async fn replaced(&self) {
         self.replaced.notified().await;
     }

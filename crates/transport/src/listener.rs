@@ -9,16 +9,16 @@ use crate::simulation::{self, SimulatedListener, SimulatedStream};
 /// A port on which this process accepts connections.
 #[derive(Debug)]
 pub enum Listener {
-    /// A port of the machine.
+    /// A real TCP listener.
     Tcp(TcpListener),
     /// A port of a simulated host.
     Simulated(Box<dyn SimulatedListener>),
 }
 
-/// A port that is reserved for this process, but refuses connections.
+/// A port that is reserved for this process but does not accept connections yet.
 #[derive(Debug)]
 pub enum ReservedPort {
-    /// A port of the machine.
+    /// A real TCP port.
     Tcp(TcpSocket),
     /// A port of a simulated host.
     Simulated(SocketAddr),
@@ -27,7 +27,7 @@ pub enum ReservedPort {
 /// An accepted connection. [`accept`](crate::accept) detects whether the client uses TLS.
 #[derive(Debug)]
 pub enum Socket {
-    /// A connection of the machine.
+    /// A real TCP connection.
     Tcp(TcpStream),
     /// A connection of a simulated host.
     Simulated(SimulatedStream),
@@ -83,8 +83,8 @@ impl ReservedPort {
             return Ok(Self::Simulated(address));
         }
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        // Without this option, connections of the previous process would block the port for a
-        // minute.
+        // Without this option, the previous process's lingering connections would block the port
+        // for a minute.
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
         Ok(Self::Tcp(socket))
@@ -101,7 +101,7 @@ impl ReservedPort {
         }
     }
 
-    /// Accepts connections from now on. Up to `backlog` connections can wait.
+    /// Starts listening, with a queue of up to `backlog` pending connections.
     ///
     /// # Errors
     /// Returns the I/O error, for example if another process listens on the port.

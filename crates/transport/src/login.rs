@@ -27,8 +27,8 @@ impl fmt::Debug for PasswordLogin {
     }
 }
 
-/// Logs in to all servers with `login` from now on. Returns `false` if the process already has a
-/// login.
+/// Sets the login to use for all servers from now on. Returns `false` if the process already has
+/// one.
 pub fn log_in_as(login: PasswordLogin) -> bool {
     LOGIN.set(login).is_ok()
 }
@@ -44,7 +44,7 @@ pub fn login_user() -> Option<&'static str> {
 /// Returns an error if the password would be readable on the network.
 pub fn login_at(host: &str) -> Result<Option<&'static PasswordLogin>, UnencryptedLogin> {
     let Some(login) = LOGIN.get() else { return Ok(None) };
-    // In mode `optional`, a connection can be plain.
+    // In `optional` mode, a connection may fall back to plaintext.
     let is_encrypted = installed().is_some_and(|tls| tls.mode() == SecurityMode::Required);
     if is_encrypted || is_loopback(host) { Ok(Some(login)) } else { Err(UnencryptedLogin) }
 }

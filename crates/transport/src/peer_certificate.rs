@@ -17,21 +17,21 @@ pub struct PeerCertificate {
     chain: Vec<CertificateDer<'static>>,
     /// The time after which it is invalid, in Unix seconds.
     expires_at: u64,
-    /// The generation of this process's certificates at the last check.
+    /// The generation of this process's credentials against which it was last checked.
     checked_with: AtomicU64,
 }
 
 impl PeerCertificate {
-    /// Returns the first certificate of `chain`. The handshake has verified it with the
-    /// certificates of `generation`.
+    /// Wraps a certificate chain that the handshake verified against the credentials of
+    /// `generation`. Returns `None` if the chain is empty.
     pub(crate) fn new(chain: Vec<CertificateDer<'static>>, generation: u64) -> Option<Self> {
         let expires_at = expiry::not_after(chain.first()?).unwrap_or(u64::MAX);
         Some(Self { chain, expires_at, checked_with: AtomicU64::new(generation) })
     }
 
-    /// Whether the certificate has neither expired nor been revoked. `credentials` returns the
-    /// certificates of this process, which last changed in `generation`. Removing a CA does not
-    /// close connections, because a CA can be replaced while they are open.
+    /// Whether the certificate has neither expired nor been revoked. `credentials` returns this
+    /// process's current credentials, and `generation` is their generation. Removing a CA does not
+    /// invalidate the certificate, so that a CA can be rotated without closing connections.
     pub(crate) fn is_valid_at(
         &self,
         now: UnixTime,

@@ -1,7 +1,8 @@
 //! The TLS settings of this process.
 //!
-//! A process has one identity, which all its connections use. It is set once at startup, like the
-//! logger, so clients do not need it as an argument. Without it, connections are not encrypted.
+//! A process has one identity, which all its connections use. Like the logger, it is installed once
+//! at startup, so it need not be passed to each client. If none is installed, connections are not
+//! encrypted.
 
 use std::{
     borrow::Cow,
@@ -29,7 +30,7 @@ pub fn install(tls: Arc<Tls>) -> bool {
     PROCESS.set(tls).is_ok()
 }
 
-/// The TLS settings of this process, unless its connections are plain.
+/// This process's TLS settings, or `None` if it does not use TLS.
 pub fn installed() -> Option<&'static Arc<Tls>> {
     PROCESS.get()
 }
@@ -56,20 +57,19 @@ pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
         return simulated.connect(host, port).await.map(Stream::Simulated);
     }
     match installed() {
-        // Boxed, because the state of a handshake is large and callers keep their future.
+        // Boxed, because the handshake state is large and would inflate every caller's future.
         Some(tls) => Box::pin(tls.connect(host, port)).await,
         None => open(host, port).await.map(Stream::Plain),
     }
 }
 
-/// Whether the process `member` of this cluster can be at the other end of a connection whose
-/// certificate names `peer`. If the peer has no certificate, this is true only if TLS is not
-/// required.
+/// Whether a peer whose certificate names `peer` could be the cluster member `member`. For a peer
+/// without a certificate, this is true only if TLS is not required.
 pub fn may_be(peer: Option<&NodeName>, member: ClusterMember) -> bool {
     installed().is_none_or(|tls| tls.may_be(peer, member))
 }
 
-/// Returns the process of this cluster that a connection's certificate names.
+/// Returns the cluster member named in a connection's certificate.
 pub fn member(peer: Option<&NodeName>) -> Option<ClusterMember> {
     installed()?.member(peer?)
 }

@@ -27,10 +27,10 @@ const SEND_BUFFER: usize = 256 * 1024;
 /// a time.
 const LARGE_READ: usize = 32 * 1024;
 
-/// The size of that buffer. It exists only while a large frame arrives.
+/// The size of the read-ahead buffer, which exists only while a large frame is being received.
 const READ_AHEAD: usize = 64 * 1024;
 
-/// The number of bytes that a write accepts without [`BufferMemory`].
+/// The number of bytes that a write accepts without a [`BufferMemory`] reservation.
 const SMALL_WRITE: usize = 16 * 1024;
 
 /// The maximum number of bytes that one read returns.
@@ -51,9 +51,9 @@ struct Session {
     connection: Connection,
     /// Encrypted bytes that rustls has not received yet.
     received: BytesMut,
-    /// The memory of `received`.
+    /// The memory reservation for `received`.
     received_memory: Option<BufferMemory>,
-    /// The memory of encrypted bytes that have not been sent.
+    /// The memory reservation for encrypted bytes that have not been sent yet.
     unsent_memory: Option<BufferMemory>,
     /// The number of decrypted bytes in the rustls buffer.
     decrypted: usize,
@@ -76,8 +76,8 @@ impl TlsStream {
         Self { socket, session, peer_name: None, peer_user: None, peer_certificate: None }
     }
 
-    /// Completes the handshake. `slots` limits the handshakes that use the CPU concurrently, so
-    /// that many new connections do not delay the existing ones.
+    /// Completes the handshake. `slots` limits how many handshakes use the CPU concurrently, so
+    /// that a burst of new connections does not delay existing ones.
     pub(crate) async fn handshake(&mut self, slots: &Semaphore) -> io::Result<()> {
         loop {
             loop {
@@ -165,7 +165,7 @@ impl TlsStream {
             while session.decrypted > 0 && buffer.has_remaining_mut() {
                 copied += session.take(buffer)?;
             }
-            // A read that has data does not try the socket again.
+            // Once some data has been copied, do not read from the socket again.
             let has_enough = copied > 0 && (session.received.is_empty() || copied >= READ_MAX);
             if has_enough || session.has_ended || !buffer.has_remaining_mut() {
                 return Ok(copied);
@@ -240,12 +240,12 @@ impl TlsStream {
     }
 }
 
-/// OpenSSL reports an error if a connection ends without `close_notify`.
+/// Sends `close_notify`, since OpenSSL reports an error if a connection ends without it.
 impl Drop for TlsStream {
     fn drop(&mut self) {
         let mut session = self.session();
         session.connection.send_close_notify();
-        // The connection ends in any case.
+        // Ignore errors; the connection is closing anyway.
         let _ = session.send(&self.socket);
     }
 }
@@ -274,7 +274,8 @@ impl Session {
             Ok(state) => state,
             Err(error) => {
                 self.has_ended = true;
-                // Sends the alert with the reason. It is lost if the socket is full.
+                // Send the alert that explains the failure. It is lost if the socket buffer is
+                // full.
                 let _ = self.send(socket);
                 return Err(io::Error::new(io::ErrorKind::InvalidData, error));
             }
@@ -290,7 +291,7 @@ impl Session {
         Ok(())
     }
 
-    /// Reserves the memory of the buffer for large reads. Returns `false` if none is available.
+    /// Reserves memory for the read-ahead buffer. Returns `false` if none is available.
     fn reserve_read_ahead(&mut self) -> bool {
         if self.received_memory.is_none() {
             self.received_memory = BufferMemory::reserve(READ_AHEAD);
@@ -298,8 +299,8 @@ impl Session {
         self.received_memory.is_some()
     }
 
-    /// Encrypts data into the empty send buffer. Returns its length, which depends on the available
-    /// memory.
+    /// Encrypts data into the empty send buffer. Returns the number of bytes consumed, which
+    /// depends on the available memory.
     fn encrypt(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let bytes = slices.iter().map(|slice| slice.len()).sum::<usize>().min(SEND_BUFFER);
         if bytes > SMALL_WRITE {

@@ -23,7 +23,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn SimulatedHost>>> = const { RefCell::new(None) };
 }
 
-/// The size of the buffer between a simulated socket and a growing buffer.
+/// The size of the scratch buffer used to read from a simulated socket into a growable buffer.
 const COPY_BYTES: usize = 8 * 1024;
 
 /// A connection that is being opened.
@@ -75,17 +75,17 @@ pub trait SimulatedSocket: fmt::Debug + Send + Sync {
     /// Waits until [`SimulatedSocket::try_write`] does not block.
     fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<()>;
 
-    /// Ends the stream to the peer.
+    /// Shuts down the write side, so that the peer sees the end of the stream.
     fn shutdown(&self);
 
-    /// Breaks the connection when the peer has been unreachable for this time.
+    /// Makes the connection fail once the peer has been unreachable for `timeout`.
     fn set_keepalive(&self, timeout: Duration);
 
     /// The address of the other end.
     fn peer_address(&self) -> SocketAddr;
 }
 
-/// Runs `work` as a part of the process on `host`.
+/// Runs `work` in the context of the process on `host`.
 pub fn run_on<R>(host: Arc<dyn SimulatedHost>, work: impl FnOnce() -> R) -> R {
     let previous = CURRENT.replace(Some(host));
     let result = work();
@@ -95,7 +95,7 @@ pub fn run_on<R>(host: Arc<dyn SimulatedHost>, work: impl FnOnce() -> R) -> R {
 
 /// The host of the current process. `None` outside of simulations.
 pub fn current_host() -> Option<Arc<dyn SimulatedHost>> {
-    // Destructors of a thread can run after its variables have been destroyed.
+    // This can be called from a destructor after the thread-local has been destroyed.
     CURRENT.try_with(|host| host.borrow().clone()).ok().flatten()
 }
 
@@ -144,7 +144,7 @@ impl SimulatedStream {
                         break;
                     }
                 }
-                // The next call returns the error again.
+                // Return the partial result; the next call will report the error again.
                 Err(_) if total > 0 => break,
                 Err(error) => return Err(error),
             }
@@ -178,7 +178,7 @@ impl SimulatedStream {
         }
     }
 
-    /// Written bytes are sent immediately.
+    /// Does nothing, since written bytes are sent immediately.
     pub(crate) fn poll_flush(&self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -86,8 +86,8 @@ impl Stream {
         }
     }
 
-    /// After `idle` without traffic, checks every `interval` whether the other host responds. The
-    /// connection breaks after `probes` checks without a response.
+    /// Enables TCP keepalive: after `idle` without traffic, probes the peer every `interval`. The
+    /// connection fails after `probes` unanswered probes.
     ///
     /// # Errors
     /// Returns the I/O error.
@@ -267,7 +267,7 @@ macro_rules! impl_write {
     };
 }
 
-/// HTTP clients can use a stream as a connection.
+/// Lets HTTP clients use a stream as a connection.
 impl Connection for Stream {
     fn connected(&self) -> Connected {
         Connected::new()

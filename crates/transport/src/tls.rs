@@ -40,7 +40,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 /// The time limit of a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// In mode `optional`, a peer that did not accept TLS is tried again after this time.
+/// In `optional` mode, how long to wait before trying TLS again with a peer that did not accept it.
 const PLAIN_PEER_TIME: Duration = Duration::from_secs(10);
 
 /// The maximum number of remembered peers without TLS.
@@ -51,9 +51,9 @@ const PLAIN_PEERS_MAX: usize = 1000;
 pub struct Tls {
     mode: SecurityMode,
     directory: PathBuf,
-    /// The process, if it has a certificate.
+    /// This process's name, if it has a node certificate.
     name: Option<NodeName>,
-    /// Whether connections have no certificate, even if the directory contains one for a user.
+    /// Whether to connect without a client certificate, even if the directory contains one.
     is_anonymous: bool,
     credentials: RwLock<Arc<Credentials>>,
     /// The number of times that `credentials` has changed.
@@ -79,7 +79,7 @@ struct Counters {
 pub struct AcceptedConnections {
     /// With TLS.
     pub encrypted: u64,
-    /// Without TLS. They were refused if TLS is required.
+    /// Without TLS, including those refused because TLS is required.
     pub plain: u64,
     /// Failed handshakes.
     pub failed: u64,
@@ -115,8 +115,8 @@ impl Tls {
         Self::new(mode, directory, name, false)
     }
 
-    /// Reads only the certificates with which a client verifies servers. The connections have no
-    /// certificate of their own, so that each request has only the permissions of its login.
+    /// Reads only the certificates that a client needs to verify servers. Connections present no
+    /// client certificate, so each request has only the permissions of its login.
     ///
     /// # Errors
     /// Returns [`CertificateError`] if a file is missing or invalid.
@@ -139,7 +139,8 @@ impl Tls {
             is_anonymous,
             credentials: RwLock::new(Arc::new(credentials)),
             generation: AtomicU64::new(0),
-            // One per core would be enough, but some of them wait for a lock or for the scheduler.
+            // One slot per core would suffice, except that some holders wait for a lock or the
+            // scheduler.
             handshakes: Semaphore::new(2 * std::thread::available_parallelism().map_or(1, usize::from)),
             slots: HandshakeSlots::default(),
             plain_peers: Mutex::default(),
@@ -147,8 +148,8 @@ impl Tls {
         })
     }
 
-    /// Reads the files again and uses them for new connections if they have changed. Returns
-    /// whether they have. Existing connections continue, see [`Tls::is_valid`].
+    /// Rereads the files and, if they have changed, uses them for new connections. Returns whether
+    /// they changed. Existing connections stay open; see [`Tls::is_valid`].
     ///
     /// # Errors
     /// Returns [`CertificateError`] if a file is missing or invalid. The previous certificates stay
@@ -164,7 +165,7 @@ impl Tls {
         Ok(true)
     }
 
-    /// Whether connections without TLS are accepted.
+    /// The security mode, which determines whether plaintext connections are accepted.
     pub fn mode(&self) -> SecurityMode {
         self.mode
     }
@@ -179,8 +180,7 @@ impl Tls {
         self.name.is_some()
     }
 
-    /// Whether the process `member` of this cluster can be at the other end of a connection whose
-    /// certificate names `peer`.
+    /// Whether a peer whose certificate names `peer` could be the cluster member `member`.
     pub fn may_be(&self, peer: Option<&NodeName>, member: ClusterMember) -> bool {
         match (peer, &self.name) {
             (Some(peer), Some(own)) => peer.cluster_id == own.cluster_id && peer.member == member,
@@ -189,7 +189,7 @@ impl Tls {
         }
     }
 
-    /// Returns the process of this cluster that a certificate names.
+    /// Returns the member named in a certificate, if it belongs to this cluster.
     pub fn member(&self, peer: &NodeName) -> Option<ClusterMember> {
         let own = self.name.as_ref()?;
         (peer.cluster_id == own.cluster_id).then_some(peer.member)
@@ -253,8 +253,8 @@ impl Tls {
 
     async fn accept_encrypted(&self, socket: TcpStream) -> io::Result<TlsStream> {
         let slot = self.slots.begin(socket.peer_addr()?.ip());
-        // Read before the credentials: if they change in between, the client's certificate is
-        // checked again.
+        // Read the generation before the credentials, so that a reload in between causes the
+        // client's certificate to be checked again.
         let generation = self.generation.load(Ordering::Acquire);
         let credentials = self.credentials();
         let config = credentials.server.clone();
@@ -357,8 +357,8 @@ pub(crate) async fn open(host: &str, port: u16) -> io::Result<TcpStream> {
     Ok(socket)
 }
 
-/// Whether the handshake failed because the peer does not use TLS. It then closes the connection or
-/// responds in another protocol. An invalid certificate is a different error.
+/// Whether the handshake failed because the peer does not speak TLS. Such a peer closes the
+/// connection or responds in another protocol. An invalid certificate produces a different error.
 fn has_no_tls(error: &io::Error) -> bool {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
     matches!(cause, Some(rustls::Error::InvalidMessage(_)))

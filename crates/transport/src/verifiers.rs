@@ -19,7 +19,7 @@ pub(crate) fn node_name(certificate: &CertificateDer<'_>) -> Option<NodeName> {
     certificate.valid_uri_names().find_map(|uri| uri.parse().ok())
 }
 
-/// Accepts clients without a certificate, nodes, and the certificates of users.
+/// Accepts node certificates, user certificates, and clients that present no certificate.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     /// Accepts certificates that the node CA has signed.
@@ -86,8 +86,8 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
-/// Accepts servers whose certificate contains the host name. Nodes also accept those that name a
-/// process of their cluster, which may be reached at any address, and refuse other clusters.
+/// Accepts servers whose certificate matches the host name. Nodes also accept a certificate that
+/// names a member of their own cluster, at any address, and reject members of other clusters.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     pub(crate) servers: Arc<WebPkiServerVerifier>,
@@ -95,7 +95,7 @@ pub(crate) struct ServerVerifier {
     pub(crate) cluster_id: Option<ClusterId>,
 }
 
-/// A CA can sign the certificates of several clusters.
+/// The peer belongs to another cluster. This is possible because one CA can serve several clusters.
 #[derive(Debug, thiserror::Error)]
 #[error("the certificate belongs to {0}, which is in another cluster")]
 struct ForeignNode(NodeName);
@@ -113,8 +113,8 @@ impl ServerCertVerifier for ServerVerifier {
             self.servers.verify_server_cert(certificate, intermediates, server_name, ocsp_response, now);
         let (Some(own), Some(name)) = (&self.cluster_id, node_name(certificate)) else { return verified };
         match verified {
-            // The host name is checked last, after the issuer, the validity period and the
-            // revocation status.
+            // A name mismatch means that the issuer, validity period and revocation status are
+            // fine, since the host name is checked last.
             Ok(_)
             | Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },

@@ -48,7 +48,7 @@ impl WebConnector {
     }
 
     fn with_roots(roots: RootCertStore) -> Result<Self, rustls::Error> {
-        // Explicit, because the default provider of the process may be a different one.
+        // Choose the provider explicitly, since the process-wide default may be a different one.
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
