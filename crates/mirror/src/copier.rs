@@ -1,8 +1,8 @@
 //! Copies the records of all partitions of a mirror, each in order.
 //!
 //! One consumer reads from the source. Each partition has a queue and at most one import in flight.
-//! An import names the expected end of the log, so a second process that copies the same partition
-//! does no damage: one of them finds another end and looks up its position again.
+//! Each import specifies the expected log end offset, so a second process copying the same
+//! partition is harmless: one of the two sees a mismatch and looks up its position again.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -24,7 +24,7 @@ use crate::{
 /// The size of buffered records at which the copier stops fetching.
 const QUEUE_BYTES: usize = 32 << 20;
 
-/// The size up to which the results of several fetches are imported with one request.
+/// The maximum size up to which several fetch results are merged into one import request.
 const MERGED_BYTES: usize = 512 << 10;
 
 /// The pause after a temporary error.
@@ -33,7 +33,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The delay before retrying after an error that requires an operator.
 const FAILURE_PAUSE: Duration = Duration::from_secs(15);
 
-/// The number of temporary errors in a row after which the partition is reported as failed.
+/// The number of consecutive temporary errors after which a partition is reported as failed.
 const FAILURES_MAX: u32 = 20;
 
 /// The longest time that [`Copier::advance`] waits.
@@ -45,33 +45,34 @@ pub(crate) struct Copier {
     consumer: Consumer,
     partitions: BTreeMap<TopicPartition, PartitionCopy>,
     steps: FuturesUnordered<LocalBoxFuture<'static, FinishedStep>>,
-    /// The size of the records that are fetched but not imported.
+    /// The total size of the records that have been fetched but not yet imported.
     queued_bytes: usize,
-    /// The number of imports in flight for each topic of the source.
+    /// The number of imports in flight, by source topic.
     imports: BTreeMap<String, usize>,
-    /// The id of the next copy.
+    /// The id for the next partition copy.
     next_id: u64,
     bytes_per_second: Option<u64>,
-    /// The earliest time of the next fetch that the rate limit allows.
+    /// The earliest time at which the rate limit allows another fetch.
     next_fetch: Instant,
     reports: Vec<(String, Report)>,
 }
 
-/// The copy of a partition. It either has a step in flight, or a target that waits for records.
+/// The state of copying one partition. It has either a step in flight or an idle import target that
+/// is waiting for records.
 struct PartitionCopy {
-    /// Changes with each new start, so that late results are ignored.
+    /// Changes on every restart, so that late results can be ignored.
     id: u64,
     plan: PartitionPlan,
     target: Option<ImportTarget>,
     queue: VecDeque<ImportBatches>,
-    /// The end of the log in this cluster.
+    /// The local log end offset.
     end: Offset,
     last_epoch: Option<LeaderEpoch>,
-    /// The start of the log in this cluster.
+    /// The local log start offset.
     log_start: Offset,
-    /// The next import moves the start of the log.
+    /// Whether the next import must advance the log start offset.
     moves_start: bool,
-    /// The number of errors in a row.
+    /// The number of consecutive errors.
     failures: u32,
     /// Whether the last error concerned the records rather than the position.
     rejects_records: bool,
@@ -89,7 +90,7 @@ enum StepResult {
     Imported(usize, Result<Imported, CopyError>),
 }
 
-/// A partition whose records have to be fetched from now on.
+/// A partition to start fetching, and its start position.
 pub(crate) struct FetchStart {
     partition: TopicPartition,
     position: Offset,
@@ -113,7 +114,7 @@ impl Copier {
         }
     }
 
-    /// Copies exactly the partitions of a plan from now on.
+    /// Switches to a new plan, so that exactly its partitions are copied.
     pub(crate) fn follow(&mut self, plan: BTreeMap<TopicPartition, PartitionPlan>) {
         let is_obsolete = |partition: &TopicPartition, copy: &PartitionCopy| {
             plan.get(partition)
@@ -140,7 +141,7 @@ impl Copier {
         }
     }
 
-    /// Stops copying these topics of the source.
+    /// Stops copying these source topics.
     pub(crate) fn exclude(&mut self, topics: &BTreeSet<String>) {
         if !topics.is_empty() {
             let excluded = self.partitions.keys().filter(|partition| topics.contains(&partition.topic));
@@ -156,13 +157,13 @@ impl Copier {
         }
     }
 
-    /// The topics of the source that are being copied, or have an import in flight.
+    /// The source topics that are being copied or have an import in flight.
     pub(crate) fn topics(&self) -> BTreeSet<String> {
         let copied = self.partitions.keys().map(|partition| partition.topic.clone());
         copied.chain(self.imports.keys().cloned()).collect()
     }
 
-    /// Returns the reports since the last call, with the topics of the source.
+    /// Takes the reports collected since the last call, each with its source topic name.
     pub(crate) fn take_reports(&mut self) -> Vec<(String, Report)> {
         std::mem::take(&mut self.reports)
     }
@@ -311,7 +312,7 @@ impl Copier {
         None
     }
 
-    /// Starts a partition again after an error, and reports errors that persist.
+    /// Restarts a partition after an error, and reports errors that persist.
     fn fail(&mut self, partition: &TopicPartition, error: CopyError) {
         let Some(copy) = self.partitions.get_mut(partition) else { return };
         copy.failures = copy.failures.saturating_add(1);
@@ -329,7 +330,7 @@ impl Copier {
         self.restart(partition, pause);
     }
 
-    /// Looks up the position of a partition after a pause, and continues there.
+    /// After a pause, looks up a partition's position again and resumes from there.
     fn restart(&mut self, partition: &TopicPartition, pause: Duration) {
         self.clear(partition);
         let Some(copy) = self.partitions.get_mut(partition) else { return };
@@ -369,14 +370,14 @@ impl PartitionCopy {
     }
 }
 
-/// Removes the batches for the next import from a queue. With one request for each fetch, a short
-/// delay would leave a long queue of small requests.
+/// Takes the batches for the next import from a queue, merging several fetches. Otherwise, even a
+/// short delay would leave a long backlog of small requests.
 fn take_request(queue: &mut VecDeque<ImportBatches>) -> Option<ImportBatches> {
     let mut request = queue.pop_front()?;
     let (mut parts, mut bytes) = (vec![request.records.clone()], request.records.len());
     while let Some(next) = queue.front() {
         bytes += next.records.len();
-        // A new leader epoch begins a request, which checks that the source has not lost records.
+        // A new leader epoch starts a new request, so that the source is checked for lost records.
         if bytes > MERGED_BYTES || next.first_epoch != request.last_epoch {
             break;
         }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 /// The maximum number of missing ranges that are kept for each topic.
 const MISSING_MAX: usize = 100;
 
-/// The reason why a topic is neither copied nor promoted after its id has changed at the source.
+/// The error for a topic that cannot be copied or promoted because its id changed at the source.
 pub(crate) const REPLACED_TOPIC: &str =
     "the topic was deleted and created again at the source; delete the topic here to copy the new one";
 
@@ -29,28 +29,28 @@ pub struct MirrorDefinition {
     /// Settings that override the source's values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configs: BTreeMap<String, String>,
-    /// The maximum rate of the copy, in bytes per second.
+    /// The maximum copy rate, in bytes per second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
-    /// ACLs and quotas are not copied.
+    /// Whether to skip copying ACLs and quotas.
     #[serde(default)]
     pub without_acls: bool,
-    /// The mirror is run by `dmq mirror run`, not by a broker.
+    /// Whether the mirror is run by `dmq mirror run` rather than by a broker.
     #[serde(default)]
     pub external: bool,
-    /// The mirror is stopped.
+    /// Whether the mirror is stopped.
     #[serde(default)]
     pub stopped: bool,
 }
 
 impl MirrorDefinition {
-    /// Whether the mirror copies this topic of the source.
+    /// Whether the mirror copies this source topic.
     pub fn includes(&self, topic: &str) -> bool {
         !is_internal_topic(topic) && self.topics.iter().any(|pattern| matches_pattern(pattern, topic))
     }
 }
 
-/// The progress of a topic.
+/// The lifecycle phase of a mirrored topic.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Phase {
@@ -73,11 +73,12 @@ pub struct MirroredTopic {
     pub name: String,
     /// The topic id at the source. Nil if its brokers do not report it.
     pub source_id: Uuid,
-    /// The progress.
+    /// The current phase.
     pub phase: Phase,
-    /// When a compacted topic was last fully caught up with the source, in ms since 1970.
+    /// When a compacted topic was last fully caught up with the source, in Unix milliseconds.
     pub caught_up_ms: u64,
-    /// The first offset of each partition that only this cluster has. Empty before the promotion.
+    /// For each partition, the first offset that exists only in this cluster. Empty until
+    /// promotion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted_at: Vec<Offset>,
     /// The end offset of each source partition when the switch back began. Empty until then.
@@ -114,13 +115,13 @@ pub struct MissingRecords {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionFailure {
-    /// The partition. `None`: all partitions.
+    /// The partition, or `None` if all partitions are affected.
     pub partition: Option<PartitionId>,
     /// The reason.
     pub reason: String,
 }
 
-/// An event that the copy of a partition reports to the operator.
+/// An event that occurred while copying a partition, to be reported to the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Report {
     /// The source deleted records before they were copied.
@@ -132,13 +133,13 @@ pub enum Report {
 }
 
 impl MirroredTopic {
-    /// Whether the source has deleted this topic and created another one with its name.
+    /// Whether this topic has been deleted and recreated at the source.
     pub(crate) fn is_replaced(&self, topic: &str, known: &Metadata) -> bool {
         known.topics.get(topic).is_some_and(|found| found.id != self.source_id)
     }
 
     /// Adds a range to [`not_returned`](Self::not_returned). If there are too many ranges, extends
-    /// the last one of the partition.
+    /// the partition's last range instead.
     pub(crate) fn add_not_returned(&mut self, deleted: MissingRecords) {
         let is_full = self.not_returned.len() >= MISSING_MAX;
         match self.not_returned.iter_mut().rfind(|known| known.partition == deleted.partition) {

@@ -7,7 +7,7 @@ use metadata_client::CallError;
 /// A mirror cannot be changed, copied or promoted.
 #[derive(Debug, thiserror::Error)]
 pub enum MirrorError {
-    /// The offsets of groups or the settings of topics cannot be read.
+    /// Group offsets or topic settings cannot be read.
     #[error(transparent)]
     Read(#[from] BackupError),
     /// The brokers did not respond or refused the request.
@@ -22,7 +22,7 @@ pub enum MirrorError {
     /// A record cannot be written to the source.
     #[error(transparent)]
     Produce(#[from] ProduceError),
-    /// The request does not match the state of the mirror.
+    /// The request is not valid in the mirror's current state.
     #[error("{0}")]
     Request(String),
 }

@@ -1,4 +1,4 @@
-//! Follows the topics, the settings and the groups of the source, and plans what the copier copies.
+//! Tracks the source's topics, settings and groups, and plans the copier's work.
 
 use std::{
     cell::RefCell,
@@ -27,16 +27,17 @@ use crate::{
     topic_settings::DesiredTopic,
 };
 
-/// The interval for reading the state of the mirror, which changes with a promotion.
+/// How often to poll the mirror's state, which changes during a promotion.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The minimum interval between checks. Clients are stopped while a promotion waits for them.
+/// The minimum interval between checks. It is short because clients are stopped while a promotion
+/// waits for the next check.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// The interval for reading the topics and groups of the source.
+/// How often to poll the source's topics and groups.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Timeout for reading the source. A promotion waits until a read has ended.
+/// The timeout for polling the source. A promotion has to wait for a poll in progress.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The interval between updates of [`MirroredTopic::caught_up_ms`].
@@ -54,9 +55,9 @@ pub(crate) struct Exchange {
     pub(crate) plan: Option<CopyPlan>,
     /// Topics that must not be copied, even if they are in the plan.
     pub(crate) excluded: BTreeSet<String>,
-    /// The topics that the copier has not released.
+    /// The topics that the copier has not released yet.
     pub(crate) copied: BTreeSet<String>,
-    /// Reports of the copier.
+    /// Reports from the copier.
     pub(crate) reports: Vec<(String, Report)>,
 }
 
@@ -70,7 +71,7 @@ pub(crate) struct Follower<'a> {
     pause: Duration,
     /// Whether a promotion is waiting for the copier.
     is_releasing: bool,
-    /// The revision of the store up to which changes of the topics are known.
+    /// The store revision up to which topic changes have been seen.
     revision: Revision,
     /// The end offsets of the source partitions at the previous read.
     earlier_ends: LogEnds,
@@ -122,8 +123,8 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Applies changes of the state, and reads the source if this is due. Returns whether the
-    /// mirror continues.
+    /// Applies state changes and polls the source if a poll is due. Returns whether the mirror
+    /// should keep running.
     async fn check(&mut self) -> Result<bool, MirrorError> {
         let Mirror { name, store, definition, .. } = self.mirror;
         let started = Instant::now();
@@ -144,11 +145,11 @@ impl<'a> Follower<'a> {
         Ok(true)
     }
 
-    /// Writes the reports of the copier to the state of the topics.
+    /// Records the copier's reports in the topic states.
     async fn store_reports(&self, topics: &Topics) -> Result<(), MirrorError> {
         let reports = std::mem::take(&mut self.exchange.borrow_mut().reports);
         for (topic, report) in reports {
-            // Most reports repeat what is stored.
+            // Most reports repeat what is already stored, so skip those.
             if topics.get(&topic).is_some_and(|state| state.value.clone().apply(&report)) {
                 let Mirror { name, store, .. } = self.mirror;
                 let apply = |state: &mut MirroredTopic| {
@@ -231,7 +232,7 @@ impl<'a> Follower<'a> {
             }
         }
         self.exchange.borrow_mut().plan = Some(plan);
-        // An error with a group must not make the topics look as if they were behind.
+        // Update this first, so that a group error does not make the topics appear to lag.
         self.earlier_ends = offsets.source_ends;
         self.groups.copy(&|group| positions(group, &names, &offsets.target_ends)).await?;
         Ok(())
@@ -294,14 +295,14 @@ impl<'a> Follower<'a> {
         let name = &state.name;
         let mut leader_epoch = LeaderEpoch(0);
         if let Some(existing) = existing {
-            // The settings and the groups of the new topic must not be applied to the old records.
+            // A recreated topic's settings and groups must not be applied to the old records.
             if found.id != state.source_id {
                 return Err(REPLACED_TOPIC.to_owned());
             }
             check_topic(state, desired, existing)?;
             if let Some(change) = desired.change(existing) {
                 let changed = metadata.call(&api::alter_topic(name, &change)).await;
-                changed.map_err(|error| format!("topic `{name}` cannot be changed: {error}"))?;
+                changed.map_err(|error| format!("cannot alter topic `{name}`: {error}"))?;
             }
         } else {
             let created = metadata.call(&api::create_topic(&desired.creation(name))).await;
@@ -309,7 +310,7 @@ impl<'a> Follower<'a> {
             let epochs = found.partitions.iter().filter_map(|partition| partition.leader);
             let epoch = epochs.map(|leader| leader.epoch).max().unwrap_or_default();
             let raised = raise_epochs(metadata, name, epoch).await;
-            leader_epoch = raised.map_err(|error| format!("topic `{name}` cannot be changed: {error}"))?;
+            leader_epoch = raised.map_err(|error| format!("cannot alter topic `{name}`: {error}"))?;
         }
         let here = existing.map(|existing| existing.partitions.as_slice()).unwrap_or_default();
         let partitions = found.partition_ids().map(|id| {
@@ -326,7 +327,7 @@ impl<'a> Follower<'a> {
         Ok(partitions.collect())
     }
 
-    /// Writes the reason why a topic is not copied, or removes the last one.
+    /// Stores the reason why a topic is not being copied, or clears the previous reason.
     async fn store_failure(
         &self,
         topics: &mut Topics,
@@ -356,7 +357,7 @@ fn check_topic(state: &MirroredTopic, desired: &DesiredTopic, existing: &TopicIn
     }
     let config = TopicConfig::new(&desired.configs);
     let age_ms = i64::try_from(unix_ms().saturating_sub(state.caught_up_ms)).unwrap_or(i64::MAX);
-    // The check needs a margin, because the state is not written each time.
+    // Allow a margin, because the timestamp is stored only periodically.
     let is_late = age_ms > config.delete_retention_ms.saturating_add(2 * CAUGHT_UP_INTERVAL_MS as i64);
     if config.cleanup_policy.compact && is_late {
         let reason = "the mirror of the compacted topic was behind for longer than `delete.retention.ms`";

@@ -1,9 +1,10 @@
 //! Copies the committed offsets of consumer groups, and the first unfinished offsets of share
 //! groups, to one of the two clusters.
 //!
-//! A group can start using that cluster at any time, and must then keep its offsets. The mirror
-//! detects this when the group's offset differs from the last one that the mirror wrote. The
-//! written offsets are kept in the key-value store, so that all processes of a mirror know them.
+//! A group can start using the receiving cluster at any time, and its offsets there must then be
+//! left alone. The mirror detects this when the group's offset differs from the last one that the
+//! mirror wrote. The written offsets are kept in the key-value store, where all of a mirror's
+//! processes can see them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,16 +20,17 @@ use crate::{
     store::{Side, Stored, WrittenOffsets},
 };
 
-/// The number of groups that are written at the same time.
+/// The number of groups whose offsets are written concurrently.
 const CONCURRENT_REQUESTS: usize = 16;
 
-/// The number of partitions in a [`WrittenOffsets`], which has to fit into one value of the store.
+/// The maximum number of partitions in a [`WrittenOffsets`], which must fit in a single store
+/// value.
 const RANGE_PARTITIONS: i32 = 1_000;
 
 /// An offset for each partition, or `None` if it is unknown.
 pub(crate) type LogEnds = BTreeMap<TopicPartition, Option<Offset>>;
 
-/// The offsets that the mirror has written, by the name of the group and the range of partitions.
+/// The offsets that the mirror has written, keyed by group and partition range.
 type KnownOffsets = BTreeMap<String, Stored<WrittenOffsets>>;
 
 /// The result of a copy.
@@ -42,7 +44,7 @@ pub(crate) struct CopiedGroups {
     pub(crate) unsupported: BTreeSet<String>,
 }
 
-/// Copies the offsets of all groups, except those that use the receiving cluster.
+/// Copies the offsets of all groups that are not already using the receiving cluster.
 #[derive(Debug)]
 pub(crate) struct GroupCopier<'a> {
     consumers: OffsetCopier<'a>,
@@ -56,9 +58,9 @@ impl<'a> GroupCopier<'a> {
         Self { consumers: copier(GroupKind::Consumer), shares: copier(GroupKind::Share) }
     }
 
-    /// Writes the offsets that have changed since the last call. `translate` converts the offsets
-    /// of a group to those in the receiving cluster. If that cluster refuses a group, the others
-    /// are copied before the error is returned.
+    /// Writes the offsets that have changed since the last call. `translate` maps a group's offsets
+    /// to their equivalents in the receiving cluster. If that cluster rejects a group, the
+    /// remaining groups are still copied before the error is returned.
     pub(crate) async fn copy(
         &mut self,
         translate: &dyn Fn(CommittedOffsets) -> CommittedOffsets,
@@ -88,7 +90,7 @@ struct OffsetCopier<'a> {
     side: Side,
     /// `None` before the first copy, and after an error.
     known: Option<KnownOffsets>,
-    /// The offsets that were copied last.
+    /// The most recently copied offsets.
     copied: BTreeMap<String, CommittedOffsets>,
 }
 
@@ -96,7 +98,7 @@ struct OffsetCopier<'a> {
 struct GroupCopy {
     /// The stored offsets of the group.
     known: KnownOffsets,
-    /// The group uses the receiving cluster, or has used it.
+    /// Whether the group uses, or has used, the receiving cluster.
     is_skipped: bool,
 }
 
@@ -186,7 +188,8 @@ impl<'a> OffsetCopier<'a> {
         match written {
             Ok(()) => copy.known.values_mut().for_each(|stored| keep_last(&mut stored.value)),
             Err(error) if error.is_group_in_use() => {
-                // Members may commit the same offsets, which are then no longer the mirror's.
+                // Forget these offsets: if members commit the same values, they must not count as
+                // the mirror's.
                 let none = ranges.into_iter().map(|range| (range, WrittenOffsets::new()));
                 self.store_written(&mut copy.known, none.collect()).await?;
                 copy.is_skipped = true;
@@ -196,7 +199,7 @@ impl<'a> OffsetCopier<'a> {
         Ok(copy)
     }
 
-    /// Stores the ranges of partitions that differ from `known`, and updates `known`.
+    /// Stores the partition ranges that differ from `known`, and updates `known`.
     async fn store_written(
         &self,
         known: &mut KnownOffsets,
@@ -224,7 +227,7 @@ impl<'a> OffsetCopier<'a> {
     }
 }
 
-/// Whether a cluster refuses a group permanently. It may accept the others.
+/// Whether the error is a permanent rejection of one group, which need not affect the others.
 fn is_refusal(error: &MirrorError) -> bool {
     matches!(error, MirrorError::Cluster(ClusterError::Refused { code, .. }) if !code.is_retriable())
 }
@@ -243,11 +246,11 @@ fn is_unsupported(error: &MirrorError) -> bool {
 /// The changes for a group.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct GroupPlan {
-    /// The new state of all ranges of partitions in which the group has offsets.
+    /// The new state of every partition range in which the group has offsets.
     written: BTreeMap<String, WrittenOffsets>,
     /// The offsets to commit.
     offsets: CommittedOffsets,
-    /// The group has committed offsets of its own.
+    /// Whether the group has committed offsets of its own.
     is_used: bool,
 }
 
@@ -261,7 +264,7 @@ impl GroupPlan {
         current: &CommittedOffsets,
         known: &KnownOffsets,
     ) -> Self {
-        // Some group ids are longer than the maximum key length.
+        // Hash the group id, since it may exceed the maximum key length.
         let hash: [u8; 32] = Sha256::digest(group).into();
         let group = hex::encode(&hash);
         let mut plan = Self::default();
@@ -293,7 +296,7 @@ impl GroupPlan {
     }
 }
 
-/// Removes the offsets before the last write, which has succeeded.
+/// After a successful write, keeps only the most recently written offset for each partition.
 fn keep_last(written: &mut WrittenOffsets) {
     for offsets in written.values_mut() {
         offsets.drain(..offsets.len().saturating_sub(1));

@@ -29,18 +29,18 @@ pub struct Mirror {
     pub name: String,
     /// The definition.
     pub definition: MirrorDefinition,
-    /// The cluster that is copied.
+    /// The cluster being copied from.
     pub source: Source,
     /// The cluster that receives the records.
     pub target: Source,
-    /// The REST APIs of that cluster.
+    /// Clients for the target cluster's REST APIs.
     pub controllers: Controllers,
     /// The state of all mirrors.
     pub store: MirrorStore,
 }
 
 impl Mirror {
-    /// Finds the brokers of the target. Connects to the source on demand.
+    /// Discovers the target's brokers. The source is connected on demand.
     ///
     /// # Errors
     /// Returns an error if an address of the source is invalid, or if no metadata node responds.
@@ -72,7 +72,7 @@ impl Mirror {
         Self::connect(name.to_owned(), definition, controllers).await
     }
 
-    /// The state of a topic that has not been copied yet.
+    /// The initial state for a topic that has not been copied yet.
     pub(crate) fn new_topic(&self, topic: &TopicMetadata) -> MirroredTopic {
         MirroredTopic {
             name: format!("{}{}", self.definition.prefix, topic.name),
@@ -82,8 +82,8 @@ impl Mirror {
         }
     }
 
-    /// Copies until the mirror is stopped, deleted or changed. Several processes can do this at the
-    /// same time safely, but only one should. See [`runner`](crate::runner).
+    /// Copies until the mirror is stopped, deleted or changed. It is safe, but wasteful, for
+    /// several processes to do this concurrently. See [`runner`](crate::runner).
     pub async fn copy(&self) {
         let exchange = RefCell::new(Exchange::default());
         let clients =

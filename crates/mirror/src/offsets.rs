@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The offsets of mirrored topics. Partitions without a leader have none.
 #[derive(Debug, Default)]
 pub(crate) struct MirrorOffsets {
-    /// The first offsets at the source.
+    /// The log start offsets at the source.
     pub(crate) starts: LogEnds,
     /// The high watermarks at the source.
     pub(crate) source_ends: LogEnds,
@@ -62,8 +62,8 @@ impl MirrorOffsets {
         Ok(Self { target_ends, ..Self::default() })
     }
 
-    /// Moves the ends in this cluster to the first offsets of the source, if they are lower. A
-    /// promotion continues the logs there, so groups with lower offsets would be out of range.
+    /// Raises each local end offset to the source's log start offset if it is lower. A promotion
+    /// continues the log from there, so groups with lower offsets would be out of range.
     pub(crate) fn skip_deleted_records(&mut self, names: &BTreeMap<String, String>) {
         for (partition, start) in &self.starts {
             let Some(name) = names.get(&partition.topic) else { continue };
@@ -74,8 +74,8 @@ impl MirrorOffsets {
         }
     }
 
-    /// Returns the number of offsets by which a partition is behind. `None`: one of the clusters
-    /// does not report them.
+    /// Returns a partition's lag in offsets, or `None` if either cluster does not report its
+    /// offsets.
     pub(crate) fn lag(&self, partition: &TopicPartition, name: &str) -> Option<i64> {
         let offset =
             |offsets: &LogEnds, partition: &TopicPartition| offsets.get(partition).copied().flatten();
@@ -85,18 +85,17 @@ impl MirrorOffsets {
         Some((end - copied.max(start)).max(0))
     }
 
-    /// Returns the number of offsets by which a topic is behind. `None`: the offsets of a partition
-    /// are not known.
+    /// Returns a topic's total lag in offsets, or `None` if any partition's offsets are unknown.
     pub(crate) fn topic_lag(&self, topic: &str, name: &str) -> Option<i64> {
         let mut partitions = self.source_ends.keys().filter(|partition| partition.topic == topic).peekable();
         partitions.peek()?;
         let mut lags = partitions.map(|partition| self.lag(partition, name));
-        // The source can report any offset.
+        // Saturate, since the source can report arbitrary offsets.
         lags.try_fold(0_i64, |sum, lag| Some(sum.saturating_add(lag?)))
     }
 
-    /// Returns a partition of the source that ends before its copy. `names` maps source topic names
-    /// to local names.
+    /// Returns a source partition whose log is shorter than its local copy. `names` maps source
+    /// topic names to local names.
     pub(crate) fn shorter_source(&self, names: &BTreeMap<String, String>) -> Option<&TopicPartition> {
         self.source_ends.iter().find_map(|(partition, end)| {
             let here = TopicPartition::new(names.get(&partition.topic)?.clone(), partition.partition);
@@ -105,8 +104,8 @@ impl MirrorOffsets {
         })
     }
 
-    /// Whether all partitions of a topic have the records below `source_ends`, which may be from an
-    /// earlier read.
+    /// Whether every partition of a topic has been copied up to `source_ends`, which may come from
+    /// an earlier read.
     pub(crate) fn has_records(&self, topic: &str, name: &str, source_ends: &LogEnds) -> bool {
         let mut partitions = source_ends.iter().filter(|(partition, _)| partition.topic == topic).peekable();
         partitions.peek().is_some()
@@ -119,7 +118,7 @@ impl MirrorOffsets {
     }
 }
 
-/// Reads one offset of each partition. `None`: it is not reported in time.
+/// Reads one offset per partition; `None` if it is not reported in time.
 pub(crate) async fn read(
     cluster: &Cluster,
     partitions: Vec<TopicPartition>,

@@ -25,7 +25,7 @@ pub(crate) struct PartitionPlan {
     pub(crate) topic: String,
     /// The topic id at the source.
     pub(crate) source_id: Uuid,
-    /// The first offset at the source, if its leader responds.
+    /// The log start offset at the source, if its leader responds.
     pub(crate) log_start: Option<Offset>,
     /// The leader epoch in this cluster.
     pub(crate) leader_epoch: LeaderEpoch,
@@ -62,11 +62,11 @@ pub(crate) struct CopyClients {
     pub(crate) controllers: Controllers,
 }
 
-/// The position at which the copy of a partition continues.
+/// The position from which to resume copying a partition.
 #[derive(Debug)]
 pub(crate) struct Located {
     pub(crate) target: ImportTarget,
-    /// The end of the log in this cluster.
+    /// The local log end offset.
     pub(crate) end: Offset,
     /// The leader epoch of the last record in this cluster.
     pub(crate) last_epoch: Option<LeaderEpoch>,
@@ -74,8 +74,8 @@ pub(crate) struct Located {
     pub(crate) position: Offset,
 }
 
-/// Finds the position after a pause. Checks that the source still has the records that were copied
-/// before.
+/// After a pause, finds the position to resume from. Checks that the source still has the records
+/// that were copied earlier.
 pub(crate) async fn locate(
     clients: CopyClients,
     partition: TopicPartition,
@@ -109,8 +109,8 @@ async fn offset(source: &Cluster, partition: &TopicPartition, spec: OffsetSpec) 
     offset.ok_or_else(|| CopyError::Temporary("the source does not report its offsets".to_owned()))
 }
 
-/// Checks that the source has all records of `epoch` up to `end`. After an unclean election, it can
-/// contain different records at the same offsets.
+/// Checks that the source has all records of `epoch` up to `end`. After an unclean election, the
+/// source may have different records at the same offsets.
 async fn check_epoch(
     source: &Cluster,
     partition: &TopicPartition,
@@ -146,19 +146,19 @@ pub(crate) struct PartitionImport {
     pub(crate) partition: TopicPartition,
     pub(crate) topic: String,
     pub(crate) target: ImportTarget,
-    /// The end of the log in this cluster.
+    /// The local log end offset.
     pub(crate) end: Offset,
     /// The leader epoch of the last record.
     pub(crate) last_epoch: Option<LeaderEpoch>,
     /// The leader epoch in this cluster.
     pub(crate) leader_epoch: LeaderEpoch,
-    /// The batches. `None`: only the start of the log moves.
+    /// The batches to import, or `None` to advance only the log start offset.
     pub(crate) batches: Option<ImportBatches>,
-    /// The new start of the log.
+    /// The new log start offset.
     pub(crate) start: Option<Offset>,
 }
 
-/// The state of the log in this cluster after an import.
+/// The state of the local log after an import.
 #[derive(Debug)]
 pub(crate) struct Imported {
     pub(crate) target: ImportTarget,
@@ -187,7 +187,7 @@ impl PartitionImport {
         let query = ImportQuery { end: self.end, start: self.start, ..ImportQuery::default() };
         let log = self.target.send(&query, &records).await?;
         if log.log_end != expected {
-            // A new leader lacks some records, or another process has imported them.
+            // Either a new leader lacks some records, or another process has imported them.
             let reason = format!("the log ends at offset {} instead of {expected}", log.log_end);
             return Err(CopyError::Temporary(reason));
         }

@@ -1,4 +1,4 @@
-//! The ACLs, quotas and users of the source that this cluster lacks.
+//! The ACLs, quotas and users that exist at the source but not in this cluster.
 //!
 //! ACLs and quotas are copied when an operator starts the mirror, using the operator's permissions.
 //! Later changes are not mirrored, because operators add ACLs at the source to stop producers
@@ -31,7 +31,7 @@ use crate::{Mirror, MirrorError, definition::MirrorDefinition};
 /// Kafka's wildcard code for resource types, patterns, operations and permissions.
 const ANY: i8 = 1;
 
-/// The number of ACLs that are created with one request.
+/// The maximum number of ACLs created per request.
 const ACLS_PER_REQUEST: usize = 500;
 
 /// The permissions that the source has and this cluster lacks.
@@ -48,8 +48,8 @@ pub struct MissingPermissions {
 }
 
 impl MissingPermissions {
-    /// Compares both clusters. If the source refuses to describe its permissions, this is one of
-    /// the problems.
+    /// Compares the two clusters. If the source refuses to describe its permissions, the refusal is
+    /// recorded in `problems`.
     ///
     /// # Errors
     /// Returns an error if the controllers of this cluster do not respond or refuse.
@@ -91,7 +91,7 @@ impl MissingPermissions {
         Ok(())
     }
 
-    /// Returns nothing and notes the reason if the source has refused.
+    /// Returns the result or, if the read failed, records the reason and returns an empty list.
     fn unless_refused<T>(&mut self, what: &str, read: Result<Vec<T>, ClusterError>) -> Vec<T> {
         read.unwrap_or_else(|error| {
             self.problems.push(format!("cannot read the source's {what}: {error}"));
@@ -162,7 +162,8 @@ async fn call<R: Request>(cluster: &Cluster, request: &R) -> Result<R::Response,
     Ok(cluster.any().await?.call(request).await?)
 }
 
-/// Returns an error if the source has refused. A cluster without security has no permissions.
+/// Returns an error if the source refused. Disabled security is not an error; it just means that
+/// the source has no permissions.
 fn check_code(what: &str, code: ErrorCode, message: Option<String>) -> Result<(), ClusterError> {
     if code.is_none() || code == ErrorCode::SECURITY_DISABLED {
         return Ok(());
@@ -243,8 +244,8 @@ fn narrow_denial(definition: &MirrorDefinition, acl: AclBinding) -> BTreeSet<Acl
     narrowed.collect()
 }
 
-/// Returns the ACL with local resource names. Returns `None` if it would allow more than the
-/// mirrored topics, or it is only for brokers.
+/// Translates an ACL to local resource names. Returns `None` if the ACL would allow more than
+/// the mirrored topics, or if it is only for brokers.
 fn translate_acl(definition: &MirrorDefinition, acl: &AclBinding) -> Option<AclBinding> {
     let mut acl = acl.clone();
     let prefix = definition.prefix.as_str();

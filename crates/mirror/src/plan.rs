@@ -19,7 +19,7 @@ use crate::{
 /// The maximum length of a mirror's name.
 const NAME_LENGTH_MAX: usize = 100;
 
-/// The first steps of a mirror.
+/// A preview of what a new mirror will copy.
 #[derive(Debug, Default)]
 pub struct MirrorPlan {
     /// The topics that currently exist at the source.
@@ -42,14 +42,14 @@ pub struct PlannedTopic {
     pub partitions: usize,
     /// The number of replicas per partition in this cluster.
     pub replication_factor: usize,
-    /// The number of offsets to copy. Compacted topics have fewer records.
+    /// The number of offsets to copy. A compacted topic has fewer records than offsets.
     pub offsets: i64,
-    /// Whether the topic already exists and its copy is resumed.
+    /// Whether the topic already exists here, in which case copying resumes.
     pub exists: bool,
 }
 
 impl MirrorPlan {
-    /// Creates the plan. Changes nothing.
+    /// Computes the plan without changing anything.
     ///
     /// # Errors
     /// Returns an error if one of the clusters does not respond.
@@ -58,7 +58,7 @@ impl MirrorPlan {
         let known = source.cluster.refresh_all().await?;
         let here = target.cluster.refresh_all().await?;
         let mut plan = Self::default();
-        // Different clusters can share the default cluster id.
+        // Compare the brokers too, since different clusters can share the default cluster id.
         if known.cluster_id == here.cluster_id && known.brokers == here.brokers {
             plan.conflicts.push("the source is this cluster".to_owned());
         }
@@ -103,7 +103,7 @@ impl MirrorPlan {
         Ok(plan)
     }
 
-    /// Finds the conflicts and warnings of a topic.
+    /// Checks a topic for conflicts and warnings.
     fn check(
         &mut self,
         name: &str,
@@ -133,7 +133,7 @@ impl MirrorPlan {
     }
 }
 
-/// Returns the topics of this cluster that other mirrors copy to.
+/// Returns the local topics that other mirrors write to.
 async fn mirrored_elsewhere(mirror: &Mirror) -> Result<BTreeSet<String>, MirrorError> {
     let mut names = BTreeSet::new();
     for other in mirror.store.definitions().await?.into_keys().filter(|other| *other != mirror.name) {

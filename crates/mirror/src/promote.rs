@@ -1,14 +1,15 @@
-//! Promotes topics of a mirror: they then accept records in this cluster.
+//! Promotes mirrored topics, making them writable in this cluster.
 //!
 //! 1. Check that the source is idle and that all records are copied.
 //! 2. Wait until no process copies the topics, and check again.
-//! 3. Copy the committed offsets of the groups once more, and those of share groups.
-//! 4. Store the end of each partition, for a return to the source.
+//! 3. Make a final copy of the consumer group and share group offsets.
+//! 4. Store each partition's end offset, for a later switch back to the source.
 //! 5. End the import: abort open transactions and forget the producers of the source.
 //! 6. Make the topics writable, and wait until their leaders know this.
 //!
-//! Each step can be repeated, so an interrupted promotion continues with the same command. Before
-//! step 4, a topic can be copied again instead. Later, the next offsets belong to this cluster.
+//! Each step is idempotent, so rerunning the command resumes an interrupted promotion. Before step
+//! 4, a topic can go back to being copied instead. After that, subsequent offsets belong to this
+//! cluster.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,42 +40,42 @@ use crate::{
 /// How long to wait until the copying process has released the topics.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The release timeout if the source is lost.
+/// The release timeout for a forced promotion.
 const FORCED_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause between two reads of the state.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The number of groups and partitions that are handled at the same time.
+/// The number of groups and partitions that are handled concurrently.
 const CONCURRENT_REQUESTS: usize = 16;
 
-/// The number of topics that are promoted at the same time.
+/// The number of topics that are promoted concurrently.
 const CONCURRENT_TOPICS: usize = 8;
 
-/// The maximum number of users that a check names.
+/// The maximum number of users listed in a check result.
 const USERS_MAX: usize = 20;
 
-/// A condition for a promotion.
+/// A precondition for promotion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
     /// The subject: `lag`, `source`, `topic orders` or `group billing`.
     pub subject: String,
     /// Whether the condition is met.
     pub is_met: bool,
-    /// The details, and the solution if the condition is not met.
+    /// The details, including a remedy if the condition is not met.
     pub detail: String,
 }
 
 /// The result of a promotion.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct PromotedTopics {
-    /// The names in this cluster.
+    /// The local names of the promoted topics.
     pub topics: Vec<String>,
     /// The last offsets of partitions whose source did not respond.
     pub unconfirmed_ends: BTreeMap<TopicPartition, Offset>,
     /// The groups that use this cluster, or have used it, and therefore keep their offsets.
     pub skipped_groups: BTreeSet<String>,
-    /// The reason why a forced promotion could not copy the committed offsets once more.
+    /// The reason why a forced promotion failed to make the final copy of committed offsets.
     pub groups_error: Option<String>,
 }
 
@@ -109,7 +110,7 @@ impl<'a> Promotion<'a> {
         Ok(Self { mirror, topics, names })
     }
 
-    /// Checks all conditions. Takes at least `quiet`, during which the source must not receive
+    /// Checks all preconditions. Takes at least `quiet`, during which the source must not receive
     /// records.
     pub async fn check(&self, quiet: Duration) -> Vec<Check> {
         let mut checks = self.check_topics();
@@ -182,7 +183,7 @@ impl<'a> Promotion<'a> {
             let advice = if self.mirror.definition.external {
                 "create them here".to_owned()
             } else {
-                // ACLs can be the reason why the source is idle.
+                // Warn about this, since ACLs may be what keeps the source idle.
                 format!(
                     "`dmq mirror start {}` copies them, including ACLs that block producers",
                     self.mirror.name
@@ -254,17 +255,17 @@ impl<'a> Promotion<'a> {
         }
     }
 
-    /// Reads the offsets. Those of this cluster are the ends of the copy after the promotion.
+    /// Reads the offsets. The local ones are where the copy will end after promotion.
     async fn offsets(&self, known: &Metadata) -> MirrorOffsets {
         let Mirror { source, target, .. } = self.mirror;
-        // The first offset of a new topic with the same name would delete records of the copy, and
-        // its committed offsets would move the groups.
+        // Skip recreated topics: their log start offset would delete copied records, and their
+        // committed offsets would move the groups.
         let same = self.topics.iter().filter(|(topic, state)| !state.is_replaced(topic, known));
         let names: BTreeMap<String, String> =
             same.map(|(topic, state)| (topic.clone(), state.name.clone())).collect();
         let mut offsets = MirrorOffsets::read(&source.cluster, &target.cluster, known, &names).await;
         offsets.skip_deleted_records(&self.names);
-        // The batches that an interrupted promotion has appended are not records of the source.
+        // Batches appended by an interrupted promotion did not come from the source.
         for state in self.topics.values() {
             for (id, promoted_at) in (0..).map(PartitionId).zip(&state.promoted_at) {
                 let here = TopicPartition::new(state.name.clone(), id);
@@ -352,7 +353,7 @@ impl<'a> Promotion<'a> {
         Ok(promoted)
     }
 
-    /// Copies the committed offsets once more. Returns the groups that keep theirs.
+    /// Makes the final copy of committed offsets. Returns the groups that were skipped.
     async fn copy_groups(&self, offsets: &MirrorOffsets) -> Result<BTreeSet<String>, MirrorError> {
         let translate = |group| positions(group, &self.names, &offsets.target_ends);
         let copied = GroupCopier::new(self.mirror, Side::Target).copy(&translate).await?;
@@ -382,7 +383,7 @@ impl<'a> Promotion<'a> {
             if current.all(|(_, state)| state.value.phase != Phase::Releasing) {
                 return Ok(());
             }
-            // A late process is harmless, because each import specifies the expected log end
+            // A straggling copier is harmless, because each import specifies the expected log end
             // offset.
             if store.runner(name).await?.is_none() || Instant::now() >= deadline {
                 return self.set_released().await;
@@ -391,8 +392,8 @@ impl<'a> Promotion<'a> {
         }
     }
 
-    /// Lets the mirror copy the topics again that a failed or interrupted promotion has released,
-    /// unless their ends are stored. Returns whether there were any.
+    /// Resumes copying the topics that a failed or interrupted promotion released, unless their end
+    /// offsets have already been stored. Returns whether any topic was resumed.
     ///
     /// # Errors
     /// Returns an error if the controller does not respond.
@@ -413,7 +414,7 @@ impl<'a> Promotion<'a> {
         Ok(is_canceled)
     }
 
-    /// Releases the topics without a confirmation of the process that copies.
+    /// Marks the topics as released without confirmation from the copying process.
     async fn set_released(&mut self) -> Result<(), MirrorError> {
         let Mirror { name, store, .. } = self.mirror;
         for (topic, state) in &mut self.topics {
@@ -455,7 +456,7 @@ impl<'a> Promotion<'a> {
             partitions.buffered(CONCURRENT_REQUESTS).try_collect().await?;
         let ends: Vec<Offset> = partitions.iter().map(|(_, _, end)| *end).collect();
         let store_ends = |state: &mut MirroredTopic| {
-            // An interrupted promotion has stored them before it wrote to the topic.
+            // Keep the ends that an interrupted promotion stored before it wrote to the topic.
             if state.promoted_at.is_empty() && state.phase != Phase::Copying {
                 state.promoted_at.clone_from(&ends);
             }
@@ -497,11 +498,11 @@ async fn end_import(mut target: ImportTarget, start: Option<Offset>, end: Offset
         if log_end >= query.end {
             return Ok(());
         }
-        // A new leader has a shorter log, and has not ended the import.
+        // A new leader has a shorter log and has not ended the import, so try again.
     }
 }
 
-/// Returns the number of members of a group that read one of these topics.
+/// Counts the members of a group that read any of these topics.
 async fn members_of(
     cluster: &Cluster,
     group: &str,

@@ -1,7 +1,7 @@
 //! Determines which of the source's last records were copied back by an interrupted process.
 //!
-//! The source's end offset does not show this, because a forgotten producer may have written there,
-//! too.
+//! The source's end offset alone does not show this, because an overlooked producer may also have
+//! written there.
 
 use std::{collections::VecDeque, ops::Range, time::Duration};
 
@@ -18,8 +18,8 @@ use crate::{Mirror, MirrorError};
 /// How long to wait for a response before a partition is considered unavailable.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Compares the records of this cluster from `start` on with the `offsets` of the source. Returns
-/// the positions here and at the source after the last equal record.
+/// Compares the local records from `start` onward with the source's records in `offsets`. Returns
+/// the local and source positions after the last matching record.
 pub(crate) async fn last_equal_positions(
     mirror: &Mirror,
     (here, start): (&TopicPartition, Offset),
@@ -45,7 +45,7 @@ pub(crate) async fn last_equal_positions(
 struct RecordDigests {
     consumer: Consumer,
     name: String,
-    /// The offsets that are not fetched yet.
+    /// The offsets that have not been fetched yet.
     remaining: Range<Offset>,
     fetched: VecDeque<(Offset, [u8; 32])>,
 }
@@ -64,7 +64,7 @@ impl RecordDigests {
         Ok(Self { consumer, name, remaining, fetched: VecDeque::new() })
     }
 
-    /// Returns `None` at the end, and if the records were deleted.
+    /// Returns `None` at the end of the range, or if the records have been deleted.
     async fn next(&mut self) -> Result<Option<(Offset, [u8; 32])>, MirrorError> {
         let Self { consumer, name, remaining, fetched } = self;
         while fetched.is_empty() && !remaining.is_empty() {
@@ -88,7 +88,7 @@ impl RecordDigests {
     }
 }
 
-/// Omits the timestamp, which the source can replace.
+/// Hashes a record, omitting the timestamp because the source may overwrite it.
 fn digest(record: &Record<'_>) -> [u8; 32] {
     let mut hash = Sha256::new();
     let headers = record.headers.iter().flat_map(|header| [Some(header.key), header.value]);

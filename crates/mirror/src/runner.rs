@@ -13,7 +13,8 @@ use crate::{Mirror, MirrorError, store::MirrorStore};
 /// fails.
 const SESSION_TIME: Duration = Duration::from_secs(6);
 
-/// Returns the mirrors that no process copies, except stopped ones and those of `dmq mirror run`.
+/// Returns the mirrors that have no copying process, excluding stopped mirrors and those run by
+/// `dmq mirror run`.
 ///
 /// # Errors
 /// Returns an error if no metadata node responds, or if a newer version wrote the state.
@@ -30,7 +31,8 @@ pub async fn waiting_mirrors(store: &MirrorStore) -> Result<Vec<String>, MirrorE
 /// Copies a mirror until it is stopped, deleted or changed, or until the controllers do not
 /// respond. `owner` describes this process. Returns `false` if another process copies the mirror.
 ///
-/// The future is boxed, so that it is compiled in this crate and not in each one that uses it.
+/// Returns a boxed future, so that the code is compiled once here rather than in every calling
+/// crate.
 ///
 /// # Errors
 /// Returns an error if the mirror does not exist, or if no metadata node responds.

@@ -22,7 +22,7 @@ pub struct MirrorStatus {
     pub stopped: bool,
     /// The copying process, if there is one.
     pub runner: Option<String>,
-    /// The reason why the source does not report its offsets.
+    /// The error that prevented reading the source's offsets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_error: Option<String>,
     /// The topics, sorted by their names at the source.
@@ -37,13 +37,13 @@ pub struct TopicStatus {
     pub topic: String,
     /// The name in this cluster.
     pub name: String,
-    /// The progress.
+    /// The current phase.
     pub phase: Phase,
-    /// The number of offsets that are not copied yet. `None`: not known, or promoted.
+    /// The number of offsets still to be copied. `None` if unknown or if the topic is promoted.
     pub lag: Option<i64>,
     /// Records that the source had deleted before they were copied.
     pub missing: Vec<MissingRecords>,
-    /// The reasons why partitions are not copied.
+    /// The reasons why partitions cannot be copied.
     pub failures: Vec<PartitionFailure>,
 }
 

@@ -1,14 +1,14 @@
-//! The state of all mirrors in the key-value store of the controllers. It outlives any single
-//! process.
+//! The state of all mirrors, kept in the controllers' key-value store so that it outlives any
+//! single process.
 //!
 //! | key | value |
 //! |---|---|
 //! | `_mirrors/definitions/NAME` | [`MirrorDefinition`] |
 //! | `_mirrors/topics/NAME/TOPIC` | [`MirroredTopic`], by the name at the source |
-//! | `_mirrors/runners/NAME` | the process that copies; the key ends with its session |
+//! | `_mirrors/runners/NAME` | the copying process; the key expires with its session |
 //! | `_mirrors/groups/NAME/CLUSTER/GROUP/TOPIC/RANGE` | committed offsets that the mirror wrote |
 //!
-//! `CLUSTER` is `source` or `target`, `GROUP` a hash, and `RANGE` the partitions divided by 1,000.
+//! `CLUSTER` is `source` or `target`, `GROUP` a hash, and `RANGE` the partition id / 1,000.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -38,17 +38,17 @@ const TOPICS: &str = "_mirrors/topics/";
 const RUNNERS: &str = "_mirrors/runners/";
 const GROUPS: &str = "_mirrors/groups/";
 
-/// The number of keys that are deleted with one request.
+/// The maximum number of keys deleted per request.
 const DELETED_KEYS: usize = 100;
 
-/// The committed offsets of a group in some partitions of a topic that the mirror has written.
-/// While a write has an unknown outcome, a partition has both the old and the new offset.
+/// The offsets that the mirror has committed for one group, in a range of a topic's partitions.
+/// While a write's outcome is unknown, a partition has both its old and its new offset.
 pub(crate) type WrittenOffsets = BTreeMap<PartitionId, Vec<Offset>>;
 
 /// One of the clusters of a mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// The cluster that is copied.
+    /// The cluster being copied from.
     Source,
     /// The cluster that receives the records.
     Target,
@@ -105,7 +105,7 @@ impl MirrorStore {
         Err(MirrorError::Request(format!("there is no mirror `{name}`; existing mirrors: {known}")))
     }
 
-    /// Returns the topics of a mirror by their names at the source.
+    /// Returns a mirror's topics, keyed by source topic name.
     ///
     /// # Errors
     /// Returns the same errors as [`definitions`](Self::definitions).
@@ -113,8 +113,8 @@ impl MirrorStore {
         self.list(&format!("{TOPICS}{mirror}/"), Consistency::Linearizable).await
     }
 
-    /// Waits until the state of a topic has changed after the revision `since`, and advances it.
-    /// Returns `false` after `limit`.
+    /// Waits for any topic's state to change after revision `since`, and advances `since`. Returns
+    /// `false` if `limit` elapses first.
     pub(crate) async fn wait_for_topics(
         &self,
         mirror: &str,
@@ -128,7 +128,8 @@ impl MirrorStore {
         Ok(found.reset || !found.changes.is_empty())
     }
 
-    /// Writes a mirror, if it still has this revision. Revision 0 means that it must not exist.
+    /// Writes a mirror's definition if it is still at `revision`. Revision 0 means that it must not
+    /// exist.
     ///
     /// # Errors
     /// Returns an error if another process has changed it, or if the controller does not respond.
@@ -145,8 +146,8 @@ impl MirrorStore {
         }
     }
 
-    /// Writes the state of a topic, if it still has this revision. Revision 0 means that it must
-    /// not exist. Returns the new revision.
+    /// Writes a topic's state if it is still at `revision`. Revision 0 means that it must not
+    /// exist. Returns the new revision.
     ///
     /// # Errors
     /// Returns an error if another process has changed it, or if the controller does not respond.
@@ -185,8 +186,8 @@ impl MirrorStore {
         }
     }
 
-    /// Returns the committed offsets that the mirror has written to a cluster, by group and range
-    /// of partitions.
+    /// Returns the committed offsets that the mirror has written to a cluster, keyed by group and
+    /// partition range.
     pub(crate) async fn written_offsets(
         &self,
         mirror: &str,
@@ -196,7 +197,8 @@ impl MirrorStore {
         let mut found: BTreeMap<String, Stored<WrittenOffsets>> =
             self.list(&written_prefix(mirror, Side::Target), consistency).await?;
         if side == Side::Source {
-            // Until a group returns, the source has the offsets that were copied from there.
+            // Until a group switches back, the source still has the offsets that were copied from
+            // it.
             found.values_mut().for_each(|copied| copied.revision = Revision(0));
             let prefix = written_prefix(mirror, Side::Source);
             found.extend(self.list::<WrittenOffsets>(&prefix, consistency).await?);
@@ -204,7 +206,7 @@ impl MirrorStore {
         Ok(found)
     }
 
-    /// Stores committed offsets before they are written, if the state still has this revision.
+    /// Records offsets that are about to be committed, if the entry is still at `revision`.
     /// Revision 0 means that it must not exist. Returns the new revision.
     pub(crate) async fn put_written_offsets(
         &self,
@@ -256,8 +258,8 @@ impl MirrorStore {
         Ok(found.into_iter().map(|(mirror, owner)| (mirror, owner.value)).collect())
     }
 
-    /// Makes `owner` the only process that copies a mirror, until `session` ends. Returns whether
-    /// no other process does.
+    /// Makes `owner` a mirror's only copying process until `session` ends. Returns `false` if
+    /// another process already holds that role.
     pub(crate) async fn take(
         &self,
         mirror: &str,
@@ -268,7 +270,7 @@ impl MirrorStore {
         Ok(self.put(&key, &owner, Revision(0), Some(session)).await?.is_some())
     }
 
-    /// Returns the new revision. `None`: the key does not have the expected revision.
+    /// Writes a key and returns its new revision, or `None` if it is not at the expected revision.
     async fn put(
         &self,
         key: &str,

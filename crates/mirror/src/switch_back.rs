@@ -4,12 +4,12 @@
 //! later record in the same order, so the source offsets can be derived by counting. Two values are
 //! stored:
 //!
-//! - the source's end offset at the start, because a forgotten producer may have written there
+//! - the source's end offset at the start, because an overlooked producer may have written there
 //! - the progress, because compaction and retention remove records that were counted before
 //!
-//! After an interruption, the records of the source after the progress are compared with those
-//! here. Each response is compared with the expected offset, which detects other clients that write
-//! there.
+//! After an interruption, the source's records beyond the stored progress are compared with the
+//! local ones. The offset in each produce response is checked against the expected one, to detect
+//! other clients writing to the source.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,8 +33,8 @@ use crate::{
     store::Side,
 };
 
-/// The interval at which committed offsets are copied. The copy ends after this time without new
-/// records.
+/// How often committed offsets are copied. Copying ends once no new records have arrived for this
+/// long.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The maximum size of a request to the source.
@@ -45,7 +45,7 @@ const REQUEST_BYTES: usize = 16 << 20;
 pub struct ReturnedRecords {
     /// The number of records that this process has written.
     pub records: u64,
-    /// The number of groups whose offsets the source has.
+    /// The number of groups whose offsets have been copied to the source.
     pub groups: usize,
     /// The groups that use the source, or have used it since the last copy, and therefore keep
     /// their offsets there.
@@ -55,10 +55,10 @@ pub struct ReturnedRecords {
     pub unsupported_groups: BTreeSet<String>,
 }
 
-/// The offsets at the source of the records that this cluster has received since the promotion.
+/// Maps the local offsets of records received since the promotion to their offsets at the source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct OffsetMap {
-    /// The first offset here and at the source of each range in which both increase equally.
+    /// The first local and source offsets of each range in which the two advance in lockstep.
     ranges: Vec<(Offset, Offset)>,
     /// The offset of the next record at the source.
     next: Offset,
@@ -73,16 +73,16 @@ struct ReturnedPartition {
     source: TopicPartition,
     /// The first offset that only this cluster has.
     start: Offset,
-    /// The offset of this record at the source.
+    /// The source offset that corresponds to `start`.
     source_start: Offset,
-    /// The first offset of the log in this cluster.
+    /// The local log start offset.
     log_start: Offset,
     /// Corresponding positions here and at the source. All earlier records have been copied back.
     progress: (Offset, Offset),
     map: OffsetMap,
     /// The source's end offset when this process started. The source has all records below it.
     known_end: Offset,
-    /// The offsets at the source that other clients have written since the last process.
+    /// The source offsets that other clients have written since the previous run.
     foreign: Range<Offset>,
     /// The offsets in this cluster that were deleted before they were copied back.
     deleted: Vec<Range<Offset>>,
@@ -91,13 +91,13 @@ struct ReturnedPartition {
 /// Copies promoted topics back to the source.
 pub struct SwitchBack<'a> {
     mirror: &'a Mirror,
-    /// The partitions by their names in this cluster.
+    /// The partitions, keyed by local name.
     partitions: BTreeMap<TopicPartition, ReturnedPartition>,
     consumer: Consumer,
     producer: Producer,
     groups: GroupCopier<'a>,
     returned: ReturnedRecords,
-    /// The progress of each topic that was stored last.
+    /// The most recently stored progress for each topic.
     stored: BTreeMap<String, Vec<(Offset, Offset)>>,
 }
 
@@ -116,7 +116,7 @@ impl<'a> SwitchBack<'a> {
             }
         }
         if promoted.is_empty() {
-            let reason = format!("mirror `{}` has no such promoted topic", mirror.name);
+            let reason = format!("mirror `{}` has no matching promoted topic", mirror.name);
             return Err(MirrorError::Request(reason));
         }
         let known = mirror.source.cluster.refresh_all().await?;
@@ -142,13 +142,14 @@ impl<'a> SwitchBack<'a> {
         let groups = GroupCopier::new(mirror, Side::Source);
         let (returned, stored) = (ReturnedRecords::default(), BTreeMap::new());
         let mut back = Self { mirror, partitions, consumer, producer, groups, returned, stored };
-        // The next process must compare only the records after those of other clients.
+        // Store the progress now, so that the next run compares only what follows other clients'
+        // records.
         back.store_progress().await?;
         Ok(back)
     }
 
-    /// Returns the offsets that only the source has. Producers have written there after the
-    /// promotion, or the records were not copied before it. The groups skip them.
+    /// Returns the offsets that exist only at the source, either because producers wrote there
+    /// after the promotion or because the records were never copied. Groups skip these offsets.
     pub fn source_only(&self) -> Vec<(TopicPartition, Range<Offset>)> {
         let ranges = self.partitions.values().flat_map(|it| {
             [it.start..it.source_start, it.foreign.clone()].map(|range| (it.source.clone(), range))
@@ -253,7 +254,7 @@ impl<'a> SwitchBack<'a> {
         Ok(())
     }
 
-    /// Writes the committed offsets of all groups that have not used the source since.
+    /// Commits offsets at the source for all groups that have not resumed using it.
     async fn copy_groups(&mut self) -> Result<(), MirrorError> {
         let partitions = &self.partitions;
         let translate = |offsets: CommittedOffsets| {
@@ -282,8 +283,8 @@ impl<'a> SwitchBack<'a> {
     }
 }
 
-/// Finds out which records of a topic the source already has. Returns its partitions by their names
-/// in this cluster.
+/// Determines which of a topic's records the source already has. Returns the partitions, keyed by
+/// local name.
 async fn find_partitions(
     mirror: &Mirror,
     topic: &str,
@@ -349,7 +350,7 @@ fn deleted_records(
     log_start: Offset,
 ) -> Option<MissingRecords> {
     let index = usize::try_from(partition.0).ok()?;
-    // The first offset of this cluster ends the import and has no record.
+    // The first local offset only marks the end of the import and holds no record.
     let first = state.promoted_at.get(index).map_or(Offset(0), |start| *start + 1);
     let start = state.returned_to.get(index).map_or(first, |(here, _)| first.max(*here));
     (start < log_start).then_some(MissingRecords { partition, start, end: log_start })
@@ -381,7 +382,8 @@ impl OwnedRecord {
 }
 
 impl ReturnedPartition {
-    /// Moves the progress to the end of the source, and to the first record that it lacks.
+    /// Advances the progress to the source's end offset and to the first local record that the
+    /// source lacks.
     async fn find_progress(&mut self, mirror: &Mirror, here: &TopicPartition) -> Result<(), MirrorError> {
         let (start, unknown) = (self.progress.0.max(self.log_start), self.progress.1..self.known_end);
         if !unknown.is_empty() {
@@ -395,7 +397,7 @@ impl ReturnedPartition {
 
     /// Records that everything before a position in this cluster has been copied back.
     fn advance(&mut self, here: Offset) {
-        // Before the known progress, the count can be too low.
+        // Below the known progress, the count may be too low because records may have been removed.
         if here > self.progress.0 {
             self.map.reach(here);
             self.progress = (here, self.map.next);
@@ -404,12 +406,12 @@ impl ReturnedPartition {
 }
 
 impl OffsetMap {
-    /// `start` is the first record that only this cluster has, and its offset at the source.
+    /// `start` pairs the first local-only offset with its offset at the source.
     fn new(start: (Offset, Offset), known: (Offset, Offset)) -> Self {
         Self { ranges: vec![start], next: start.1, known }
     }
 
-    /// Corrects the count at the known progress.
+    /// Corrects the count once `here` reaches the known progress.
     fn reach(&mut self, here: Offset) {
         let (known, there) = self.known;
         if here >= known && self.next < there {
@@ -430,7 +432,7 @@ impl OffsetMap {
         there
     }
 
-    /// Returns the position at the source for a position in this cluster, limited to known records.
+    /// Translates a local position to a source position, clamped to the records mapped so far.
     fn translate(&self, here: Offset) -> Offset {
         let index = self.ranges.partition_point(|(first, _)| *first <= here);
         let Some((first, at)) = index.checked_sub(1).and_then(|index| self.ranges.get(index)) else {

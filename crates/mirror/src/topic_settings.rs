@@ -1,4 +1,4 @@
-//! The settings and the size of a mirrored topic, as derived from the source.
+//! A mirrored topic's settings, partition count and replication factor, derived from the source.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use settings::topic_config::{self, READ_ONLY};
 
 use crate::definition::MirrorDefinition;
 
-/// A topic as the source describes it.
+/// The desired state of a local topic, derived from the source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct DesiredTopic {
     pub(crate) partitions: usize,
     pub(crate) replication_factor: usize,
     /// All settings, except `read.only`.
     pub(crate) configs: BTreeMap<String, String>,
-    /// Settings of the source that are not copied.
+    /// Source settings that are not copied.
     pub(crate) unsupported: Vec<String>,
 }
 
@@ -52,7 +52,7 @@ impl DesiredTopic {
         desired
     }
 
-    /// Returns the request that creates the topic. It is read-only.
+    /// Returns the request that creates the topic as read-only.
     pub(crate) fn creation(&self, name: &str) -> CreateTopicRequest {
         let mut configs = self.configs.clone();
         configs.insert(READ_ONLY.to_owned(), "true".to_owned());
