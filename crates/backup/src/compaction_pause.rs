@@ -1,8 +1,8 @@
 //! Pauses compaction from before the cut until the compacted topics are copied.
 //!
-//! Otherwise, compaction can remove a record because its key has a newer one after the cut. The
-//! backup would then lack the key. A broker can miss or lose the pause, so a copy with offset gaps
-//! is valid only if one of these conditions holds:
+//! Otherwise, compaction could remove a record because a newer one with the same key follows the
+//! cut, and the backup would lack that key. A broker can miss or lose the pause, so a copy with
+//! offset gaps is valid only if one of these conditions holds:
 //!
 //! - Compaction was paused on all brokers throughout.
 //! - The partition had the same leader throughout, and compaction was paused on it. Other replicas
@@ -32,10 +32,11 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(4);
 /// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a confirmed request is trusted. A broker's clock can run faster than ours.
+/// How long a confirmed pause is trusted. It includes a margin, since a broker's clock can run
+/// faster than ours.
 const CONFIRMED_TIME: Duration = Duration::from_millis(PAUSE_MS_MAX / 10 * 9);
 
-/// The registrations of the brokers that kept the pause throughout, provided that they have not
+/// The epochs of the brokers that kept compaction paused throughout, assuming that they have not
 /// restarted.
 #[derive(Debug, Default)]
 pub(crate) struct PausedBrokers(BTreeMap<BrokerId, BrokerEpoch>);
@@ -55,7 +56,8 @@ pub(crate) async fn during_pause<T>(
             break result;
         }
         if let Either::Left((result, renewal)) = select(work.as_mut(), pin!(pause.send(PAUSE_MS_MAX))).await {
-            // Its responses can be the only ones that report the expiry.
+            // Finish the renewal, since its responses may be the only ones to report an expired
+            // pause.
             renewal.await;
             break result;
         }
@@ -91,7 +93,8 @@ enum PauseState {
 }
 
 impl PauseState {
-    /// Returns the state at `now`, after a request. `expired` is the response, if there is one.
+    /// Returns the state at `now`, after a request sent at `sent`. `expired` is the broker's
+    /// response, if it sent one.
     fn after_request(self, sent: Instant, expired: Option<bool>, now: Instant) -> Self {
         match (self, expired) {
             (Self::Until(end), _) if end <= now => Self::Lost,
@@ -140,8 +143,8 @@ pub(crate) struct PauseProof {
 }
 
 impl PauseProof {
-    /// Compares the brokers with the current metadata. A broker that has restarted has another
-    /// registration, or has not led a partition since.
+    /// Checks the paused brokers against the current metadata. A broker that has restarted either
+    /// has a new registration or has not led any partition since.
     pub(crate) async fn read(controllers: &Controllers, paused: &PausedBrokers) -> Result<Self, BackupError> {
         let mut proof = Self::default();
         for record in controllers.metadata.call(&api::snapshot()).await? {
@@ -161,7 +164,7 @@ impl PauseProof {
     }
 
     /// Whether all brokers that may have served the partition's records had paused compaction.
-    /// `leader` is its leader before the cut.
+    /// `leader` is the partition's leader before the cut.
     pub(crate) fn covers(&self, topic_id: Uuid, partition: PartitionId, leader: Option<Leader>) -> bool {
         let Some(leader) = leader.filter(|leader| self.paused.contains(&leader.broker)) else { return false };
         let topic = self.topics.get(&topic_id);

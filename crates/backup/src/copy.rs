@@ -36,7 +36,7 @@ pub(crate) struct PartitionCopy<'a> {
     pub(crate) storage: &'a ObjectStorage,
     pub(crate) topic_id: Uuid,
     pub(crate) partition: TopicPartition,
-    /// The first offset and the end of the backup.
+    /// The start and end offsets of the backup.
     pub(crate) range: (Offset, Offset),
     /// The partition's previous backup, whose objects can be reused.
     pub(crate) previous: Option<&'a PartitionBackup>,
@@ -49,7 +49,7 @@ pub(crate) struct CopiedPartition {
     pub(crate) backup: PartitionBackup,
     /// The size of the new objects.
     pub(crate) new_bytes: u64,
-    /// Whether the leader has skipped offsets. If not, compaction has removed none of the new
+    /// Whether the leader skipped any offsets. If not, compaction has not removed any of the new
     /// records.
     pub(crate) has_gaps: bool,
 }
@@ -64,7 +64,7 @@ impl PartitionCopy<'_> {
             _ => self.now_ms,
         };
         let mut writer = match LogWriter::new(&self, objects).await {
-            // The log still has the records of damaged objects.
+            // Copy the partition from scratch; the log still has the damaged objects' records.
             Err(error) if error.is_damage() => {
                 copied_since_ms = self.now_ms;
                 LogWriter::new(&self, Vec::new()).await?
@@ -84,7 +84,7 @@ impl PartitionCopy<'_> {
                     Ok(Err(ConsumeError::OffsetOutOfRange { .. })) => {
                         let next = self.earliest().await?.min(end);
                         missing.push(gap(position, next, "the records were deleted during the backup"));
-                        // Offsets in an object are without such gaps.
+                        // Start a new object, since an object must not span such a gap.
                         writer.finish_object().await?;
                         consumer.seek(&self.partition.topic, self.partition.partition, next);
                         next
@@ -141,7 +141,7 @@ fn gap(start: Offset, end: Offset, reason: &str) -> MissingRange {
 /// Writes the log objects of a partition.
 struct LogWriter<'a> {
     storage: &'a ObjectStorage,
-    /// The object name prefix that precedes the offset.
+    /// The part of each object's name that precedes the offset.
     directory: String,
     partition: String,
     finished: Vec<ObjectRef>,
@@ -160,7 +160,7 @@ struct CurrentObject {
 }
 
 impl<'a> LogWriter<'a> {
-    /// Continues after `objects`.
+    /// Creates a writer that appends after `objects`.
     async fn new(copy: &PartitionCopy<'a>, mut objects: Vec<ObjectRef>) -> Result<Self, BackupError> {
         let (TopicPartition { topic, partition }, id) = (&copy.partition, copy.topic_id);
         let topic_directory = if id.is_nil() { topic.clone() } else { id.to_string() };
@@ -223,7 +223,7 @@ impl<'a> LogWriter<'a> {
         Ok(records.next)
     }
 
-    /// Adds consecutive batches to one object. They are not copied.
+    /// Appends consecutive batches to one object without copying their bytes.
     async fn push(&mut self, batches: Bytes) -> Result<(), BackupError> {
         let Some(batch) = Batch::all(&batches).flatten().next() else { return Ok(()) };
         if self.current.as_ref().is_some_and(|current| current.builder.data_bytes() >= OBJECT_BYTES) {

@@ -23,10 +23,10 @@ use crate::{
     },
 };
 
-/// The number of partitions that are copied at the same time. Each uses up to 40 MiB of memory.
+/// The number of partitions that are copied concurrently. Each uses up to 40 MiB of memory.
 const CONCURRENT_COPIES: usize = 4;
 
-/// How many cuts are attempted before a backup fails because compaction was not paused.
+/// How many cuts to attempt before failing because compaction could not be kept paused.
 const ATTEMPTS: usize = 3;
 
 /// Options of a backup.
@@ -34,11 +34,11 @@ const ATTEMPTS: usize = 3;
 pub struct CreateOptions {
     /// The topics to back up; empty means all.
     pub topics: BTreeSet<String>,
-    /// Encrypts the metadata. Without a key, the backup has no passwords.
+    /// The key that encrypts the metadata. Without one, the backup omits passwords.
     pub key: Option<MetadataKey>,
-    /// Copy all records, including those that are in earlier backups.
+    /// Whether to copy all records, including those that are already in earlier backups.
     pub full: bool,
-    /// The current time, in ms since 1970.
+    /// The current time, in Unix milliseconds.
     pub now_ms: u64,
 }
 
@@ -51,7 +51,7 @@ pub struct CreatedBackup {
     pub new_bytes: u64,
 }
 
-/// The committed offset of a group in one partition, as a line of the group offsets file.
+/// A group's committed offset for one partition, stored as one line of the group offsets file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupOffset {
@@ -66,14 +66,14 @@ pub struct GroupOffset {
     /// The metadata string that the client committed with the offset.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub metadata: String,
-    /// Whether the group is a share group. The offset is then the first unfinished one.
+    /// Whether the group is a share group, in which case `offset` is its first unfinished offset.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share: bool,
 }
 
-/// Creates a backup. Copies only records that earlier backups of the cluster do not have. If a
-/// partition cannot be read, the backup refers to that partition's records from the previous
-/// backup, and is incomplete.
+/// Creates a backup, copying only the records that are not in earlier backups of the cluster. If a
+/// partition cannot be read, the backup reuses that partition's records from the previous backup
+/// and is incomplete.
 ///
 /// # Errors
 /// Returns [`BackupError`]. The backup then does not exist, but some of its objects may remain.
@@ -87,7 +87,7 @@ pub fn create<'a>(
 ) -> BackupTask<'a, CreatedBackup> {
     Box::pin(async move {
         let id = format!("{:013}-{:08x}", options.now_ms, Uuid::new_v4().as_fields().0);
-        // Prevents the deletion of objects that no manifest mentions yet.
+        // This mark prevents the deletion of objects that no manifest references yet.
         let running = format!("{RUNNING}/{id}");
         storage.put(&running, Bytes::from_static(b"{}")).await?;
         let created = write(source, storage, options, &id).await;
@@ -126,7 +126,7 @@ async fn write(
 struct Attempts {
     /// The topics that compaction may have changed during a copy, regardless of their settings.
     at_risk: BTreeSet<String>,
-    /// The copies that the next attempt continues.
+    /// The topic copies that the next attempt can build on.
     copied: BTreeMap<String, TopicBackup>,
     new_bytes: u64,
 }
@@ -171,9 +171,9 @@ impl Attempts {
         Ok(Some((cut, topics)))
     }
 
-    /// Keeps the topics from which compaction has removed no needed record. Returns whether all
+    /// Keeps the topics in which compaction did not remove any needed record. Returns whether all
     /// topics were kept. `proof` is `None` if there is nothing to check, or if the cluster cannot
-    /// pause.
+    /// pause compaction.
     fn accept(&mut self, cut: &Cut, mut copied: CopiedTopics, proof: Option<&PauseProof>) -> bool {
         let mut is_complete = true;
         for (index, topic) in cut.topics.iter().enumerate() {
@@ -245,8 +245,8 @@ impl PartitionCopier<'_> {
         backup.objects.iter().all(|object| self.stored.get(&object.name) == Some(&object.bytes))
     }
 
-    /// Copies the records between a partition's start and end offsets, which are unknown if it has
-    /// no leader.
+    /// Copies the records between a partition's start and end offsets. `range` is `None` if the
+    /// partition has no leader.
     async fn copy(
         &self,
         topic: &CutTopic,
@@ -282,8 +282,8 @@ impl PartitionCopier<'_> {
     }
 }
 
-/// Describes a partition that cannot be read. The backup then refers to the records from the
-/// previous backup.
+/// Builds the entry for a partition that cannot be read, reusing the records from the previous
+/// backup.
 fn without_new_records(
     partition: PartitionId,
     last: Option<&PartitionBackup>,
@@ -302,7 +302,7 @@ fn without_new_records(
     backup
 }
 
-/// Returns the last backup of each topic of the same cluster.
+/// Returns the most recent backup of each topic from the same cluster.
 async fn previous(storage: &ObjectStorage, cut: &Cut) -> Result<BTreeMap<String, TopicBackup>, BackupError> {
     let mut previous = BTreeMap::new();
     for id in manifest::ids(storage).await?.iter().rev() {
@@ -324,10 +324,10 @@ async fn previous(storage: &ObjectStorage, cut: &Cut) -> Result<BTreeMap<String,
     Ok(previous)
 }
 
-/// Whether the objects of the last copy can be used again.
+/// Whether the objects from the previous backup can be reused.
 ///
-/// A compacted topic is copied again after `delete.retention.ms`. Otherwise, old records of deleted
-/// keys would reappear, because their tombstones no longer exist.
+/// A compacted topic is recopied in full after `delete.retention.ms`. Otherwise, old records of
+/// deleted keys would reappear, because their tombstones no longer exist.
 fn can_continue(last: &PartitionBackup, topic: &CutTopic, now_ms: u64) -> bool {
     let age_ms = i64::try_from(now_ms.saturating_sub(last.copied_since_ms)).unwrap_or(i64::MAX);
     !topic.config.cleanup_policy.compact || age_ms < topic.config.delete_retention_ms

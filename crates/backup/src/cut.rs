@@ -1,4 +1,5 @@
-//! The cut: the end of a backup in each partition, and the earlier committed offsets of all groups.
+//! The cut: a backup's end offset in each partition, plus all groups' offsets, which are read
+//! first.
 //!
 //! The order of the steps makes the backup consistent without stopping writes:
 //!
@@ -46,14 +47,14 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long to wait for the leaders to report their offsets.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The number of groups and topics that are read at the same time.
+/// The number of groups and topics that are read concurrently.
 const CONCURRENT_REQUESTS: usize = 16;
 
 /// An internal topic of Apache Kafka that DistributedMQ does not have.
 const KAFKA_INTERNAL_TOPIC: &str = "__remote_log_metadata";
 
-/// Apache Kafka defaults that DistributedMQ deliberately changes. They are copied only if an
-/// operator has set them explicitly.
+/// Apache Kafka defaults from which DistributedMQ deliberately differs. These values are copied
+/// only if an operator has set them explicitly.
 const KAFKA_DEFAULTS: [(&str, &str); 4] = [
     ("file.delete.delay.ms", "60000"),
     ("min.insync.replicas", "1"),
@@ -87,7 +88,7 @@ pub(crate) struct Cut {
     pub(crate) has_whole_transactions: bool,
     /// The records of a metadata snapshot.
     pub(crate) metadata: Option<Vec<Box<RawValue>>>,
-    /// The key-value store, in backups of all topics.
+    /// The key-value store. Included only when all topics are backed up.
     pub(crate) keys: Option<KeyList>,
     pub(crate) groups: BTreeMap<String, CommittedOffsets>,
     pub(crate) share_groups: BTreeMap<String, CommittedOffsets>,
@@ -103,7 +104,7 @@ pub(crate) struct CutTopic {
     pub(crate) configs: BTreeMap<String, String>,
     /// The effective settings, which can be inherited from cluster-wide defaults.
     pub(crate) config: TopicConfig,
-    /// The first offset and the high watermark of each partition. `None` without a leader.
+    /// Each partition's log start offset and high watermark, or `None` if it has no leader.
     pub(crate) partitions: Vec<Option<(Offset, Offset)>>,
     /// The leader of each partition before the cut.
     pub(crate) leaders: Vec<Option<Leader>>,
@@ -123,10 +124,10 @@ impl Source {
         Ok(Self { cluster, controllers: Some(controllers) })
     }
 
-    /// Determines the cut of the topics in `only`, or of all topics if `only` is empty.
+    /// Takes a cut of the topics in `only`, or of all topics if `only` is empty.
     pub(crate) async fn cut(&self, only: &BTreeSet<String>) -> Result<Cut, BackupError> {
         let cluster = self.cluster.refresh_all().await?;
-        // Read after the topic names, so that it includes the settings of all those topics.
+        // Read the snapshot after the topic names, so that it includes all those topics' settings.
         let metadata = match &self.controllers {
             Some(controllers) => Some(controllers.metadata.call(&api::snapshot()).await?),
             None => None,
@@ -146,7 +147,7 @@ impl Source {
             Some(controllers) => Some(controllers.metadata.call(&api::kv::snapshot()).await?),
             None => None,
         };
-        // Their acknowledgements are never part of a transaction.
+        // Share groups can be read before the hold, since acknowledgements are never transactional.
         let share_groups = self.share_groups().await?;
         let (groups, ends, has_whole_transactions) = self.read_offsets(&partitions).await?;
         let starts = self.offsets(&partitions, OffsetSpec::Earliest).await;
@@ -185,8 +186,8 @@ impl Source {
         })
     }
 
-    /// Reads the committed offsets of all groups, then the high watermarks. Also returns whether no
-    /// marker was written in the meantime.
+    /// Reads all groups' committed offsets, then the high watermarks. The returned flag is true if
+    /// no transaction marker was written in the meantime.
     async fn read_offsets(
         &self,
         partitions: &[TopicPartition],
@@ -215,8 +216,8 @@ impl Source {
         }
     }
 
-    /// Holds back the markers on all brokers, or ends the hold. Returns whether all brokers
-    /// confirmed.
+    /// Holds back transaction markers on all brokers, or releases the hold if `limit_ms` is 0.
+    /// Returns whether all brokers confirmed.
     async fn hold_markers(&self, limit_ms: u64) -> bool {
         let Some(controllers) = &self.controllers else { return false };
         let Ok(brokers) = controllers.metadata.call(&api::brokers()).await else { return false };
@@ -260,7 +261,7 @@ impl Source {
         self.cluster.offsets_within(IsolationLevel::ReadUncommitted, specs, LEADER_TIMEOUT).await
     }
 
-    /// Returns the settings of topics, from the metadata if there is any.
+    /// Returns the topics' settings, taken from the metadata snapshot if there is one.
     async fn configs<'a>(
         &self,
         metadata: Option<&[Box<RawValue>]>,
@@ -308,7 +309,7 @@ fn topic_defaults(metadata: &[Box<RawValue>]) -> Configs {
     broker_config::topic_defaults(&[&cluster_wide.unwrap_or_default()])
 }
 
-/// Returns the values of [`topic_defaults`] that decide which records are kept.
+/// Returns the subset of [`topic_defaults`] that controls record retention.
 pub(crate) fn retention_defaults(metadata: &[Box<RawValue>]) -> Configs {
     let mut defaults = topic_defaults(metadata);
     defaults.retain(|name, _| matches!(name.as_str(), "cleanup.policy" | "retention.bytes" | "retention.ms"));

@@ -1,4 +1,4 @@
-//! Encrypts the metadata of a backup, because it contains keys derived from passwords.
+//! Encrypts a backup's metadata, which contains keys derived from passwords.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 

@@ -33,7 +33,7 @@ pub enum BackupError {
     Damaged {
         /// The name of the object.
         object: String,
-        /// The damage.
+        /// The kind of damage.
         source: FooterError,
     },
     /// A file of the backup cannot be read.

@@ -5,7 +5,7 @@
 //! 1. List the log objects.
 //! 2. Stop if a backup is being created.
 //! 3. Read all manifests. A backup that has ended since step 1 has one.
-//! 4. Delete the objects of step 1 that no manifest mentions.
+//! 4. Delete the objects listed in step 1 that no manifest references.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use crate::{
 /// A backup that started longer ago than this is assumed to have failed without removing its mark.
 const RUNNING_MS_MAX: u64 = 7 * 24 * 3_600_000;
 
-/// The number of objects that are deleted at the same time.
+/// The number of objects that are deleted concurrently.
 const CONCURRENT_DELETIONS: usize = 16;
 
 /// The result of an expiry.
@@ -31,20 +31,20 @@ pub struct ExpiredBackups {
     pub backups: Vec<String>,
     /// The number of deleted objects.
     pub objects: usize,
-    /// Their size.
+    /// Their total size, in bytes.
     pub bytes: u64,
     /// A backup in progress that prevented the deletion of objects.
     pub running: Option<String>,
 }
 
-/// The backups that must not expire. Backups must be checked from newest to oldest.
+/// Tracks which backups must not expire. Backups must be checked from newest to oldest.
 #[derive(Debug, Default)]
 struct NewestBackups {
     /// The id and the topic ids of each cluster. The other fields refer to a cluster by its index.
     clusters: Vec<(Option<String>, BTreeSet<Uuid>)>,
-    /// The clusters with a complete backup of all topics.
+    /// The clusters for which a complete backup of all topics has been seen.
     complete: BTreeSet<usize>,
-    /// The topics in the newest backup of each whole cluster.
+    /// The topics in each cluster's newest whole-cluster backup.
     current: BTreeMap<usize, BTreeSet<String>>,
     /// Whether the newest backup of each topic has all of its records.
     topics: BTreeMap<(usize, String), bool>,
@@ -69,9 +69,9 @@ impl NewestBackups {
         self.clusters.len() - 1
     }
 
-    /// Whether a backup is the last complete one of a cluster, or has the newest copy of a topic.
-    /// Topics that were deleted before a later backup of the whole cluster count only if they were
-    /// selected for the backup.
+    /// Whether a backup is a cluster's latest complete one, or holds the newest copy of a topic. A
+    /// topic that was deleted before a later whole-cluster backup counts only if it was explicitly
+    /// selected for this backup.
     fn contain(&mut self, manifest: &Manifest) -> bool {
         let cluster = self.find_cluster(manifest);
         let is_whole = manifest.covers_cluster();
@@ -95,8 +95,8 @@ impl NewestBackups {
     }
 }
 
-/// Deletes the backups that are older than `keep_ms`, except the last complete one of each cluster,
-/// and those with the newest copy of a topic.
+/// Deletes the backups that are older than `keep_ms`, except each cluster's latest complete backup
+/// and any that hold the newest copy of a topic.
 ///
 /// # Errors
 /// Returns [`BackupError`]. The call can be repeated.
@@ -112,7 +112,7 @@ pub fn expire(storage: &ObjectStorage, keep_ms: u64, now_ms: u64) -> BackupTask<
                 expired.backups.push(id.clone());
             }
         }
-        // Without its manifest, a backup does not exist.
+        // Delete the manifests first, since a backup without a manifest does not exist.
         for id in &expired.backups {
             storage.delete(&manifest_name(id)).await?;
         }

@@ -1,4 +1,4 @@
-//! Sends record batches to a read-only topic, where they keep their offsets.
+//! Imports record batches into a read-only topic, preserving their offsets.
 
 use std::time::Duration;
 
@@ -15,19 +15,19 @@ use tokio::time::{Instant, sleep};
 
 use crate::{BackupError, copy::name_of, cut::Controllers};
 
-/// The size at which a request is sent. A single batch can be larger.
+/// The target size of a request. A single batch can exceed it.
 const REQUEST_BYTES: usize = 8 << 20;
 
 /// How long to retry while a partition has no leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The pauses between attempts. Brokers learn of a new topic or leader epoch within milliseconds.
+/// The back-off between attempts. Brokers learn of a new topic or leader epoch within milliseconds.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(200));
 
-/// The timeout of a request. The broker can wait 20 s for followers.
+/// The request timeout. The broker may wait up to 20 s for its followers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The number of partitions whose leaders are polled at the same time.
+/// The number of partitions whose leaders are polled concurrently.
 const CONCURRENT_POLLS: usize = 16;
 
 /// Consecutive batches for one request.
@@ -112,7 +112,7 @@ impl ImportTarget {
         }
     }
 
-    /// Polls the leader until it refuses imports. It accepts produced records from then on.
+    /// Polls the leader until it refuses imports, which means that it accepts produced records.
     async fn wait_until_writable(mut self) -> Result<(), BackupError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut attempts = 0;
@@ -162,7 +162,7 @@ pub async fn wait_until_writable(
     Ok(())
 }
 
-/// Whether the same request may succeed later. Repeated records are skipped.
+/// Whether the same request may succeed later. Retrying is safe because duplicates are skipped.
 fn is_temporary(error: &CallError) -> bool {
     match error {
         CallError::Problem(problem) => {

@@ -25,12 +25,12 @@ const REVISIONS_PER_MS: u64 = 100;
 /// A safety margin for clock errors: 12 hours' worth of revisions.
 const REVISION_MARGIN: u64 = 12 * 3_600_000 * REVISIONS_PER_MS;
 
-/// The number of batches that are written at the same time.
+/// The number of batches that are written concurrently.
 const CONCURRENT_BATCHES: usize = 8;
 
-/// Writes the keys of a backup. Sessions end with their cluster, and so do their keys, such as
-/// locks. A mirror cannot resume on restored topics, so mirror state is omitted as well, like
-/// the marks of unfinished restorations.
+/// Writes a backup's keys. Keys that belong to a session, such as locks, are omitted because
+/// sessions do not outlive their cluster. Also omits the marks of unfinished restores, and mirror
+/// state, since a mirror cannot resume on restored topics.
 pub(crate) async fn write(
     storage: &ObjectStorage,
     id: &str,
@@ -84,14 +84,15 @@ pub(crate) async fn restore(
     Ok(writes.buffer_unordered(CONCURRENT_BATCHES).try_collect().await?)
 }
 
-/// Returns a revision that the lost cluster cannot have reached since its backup. Revisions are
-/// fencing tokens, which other systems remember.
+/// Returns a revision that the lost cluster cannot have reached since its backup. Revisions must
+/// not be reused, because other systems remember them as fencing tokens.
 fn unused_revision(in_backup: Revision, age_ms: u64) -> Revision {
     let possible = age_ms.saturating_mul(REVISIONS_PER_MS).saturating_add(REVISION_MARGIN);
     Revision(in_backup.0.saturating_add(possible))
 }
 
-/// Returns requests that create the keys. They fail if a client has created one in the meantime.
+/// Builds the requests that create the keys. A request fails if a client has created one of its
+/// keys in the meantime.
 fn batches(keys: Vec<KeyInfo>) -> Result<Vec<BatchRequest>, serde_json::Error> {
     let (mut batches, mut batch, mut batch_bytes) = (Vec::new(), BatchRequest::default(), 0);
     for KeyInfo { key, value, ttl_ms, .. } in keys {

@@ -22,7 +22,7 @@ pub(crate) const BACKUPS: &str = "backups";
 /// The directory of the log objects, which several backups share.
 pub(crate) const OBJECTS: &str = "objects";
 
-/// The directory of the backups that are being created.
+/// The directory that holds a mark for each backup in progress.
 pub(crate) const RUNNING: &str = "running";
 
 const MANIFEST: &str = "manifest.json";
@@ -36,25 +36,27 @@ const FILE_BYTES_MAX: usize = 1 << 30;
 pub struct Manifest {
     /// The format version.
     pub format: u16,
-    /// The id: the time in ms since 1970, and a random part. Later backups have higher ids.
+    /// The id: a Unix timestamp in milliseconds followed by a random part. Later backups have
+    /// higher ids.
     pub id: String,
-    /// The time of the backup, in ms since 1970.
+    /// The time of the backup, in Unix milliseconds.
     pub created_ms: u64,
     /// The id of the cluster, if it has one.
     pub cluster_id: Option<String>,
     /// Whether the backup was limited to some topics.
     #[serde(default)]
     pub partial: bool,
-    /// Whether each transaction is complete or absent in all partitions and groups.
+    /// Whether every transaction is either fully included or fully absent, across all partitions
+    /// and groups.
     pub has_whole_transactions: bool,
     /// Settings, users, ACLs and quotas. Present only in backups of DistributedMQ clusters.
     pub metadata: Option<StoredFile>,
-    /// The cluster-wide defaults of the topic settings that decide which records are kept.
+    /// The cluster-wide defaults for the topic settings that control retention.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub retention_defaults: BTreeMap<String, String>,
     /// The offsets of all groups.
     pub groups: StoredFile,
-    /// The key-value store. Absent if it was never used, and if the backup is partial.
+    /// The key-value store. Absent if it was never used or if the backup is partial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<StoredKeys>,
     /// The topics, sorted by name. `__jobs` is the only internal one.
@@ -184,11 +186,11 @@ impl Manifest {
         self.topics.iter().find(|topic| topic.name == name)
     }
 
-    /// Returns the records of the metadata. Newer versions can have records that this one does not
-    /// know; these are omitted.
+    /// Returns the metadata records, skipping any types that only newer versions know.
     ///
     /// # Errors
-    /// Returns [`BackupError`], also if the metadata is encrypted and `key` is missing or wrong.
+    /// Returns [`BackupError`], including if the metadata is encrypted and `key` is missing or
+    /// wrong.
     pub async fn metadata(
         &self,
         storage: &ObjectStorage,
@@ -199,7 +201,7 @@ impl Manifest {
         Ok(records.iter().filter_map(|record| Record::from_json(record.get().as_bytes()).ok()).collect())
     }
 
-    /// Writes the manifest. From now on, the backup exists.
+    /// Writes the manifest, which commits the backup.
     pub(crate) async fn store(&self, storage: &ObjectStorage) -> Result<(), BackupError> {
         let name = manifest_name(&self.id);
         let json = serde_json::to_vec(self)
@@ -311,7 +313,7 @@ impl StoredFile {
         Ok(Self { name, bytes: size, crc32c, encrypted: key.is_some() })
     }
 
-    /// Reads the object and checks it.
+    /// Reads the object and verifies its size and checksum.
     pub(crate) async fn read_bytes(&self, storage: &ObjectStorage) -> Result<Bytes, BackupError> {
         let bytes = storage.get(&self.name).await?;
         if bytes.len() as u64 == self.bytes && crc32c::crc32c(&bytes) == self.crc32c {

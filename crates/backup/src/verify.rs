@@ -13,7 +13,7 @@ use crate::{
     manifest::{BACKUPS, Manifest, OBJECTS, ObjectRef, StoredFile},
 };
 
-/// The number of objects that are read at the same time. Each can be up to 64 MiB.
+/// The number of objects that are read concurrently. Each can be up to 64 MiB.
 const CONCURRENT_READS: usize = 2;
 
 /// The result of a verification.
@@ -21,14 +21,14 @@ const CONCURRENT_READS: usize = 2;
 pub struct VerifiedBackup {
     /// The number of objects.
     pub objects: usize,
-    /// Their size.
+    /// Their total size, in bytes.
     pub bytes: u64,
     /// Descriptions of missing and damaged objects.
     pub damage: Vec<String>,
 }
 
-/// Reads all objects of a backup and checks each batch. If `quick`, compares only their sizes.
-/// Encrypted metadata is decrypted only with a key.
+/// Reads all of a backup's objects and checks each batch. If `quick` is set, checks only the object
+/// sizes. Encrypted metadata is decrypted only if a key is given.
 ///
 /// # Errors
 /// Returns [`BackupError`] if the storage does not respond. Damage is part of the result.

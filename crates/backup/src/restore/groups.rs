@@ -8,8 +8,8 @@ use object_storage::ObjectStorage;
 use super::{RestoredBackup, plan::RestorePlan};
 use crate::{BackupError, create::GroupOffset, manifest::Manifest};
 
-/// Sets the committed offsets of all groups in the restored topics. Groups with members keep
-/// theirs.
+/// Sets all groups' committed offsets in the restored topics. Groups that have members are left
+/// unchanged.
 pub(super) async fn restore(
     cluster: &Cluster,
     storage: &ObjectStorage,
@@ -28,15 +28,16 @@ pub(super) async fn restore(
             Ok(()) => restored.groups.push(group),
             Err(error) if error.is_group_in_use() => restored.skipped_groups.push(group),
             Err(error) if error.is_retriable() => return Err(error.into()),
-            // A retry would be refused too, and the topics would stay read-only.
+            // Skip the group: a retry would be refused too, so failing would leave the topics
+            // read-only.
             Err(error) => restored.failures.push(format!("committed offsets of group `{group}`: {error}")),
         }
     }
     Ok(())
 }
 
-/// Returns the committed offsets in the restored topics, under their new names. They are clamped to
-/// the range of restored records. The key is the group id, and whether it is a share group.
+/// Returns the committed offsets under the restored topics' new names, clamped to the range of
+/// restored records. The map is keyed by group id and by whether the group is a share group.
 fn positions(plan: &RestorePlan, offsets: Vec<GroupOffset>) -> BTreeMap<(String, bool), CommittedOffsets> {
     let mut groups: BTreeMap<(String, bool), CommittedOffsets> = BTreeMap::new();
     for GroupOffset { group, topic, partition, offset, metadata, share } in offsets {

@@ -1,8 +1,8 @@
 //! Lets restored queues resume reading their delay topics.
 //!
-//! `__jobs` is restored like any other topic. But the key of a position contains the id of the
-//! delay topic, which changes when the topic is restored. Without a position for the new id, the
-//! queue would deliver all records again.
+//! `__jobs` is restored like any other topic. However, a position's key contains the delay topic's
+//! id, which changes when that topic is restored. Without a position for the new id, the queue
+//! would redeliver all records.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ const RECORD_BYTES_MAX: usize = 100 << 20;
 pub(super) struct DelayTopics(BTreeMap<Uuid, Uuid>);
 
 impl DelayTopics {
-    /// Reads the ids, after all other topics are restored.
+    /// Looks up the new topic ids. Call this after all other topics have been restored.
     pub(super) async fn find(controllers: &Controllers, manifest: &Manifest) -> Result<Self, BackupError> {
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
         let existing: BTreeMap<&str, Uuid> =
@@ -39,7 +39,7 @@ impl DelayTopics {
         DelayPositions { topics: self, values: BTreeMap::new(), last_batch: (LeaderEpoch(0), 0) }
     }
 
-    /// Returns the key with the new topic id, if this is the key of a position.
+    /// If `key` is a position key, returns it with the new topic id.
     fn new_key(&self, key: &[u8]) -> Option<Vec<u8>> {
         let (queue, rest) = std::str::from_utf8(key.strip_prefix(&POSITION_KEY)?).ok()?.split_once('/')?;
         let (id, partition) = rest.split_once('/')?;
@@ -48,13 +48,13 @@ impl DelayTopics {
     }
 }
 
-/// The last positions in a partition of `__jobs`.
+/// The latest positions in a partition of `__jobs`.
 #[derive(Debug)]
 pub(super) struct DelayPositions<'a> {
     topics: &'a DelayTopics,
     /// The values, indexed by their new keys.
     values: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The leader epoch and the time in ms of the last batch.
+    /// The last batch's leader epoch and timestamp in milliseconds.
     last_batch: (LeaderEpoch, i64),
 }
 

@@ -1,7 +1,8 @@
-//! Marks in the key-value store that identify the topics of unfinished restorations.
+//! Marks in the key-value store that identify the topics of unfinished restores.
 //!
-//! Mirrors and operators also make topics read-only. Resuming on such a topic would append foreign
-//! records, move its groups and make it writable.
+//! Being read-only is not enough to identify them, since mirrors and operators also make topics
+//! read-only. Resuming a restore on such a topic would append unrelated records, move its group
+//! offsets and make it writable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,7 @@ use serde_json::value::to_raw_value;
 use super::plan::PlannedTopic;
 use crate::{BackupError, cut::Controllers};
 
-/// The prefix of the marks. The name of the topic follows.
+/// The key prefix for marks, which is followed by the topic name.
 pub(crate) const RESTORE_KEYS: &str = "_restores/";
 
 /// The origin of a topic that is being restored.
@@ -40,7 +41,7 @@ struct MirrorState {
     phase: String,
 }
 
-/// The restorations and mirrors that write to read-only topics.
+/// The restores and mirrors that write to read-only topics.
 #[derive(Debug, Default)]
 pub(super) struct TopicOwners {
     /// The marks by topic name.
@@ -70,7 +71,7 @@ impl TopicOwners {
         Ok(owners)
     }
 
-    /// Returns the mark of a topic if a restoration has created it and no mirror has taken it over.
+    /// Returns a topic's mark, if a restore created the topic and no mirror has taken it over.
     pub(super) fn restoration(&self, topic: &TopicInfo) -> Option<&RestoreMark> {
         let name = topic.topic_name.as_str();
         let mark = self.marks.get(name)?;
@@ -79,7 +80,7 @@ impl TopicOwners {
     }
 }
 
-/// Marks a topic as part of the restoration of a backup.
+/// Marks a topic as being restored from a backup.
 pub(super) async fn write(
     controllers: &Controllers,
     backup: &str,

@@ -2,7 +2,7 @@
 //!
 //! - [`plan`]: finds conflicts before the first write.
 //! - `topic`: creates a read-only topic and imports its records.
-//! - `marks`: identifies the topics of unfinished restorations.
+//! - `marks`: identifies the topics of unfinished restores.
 //! - `reader`: reads the records from the objects.
 //! - `groups`: sets the committed offsets of groups.
 //! - `jobs`: lets restored queues resume reading their delay topics.
@@ -29,14 +29,14 @@ use crate::{
     BackupError, BackupTask, MetadataKey, cut::Source, import::wait_until_writable, keys, manifest::Manifest,
 };
 
-/// Options of a restoration.
+/// Options for a restore.
 #[derive(Debug, Default)]
 pub struct RestoreOptions {
     /// The topics to restore; empty means all topics and the metadata.
     pub topics: Vec<String>,
-    /// The new name of a single topic.
+    /// A new name for the topic, when restoring a single one.
     pub new_name: Option<String>,
-    /// Settings that replace those of the backup.
+    /// Settings that override those in the backup.
     pub configs: BTreeMap<String, String>,
     /// Resume an interrupted restore: its read-only topics are completed, and other existing topics
     /// are left unchanged.
@@ -45,18 +45,18 @@ pub struct RestoreOptions {
     pub read_only: bool,
     /// The key that decrypts the metadata.
     pub key: Option<MetadataKey>,
-    /// The current time, in ms since 1970.
+    /// The current time, in Unix milliseconds.
     pub now_ms: u64,
 }
 
-/// The result of a restoration.
+/// The result of a restore.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct RestoredBackup {
     /// The number of restored topics.
     pub topics: usize,
     /// The size of their records.
     pub bytes: u64,
-    /// The number of restored keys of the key-value store.
+    /// The number of keys restored to the key-value store.
     pub keys: usize,
     /// The groups whose offsets were set.
     pub groups: Vec<String>,
@@ -90,7 +90,7 @@ pub fn restore<'a>(
         }
         let mut restored = RestoredBackup::default();
         if options.topics.is_empty() {
-            // Cluster-wide settings apply to the topics that are created next.
+            // Restore the metadata first, so that cluster-wide settings apply to the new topics.
             metadata::restore(controllers, storage, manifest, options, &mut restored).await?;
             keys::restore(controllers, storage, manifest, options, &mut restored).await?;
         }
@@ -102,13 +102,13 @@ pub fn restore<'a>(
         }
         groups::restore(&target.cluster, storage, manifest, plan, &mut restored).await?;
         if !options.read_only {
-            // All topics stay read-only until this point, so `resume` can recognize those with
-            // missing records or committed offsets.
+            // All topics stay read-only until this point, so that `resume` can recognize the ones
+            // whose records or committed offsets are still incomplete.
             for topic in &plan.topics {
                 topic::make_writable(controllers, topic).await?;
             }
             for topic in &plan.topics {
-                // Producers do not write to the topic of the job queues.
+                // Do not wait for `__jobs`, since producers never write to it.
                 if !is_read_only(&topic.configs) && topic.name != JOBS_TOPIC {
                     wait_until_writable(controllers, &topic.name, topic.partitions.len()).await?;
                 }

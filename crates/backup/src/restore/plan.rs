@@ -14,7 +14,7 @@ use crate::{
     manifest::{Manifest, PartitionBackup, TopicBackup},
 };
 
-/// The steps of a restoration.
+/// A preview of what a restore will do.
 #[derive(Debug, Default)]
 pub struct RestorePlan {
     /// The topics to restore.
@@ -45,7 +45,7 @@ pub struct PlannedTopic {
 }
 
 impl RestorePlan {
-    /// Creates the plan. Changes nothing.
+    /// Computes the plan without changing anything.
     ///
     /// # Errors
     /// Returns [`BackupError`] if the backup has no such topic, or the cluster does not respond.
@@ -83,7 +83,7 @@ impl RestorePlan {
         Ok(plan)
     }
 
-    /// Creates the plan for a cluster with these topics.
+    /// Computes the plan for a cluster that already has the `existing` topics.
     fn of(
         manifest: &Manifest,
         options: &RestoreOptions,
@@ -98,7 +98,7 @@ impl RestorePlan {
         }
         if options.topics.is_empty() {
             topics.extend(&manifest.topics);
-            // Queues refer to their delay topics, and deliver as soon as they are writable.
+            // Restore `__jobs` last: queues need their delay topics and deliver once writable.
             topics.sort_by_key(|topic| topic.name == JOBS_TOPIC);
         } else if options.topics.iter().any(|name| name == JOBS_TOPIC) {
             let reason = "job queues cannot be restored separately; replace --topic with --resume";
@@ -155,9 +155,9 @@ impl RestorePlan {
         Ok(plan)
     }
 
-    /// Gives the topics the retention that they inherited from their cluster, unless they inherit
-    /// the same here. Otherwise, restored records could be deleted as soon as a topic is writable.
-    /// `current` has the cluster-wide defaults, which a restoration never replaces.
+    /// Explicitly sets the retention that each topic inherited in its original cluster, unless it
+    /// inherits the same values here. Otherwise, restored records could be deleted as soon as the
+    /// topic is writable. `current` holds this cluster's defaults, which a restore never replaces.
     fn keep_retention(
         &mut self,
         manifest: &Manifest,
@@ -175,7 +175,7 @@ impl RestorePlan {
         }
     }
 
-    /// Returns the settings of a topic that this version supports.
+    /// Returns the subset of a topic's settings that this version supports.
     fn supported_configs(
         &mut self,
         topic: &TopicBackup,

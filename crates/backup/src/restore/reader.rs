@@ -1,4 +1,4 @@
-//! Reads the objects of a partition in parts, so that imports begin at once and need little memory.
+//! Reads a partition's objects in parts, so that imports start immediately and need little memory.
 
 use std::{collections::VecDeque, slice};
 
@@ -12,10 +12,10 @@ use crate::{BackupError, copy::read_footer, import::ImportBatches, manifest::Obj
 /// The number of index entries in a part. Each one describes about 1 MiB.
 const PART_ENTRIES: usize = 4;
 
-/// Smaller objects are read with one request.
+/// Objects smaller than this are read with a single request.
 const WHOLE_BYTES: u64 = 4 << 20;
 
-/// Returns the batches of objects in order, and checks them.
+/// Reads and verifies the batches in a sequence of objects, in order.
 pub(super) struct BatchReader<'a> {
     storage: &'a ObjectStorage,
     objects: slice::Iter<'a, ObjectRef>,

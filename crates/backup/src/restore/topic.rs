@@ -21,8 +21,8 @@ use crate::{
     manifest::{Manifest, ObjectRef, PartitionBackup},
 };
 
-/// The number of partitions that are restored at the same time. Each needs about 8 MiB. Followers
-/// fetch all of them together, so more partitions need fewer round trips.
+/// The number of partitions that are restored concurrently. Each needs about 8 MiB. Followers fetch
+/// all of them together, so higher concurrency means fewer round trips.
 const CONCURRENT_IMPORTS: usize = 16;
 
 /// Creates a read-only topic and imports all records, or resumes an interrupted import.
@@ -59,7 +59,7 @@ pub(super) async fn restore(
     Ok(())
 }
 
-/// Gives the topic the value of `read.only` that it had in the backup.
+/// Resets `read.only` to the value that the topic had in the backup.
 pub(super) async fn make_writable(
     controllers: &Controllers,
     topic: &PlannedTopic,
@@ -81,7 +81,7 @@ async fn create(controllers: &Controllers, backup: &str, topic: &PlannedTopic) -
         configs,
         ..CreateTopicRequest::default()
     };
-    // An interruption must not leave the topic without a mark.
+    // Write the mark first, so that an interruption cannot leave the topic unmarked.
     marks::write(controllers, backup, topic, None).await?;
     match controllers.metadata.call(&api::create_topic(&request)).await {
         Ok(created) => marks::write(controllers, backup, topic, Some(created.topic_id)).await,
@@ -94,14 +94,14 @@ async fn create(controllers: &Controllers, backup: &str, topic: &PlannedTopic) -
     }
 }
 
-/// The restoration of one partition.
+/// The import of one partition during a restore.
 struct PartitionImport<'a> {
     storage: &'a ObjectStorage,
     /// The new name of the topic.
     topic: &'a str,
     partition: &'a PartitionBackup,
     target: ImportTarget,
-    /// Only for `__jobs`.
+    /// Set only for `__jobs`.
     delay_topics: Option<&'a DelayTopics>,
 }
 
@@ -145,7 +145,7 @@ impl PartitionImport<'_> {
         }
     }
 
-    /// Returns the records that follow those of a partition of `__jobs`, if it needs any.
+    /// Returns the extra position records to append to a partition of `__jobs`, if it needs any.
     async fn delay_positions(&self) -> Result<Option<ImportBatches>, BackupError> {
         let Some(delay_topics) = self.delay_topics else { return Ok(None) };
         let mut positions = delay_topics.positions();
