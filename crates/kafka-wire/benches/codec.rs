@@ -43,8 +43,7 @@ fn row<T>(name: &str, mut run: impl FnMut() -> T) {
     println!("{name:60} {:10.2} us", median * 1e6);
 }
 
-/// A request with 1 MiB of records in total, from received bytes to the typed message, and its
-/// response.
+/// Benchmarks a Produce request with 1 MiB of records in total, and its response.
 fn produce(partitions: i32) -> BenchResult {
     let records = Bytes::from(vec![7; MIB / partitions as usize]);
     let data = |index| produce::PartitionProduceData { index, records: records.clone().into() };
@@ -77,7 +76,7 @@ fn produce(partitions: i32) -> BenchResult {
     Ok(())
 }
 
-/// A response with 1 MiB of records in total.
+/// Benchmarks a Fetch response with 1 MiB of records in total.
 fn fetch(partitions: i32) -> BenchResult {
     let records = Bytes::from(vec![7; MIB / partitions as usize]);
     let data = |index| fetch::PartitionData {

@@ -1,7 +1,7 @@
 //! The data that members of a classic consumer group exchange through the coordinator:
 //! `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`.
 //!
-//! The data comes from other clients. Reading it never allocates memory based on a length in it.
+//! The data comes from other clients, so the parser never preallocates based on a declared length.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -19,7 +19,7 @@ pub struct Subscription<'a> {
     /// The subscribed topics.
     pub topics: Vec<&'a str>,
     /// The partitions that the consumer still owns (version 1 and above). Empty if it revokes all
-    /// before it joins.
+    /// of them before joining.
     pub owned_partitions: Vec<NamedPartitions<'a>>,
     /// The generation in which the consumer received these partitions (version 2 and above).
     pub generation_id: Option<i32>,
@@ -47,7 +47,7 @@ impl<'a> Subscription<'a> {
         Some(subscription)
     }
 
-    /// Encodes the fields that version 2 has.
+    /// Encodes the subscription in version 2.
     pub fn encode_v2(&self) -> Bytes {
         let mut bytes = BytesMut::new();
         bytes.put_i16(2);
@@ -73,7 +73,7 @@ pub fn has_user_data(assignment: &[u8]) -> bool {
     read_assignment(&mut reader).and_then(|_| reader.i32()).is_some_and(|bytes| bytes > 0)
 }
 
-/// Encodes an assignment in `version`, or in the latest one if the reader supports later ones.
+/// Encodes an assignment in `version`, or in the latest known version if `version` is newer.
 pub fn encode_assignment(version: i16, partitions: &[NamedPartitions<'_>]) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(version.clamp(0, ASSIGNMENT_VERSION_MAX));

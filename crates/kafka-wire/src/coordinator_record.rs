@@ -1,9 +1,9 @@
 //! The common interface of the records of `__consumer_offsets`, `__transaction_state` and
 //! `__share_group_state`. They have Kafka's format, so Kafka's tools can read them.
 //!
-//! A key contains the number of its record type and then its fields. A value contains its version
-//! and then its fields. Keys have a single version, because compaction compares them as bytes. A
-//! record without a value deletes the entry of its key.
+//! A key consists of its record type number followed by its fields. A value consists of its version
+//! followed by its fields. Keys have a single version, because compaction compares them byte for
+//! byte. A record without a value is a tombstone for its key.
 
 use std::{fmt, ops::RangeInclusive};
 
@@ -14,7 +14,7 @@ use crate::codec::{DecodeError, DecodeProblem, Decoder, EncodeError, Encoder, St
 /// The version of every key.
 const KEY_VERSION: i16 = 0;
 
-/// The key of a type of record.
+/// The key of a coordinator record type.
 pub trait CoordinatorRecordKey: Struct + Default + Clone + PartialEq + fmt::Debug {
     /// The number of the record type.
     const TYPE: i16;
@@ -48,7 +48,7 @@ pub trait CoordinatorRecordKey: Struct + Default + Clone + PartialEq + fmt::Debu
     }
 }
 
-/// The value of a type of record.
+/// The value of a coordinator record type.
 pub trait CoordinatorRecordValue: Struct + Default + Clone + PartialEq + fmt::Debug {
     /// The name in Kafka's schema.
     const NAME: &'static str;
@@ -57,7 +57,7 @@ pub trait CoordinatorRecordValue: Struct + Default + Clone + PartialEq + fmt::De
     /// The first flexible version. Higher than all versions if there is none.
     const FLEXIBLE_SINCE: i16;
 
-    /// Reads a value in the version that it contains.
+    /// Decodes a value, using the version stored in it.
     ///
     /// # Errors
     /// Returns an error if the version is unknown or the value is invalid.
@@ -90,7 +90,7 @@ pub trait CoordinatorRecordValue: Struct + Default + Clone + PartialEq + fmt::De
     }
 }
 
-/// Returns the number of the record type of a key, or `None` if the key is too short.
+/// Returns a key's record type number, or `None` if the key is too short.
 pub fn record_type(key: &[u8]) -> Option<i16> {
     key.first_chunk().map(|number| i16::from_be_bytes(*number))
 }

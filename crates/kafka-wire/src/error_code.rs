@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-/// An error code of the protocol. Unknown codes of newer peers are preserved.
+/// A protocol error code. Unknown codes from newer peers are preserved.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ErrorCode(pub i16);
 
@@ -15,8 +15,8 @@ impl ErrorCode {
         self.row().map(|row| row.name)
     }
 
-    /// Whether the same request may succeed later. Use only such codes for temporary conditions,
-    /// because clients do not retry after the others.
+    /// Whether the same request may succeed later. Report temporary conditions only with retriable
+    /// codes, because clients do not retry on any others.
     pub fn is_retriable(self) -> bool {
         self.row().is_some_and(|row| row.retriable)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A floating-point number. Equal numbers have the same bits, so that messages can be compared.
+/// A floating-point number that is compared bitwise, so that messages can be tested for equality.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct Float64(u64);
 

@@ -25,7 +25,8 @@ pub struct RequestPrefix {
 }
 
 impl RequestPrefix {
-    /// Reads the start of a frame, without its length. Returns `None` if the frame is too short.
+    /// Reads the start of a frame whose length prefix has been removed. Returns `None` if the frame
+    /// is too short.
     pub fn of(frame: &[u8]) -> Option<Self> {
         let (key, rest) = frame.split_first_chunk()?;
         let (version, rest) = rest.split_first_chunk()?;
@@ -52,7 +53,8 @@ pub struct RequestHeader {
 }
 
 impl RequestHeader {
-    /// Reads the header of a frame with known API and version. Returns it with the body.
+    /// Reads the header of a frame whose API and version are known. Returns the header and the
+    /// body.
     ///
     /// # Errors
     /// Returns an error if the header is invalid.
@@ -92,8 +94,8 @@ impl RequestHeader {
 
 /// Whether the response header of an API version has tagged fields (version 1) or not (version 0).
 ///
-/// ApiVersions never has tagged fields there, so that a client with a newer version can read the
-/// response (KIP-511).
+/// The ApiVersions response header never has tagged fields, so that a client can read it even if
+/// the broker does not support the requested version (KIP-511).
 pub(crate) fn response_header_is_flexible(key: ApiKey, flexible: bool) -> bool {
     flexible && key != ApiKey::ApiVersions
 }
@@ -116,7 +118,7 @@ pub enum IncomingRequest {
     },
 }
 
-/// The frame is not a supported request. Kafka then closes the connection.
+/// The frame is not a supported request. Kafka closes the connection in this case.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IncomingRequestError {
     /// The frame is too short for any request.

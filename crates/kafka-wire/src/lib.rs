@@ -1,5 +1,5 @@
-//! The Kafka protocol: converts bytes to typed messages and back. Without sockets, tasks or broker
-//! logic.
+//! The Kafka protocol: converts bytes to typed messages and back. This crate contains no sockets,
+//! tasks or broker logic.
 //!
 //! # Broker
 //! ```
@@ -7,7 +7,7 @@
 //!
 //! # fn received(_: &mut FrameReader) {}
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // Read from the socket into `space()`. It allocates little more memory than data has arrived.
+//! // Read from the socket into `space()`. The buffer grows only as data arrives.
 //! let mut frames = FrameReader::new(100 << 20);
 //! received(&mut frames); // stream.read_buf(&mut frames.space()).await
 //! while let Some(frame) = frames.next_frame()? {

@@ -15,8 +15,8 @@ pub trait Message: Struct + Default + Clone + PartialEq + fmt::Debug {
     const KEY: ApiKey;
     /// The name in Kafka's schema.
     const NAME: &'static str;
-    /// The versions that can be read and written. [`crate::registry`] has those that the broker
-    /// supports.
+    /// The versions that can be read and written. [`crate::registry`] lists the subset that the
+    /// broker supports.
     const VERSIONS: RangeInclusive<i16>;
     /// The first flexible version (KIP-482). Higher than all versions if there is none.
     const FLEXIBLE_SINCE: i16;

@@ -10,7 +10,7 @@ pub enum Records {
     Bytes(Bytes),
     /// The batches in several consecutive pieces. Never the result of decoding.
     Pieces(Vec<Bytes>),
-    /// A known number of bytes that the sender of the frame adds, for example directly from a file.
+    /// A known number of bytes that the frame's sender supplies, for example directly from a file.
     /// See [`crate::Piece::Deferred`]. Never the result of decoding.
     Deferred(u32),
 }

@@ -15,15 +15,14 @@ pub struct SupportedApi {
     pub key: ApiKey,
     /// The versions in the ApiVersions response.
     pub advertised: RangeInclusive<i16>,
-    /// The versions that the broker accepts. It closes the connection after a request with another
-    /// version.
+    /// The versions that the broker accepts. A request in any other version closes the connection.
     pub accepted: RangeInclusive<i16>,
 }
 
 /// Sorted by key.
 static SUPPORTED_APIS: &[SupportedApi] = &[
-    // Old versions of librdkafka disable compression unless the range contains version 0
-    // (KAFKA-18659). As in Kafka, a request with such a version closes the connection.
+    // Old versions of librdkafka disable compression unless the advertised range includes version 0
+    // (KAFKA-18659). As in Kafka, actually sending versions 0 to 2 closes the connection.
     SupportedApi { key: ApiKey::Produce, advertised: 0..=13, accepted: 3..=13 },
     supported(ApiKey::Fetch, 4..=18),
     supported(ApiKey::ListOffsets, 1..=11),

@@ -35,15 +35,15 @@ pub struct BodyCodec {
     pub name: &'static str,
     /// Reads a body and reports errors.
     pub check: fn(&Bytes, i16) -> Result<(), DecodeError>,
-    /// Reads a body and writes the result, both in the same version.
+    /// Decodes a body and re-encodes it in the same version.
     pub rewrite: fn(&Bytes, i16) -> Result<RewriteResult, DecodeError>,
 }
 
-/// The body that was written, or the error while writing it.
+/// The re-encoded body, or the encoding error.
 pub type RewriteResult = Result<Frame, EncodeError>;
 
 impl Schema {
-    /// Creates the entry for a type of request.
+    /// Creates the table entry for a request type.
     pub(crate) const fn of<R: Request>(name: &'static str) -> Self {
         Self {
             key: R::KEY,
@@ -63,7 +63,7 @@ impl Schema {
 }
 
 impl ApiKey {
-    /// Returns the entry of the API.
+    /// Returns this API's table entry.
     pub fn schema(self) -> &'static Schema {
         Schema::find(self as i16).expect("the table has an entry for every key")
     }

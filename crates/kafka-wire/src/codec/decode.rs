@@ -1,17 +1,17 @@
-//! [`Decoder`]: reads a message from bytes and limits its memory.
+//! [`Decoder`]: decodes a message from bytes while limiting its memory use.
 
 use bytes::Bytes;
 
 use super::{DecodeError, DecodeProblem, Struct, Wire};
 
-/// The memory that a decoded message can use for each of its bytes.
+/// The memory that a decoded message may use per byte of input.
 pub const MEMORY_PER_INPUT_BYTE: usize = 4;
 
-/// The memory that a decoded message can use in addition. Each allocation is checked first, so no
-/// message can exceed the limit.
+/// A fixed memory allowance on top of the per-byte budget. Every allocation is checked in advance,
+/// so no message can exceed the limit.
 ///
-/// Valid messages stay far below it, because structures are at most a few times larger than their
-/// binary format. Only messages with hundreds of thousands of empty elements reach it.
+/// Valid messages stay far below the limit, because decoded structures are at most a few times
+/// larger than their encoding. Only messages with hundreds of thousands of empty elements reach it.
 pub const MEMORY_ALLOWANCE_BYTES: usize = 1 << 20;
 
 /// The maximum length of a string in bytes, in plain and in flexible versions.
@@ -19,9 +19,9 @@ const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Reads a message.
 ///
-/// A length in the message alone does not cause an allocation. The number of elements of an
-/// array is compared with the remaining bytes, because each element has at least one, and with the
-/// remaining memory. The nesting depth is limited, because Kafka's schemas are not recursive.
+/// A declared length never causes an allocation on its own. An array's element count is checked
+/// against the remaining input, since each element takes at least one byte, and against the
+/// remaining memory budget. Nesting depth is bounded because Kafka's schemas are not recursive.
 #[derive(Debug)]
 pub struct Decoder<'a> {
     /// The whole body. Byte fields are slices of it.
@@ -36,9 +36,9 @@ pub struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    /// Creates a decoder at the start of `body`. Errors contain the name `message`.
+    /// Creates a decoder at the start of `body`. `message` is the message name to use in errors.
     pub fn new(body: &'a Bytes, message: &'static str, version: i16, flexible: bool) -> Self {
-        // An error requires an allocation, too.
+        // Set aside room for an error, which also allocates.
         let allowance = MEMORY_ALLOWANCE_BYTES - size_of::<DecodeProblem>();
         let memory = body.len().saturating_mul(MEMORY_PER_INPUT_BYTE).saturating_add(allowance);
         Self { body, rest: body, memory, message, version, flexible }
@@ -73,10 +73,10 @@ impl<'a> Decoder<'a> {
     }
 
     /// Reads the tagged fields at the end of a structure. Plain versions have none. `known` reads
-    /// the field of a tag and returns whether it knows the tag. Unknown fields are skipped.
+    /// the field for a tag and returns whether it recognized the tag. Unknown fields are skipped.
     ///
     /// # Errors
-    /// Returns the errors of the fields, and an error if a known field is shorter than its size.
+    /// Returns the errors of the fields, and an error if a known field has bytes left over.
     pub fn tags(
         &mut self,
         mut known: impl FnMut(u32, &mut Self) -> Result<bool, DecodeError>,
@@ -98,7 +98,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// Reads a tagged structure that can be null: 0 for null, otherwise another number and the
+    /// Reads a nullable tagged structure: 0 for null, or a nonzero marker followed by the
     /// structure.
     ///
     /// # Errors
@@ -172,8 +172,8 @@ impl<'a> Decoder<'a> {
         Err(self.error(field, DecodeProblem::Varint))
     }
 
-    /// Reads a length, or `None` for null. Plain versions have an `i32`, flexible versions a varint
-    /// that is larger by one.
+    /// Reads a length, or `None` for null. Plain versions encode it as an `i32`; flexible versions
+    /// encode the length plus one as a varint.
     fn length(&mut self, field: &'static str) -> Result<Option<usize>, DecodeError> {
         if self.flexible {
             return Ok((self.varint(field)? as usize).checked_sub(1));
@@ -182,8 +182,8 @@ impl<'a> Decoder<'a> {
         self.plain_length(i64::from(length), i64::from(i32::MAX), field)
     }
 
-    /// Like [`Self::length`], for strings. Plain versions have an `i16`, and flexible versions have
-    /// the same maximum.
+    /// Like [`Self::length`], but for strings. Plain versions use an `i16`, and flexible versions
+    /// are limited to the same maximum.
     fn string_length(&mut self, field: &'static str) -> Result<Option<usize>, DecodeError> {
         const MAX: i64 = STRING_BYTES_MAX as i64;
         let length = if self.flexible {
@@ -244,7 +244,7 @@ impl<'a> Decoder<'a> {
         Ok(Some(count))
     }
 
-    /// Reserves memory before it is allocated.
+    /// Charges an upcoming allocation against the memory budget.
     fn charge(&mut self, needed: usize, field: &'static str) -> Result<(), DecodeError> {
         match self.memory.checked_sub(needed) {
             Some(left) => {
@@ -256,5 +256,5 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// The field name in errors about the tagged fields at the end of a structure.
+/// The field name used in errors about a structure's trailing tagged fields.
 const TAGS: &str = "tagged fields";

@@ -3,8 +3,8 @@
 use super::{EncodeError, Struct, Wire};
 use crate::records::Records;
 
-/// Records up to this size are copied into the message. An additional piece for the socket would
-/// cost more.
+/// Records up to this size are copied into the message, which is cheaper than writing a separate
+/// piece to the socket.
 const COPIED_RECORDS_BYTES_MAX: usize = 1024;
 
 /// The maximum length of a string in bytes, in plain and in flexible versions.
@@ -20,16 +20,16 @@ pub struct Encoder {
     flexible: bool,
 }
 
-/// Records that belong into a message at the position `at`.
+/// Records to be spliced into a message at position `at`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Insert {
-    /// The position in the message without records.
+    /// The byte position in the encoded message, not counting inserted records.
     pub at: usize,
     /// The records.
     pub records: Records,
 }
 
-/// The number of tagged fields that have been written to a structure, and its position.
+/// The number of tagged fields written to a structure so far, and the position of that count.
 #[derive(Debug)]
 pub struct TagCount {
     at: usize,
@@ -37,7 +37,7 @@ pub struct TagCount {
 }
 
 impl Encoder {
-    /// Creates an encoder that appends to `bytes`. Errors contain the name `message`.
+    /// Creates an encoder that appends to `bytes`. `message` is the message name to use in errors.
     pub fn new(bytes: Vec<u8>, message: &'static str, version: i16, flexible: bool) -> Self {
         Self { bytes, inserts: Vec::new(), message, version, flexible }
     }
@@ -75,12 +75,12 @@ impl Encoder {
         value.write(self, field)
     }
 
-    /// Handles a field that this version does not have. `default` is true if it has its default
-    /// value.
+    /// Handles a field that does not exist in this version. `default` is true if the field has its
+    /// default value.
     ///
     /// # Errors
-    /// Returns an error otherwise, because omitting the value would change the meaning. Fields that
-    /// Kafka calls ignorable are omitted without this check.
+    /// Returns an error if `default` is false, because omitting the value would change the meaning.
+    /// Fields that Kafka marks as ignorable are omitted without this check.
     pub fn absent(&self, field: &'static str, default: bool) -> Result<(), EncodeError> {
         if default { Ok(()) } else { Err(self.error(field, "this field does not exist in this version")) }
     }
@@ -94,8 +94,8 @@ impl Encoder {
         tags
     }
 
-    /// Writes a tagged field, unless it has its default value. Clients such as librdkafka before
-    /// 2.2 cannot skip tagged fields.
+    /// Writes a tagged field, unless it has its default value. Omitting defaults matters because
+    /// some clients, such as librdkafka before 2.2, cannot skip tagged fields.
     ///
     /// # Errors
     /// Returns an error if the version cannot represent the value.
@@ -144,8 +144,8 @@ impl Encoder {
         debug_assert!(self.flexible && tags.count < 0x7f, "only flexible versions have tags, and only a few");
         tags.count += 1;
         self.varint(tag);
-        // The size precedes the value, but is known only afterwards. Write it after the value and
-        // swap them.
+        // The size must precede the value but is known only afterwards, so write it after the value
+        // and then swap the two.
         let start = self.bytes.len();
         write(self)?;
         let end = self.bytes.len();

@@ -2,17 +2,17 @@
 
 use std::fmt;
 
-/// The bytes are not a valid message. Kafka then closes the connection.
+/// The bytes are not a valid message. Kafka closes the connection in this case.
 ///
 /// The problem is boxed to keep the results of the many small reads small.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message} v{version}, field {field}: {problem}")]
 pub struct DecodeError {
-    /// The message, as in Kafka's schema.
+    /// The message name, as in Kafka's schema.
     pub message: &'static str,
     /// The version in which the message was read.
     pub version: i16,
-    /// The field, as in Kafka's schema.
+    /// The field name, as in Kafka's schema.
     pub field: &'static str,
     /// The reason.
     pub problem: Box<DecodeProblem>,
@@ -37,7 +37,8 @@ pub enum DecodeProblem {
         /// The remaining bytes.
         left: usize,
     },
-    /// An array has more elements than bytes remain. Each element has at least one byte.
+    /// An array declares more elements than there are bytes left. Each element takes at least one
+    /// byte.
     #[error("array of {count} elements, but only {left} bytes left")]
     Count {
         /// The number of elements.
@@ -48,7 +49,7 @@ pub enum DecodeProblem {
     /// The message would need too much memory for its size. See [`super::MEMORY_PER_INPUT_BYTE`].
     #[error("{needed} bytes of memory needed, but this message may use only {left} more")]
     Memory {
-        /// The memory for this field.
+        /// The memory needed for this field.
         needed: usize,
         /// The memory that the message can still use.
         left: usize,
@@ -90,11 +91,11 @@ pub enum DecodeProblem {
 /// The version cannot represent a value. This is a programming error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodeError {
-    /// The message, as in Kafka's schema.
+    /// The message name, as in Kafka's schema.
     pub message: &'static str,
     /// The version in which the message was to be written.
     pub version: i16,
-    /// The field, as in Kafka's schema.
+    /// The field name, as in Kafka's schema.
     pub field: &'static str,
     /// The reason.
     pub problem: &'static str,

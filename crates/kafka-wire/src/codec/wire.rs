@@ -87,7 +87,7 @@ macro_rules! numbers {
 
 numbers!(i8, i16, u16, i32, i64);
 
-/// Every byte except 0 is true, as in Kafka.
+/// Any nonzero byte is true, as in Kafka.
 impl Wire for bool {
     fn read(decoder: &mut Decoder<'_>, field: &'static str) -> Result<Self, DecodeError> {
         Ok(decoder.array(field)? != [0])
@@ -166,7 +166,8 @@ nullable! {
     impl<T> Vec<T>, vec, Vec::as_slice;
 }
 
-/// Null is read as empty records. It is never written, because librdkafka treats it as an error.
+/// Null is decoded as empty records. Null is never written, because librdkafka treats it as an
+/// error.
 impl Wire for Records {
     fn read(decoder: &mut Decoder<'_>, field: &'static str) -> Result<Self, DecodeError> {
         Ok(Self::Bytes(decoder.bytes(field)?.unwrap_or_default()))

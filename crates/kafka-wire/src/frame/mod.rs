@@ -1,4 +1,4 @@
-//! Frames: a length of four bytes, followed by that number of bytes. Each one contains a request or
+//! Frames: a four-byte length followed by that many bytes. Each frame contains one request or
 //! response.
 
 mod outgoing;

@@ -18,8 +18,8 @@ pub struct Frame {
 pub enum Piece {
     /// Bytes to send.
     Bytes(Bytes),
-    /// The position of the next [`Records::Deferred`], in the order of the message. The sender must
-    /// send exactly this number of bytes here.
+    /// A placeholder for the next [`Records::Deferred`], in message order. The sender must send
+    /// exactly this many bytes here.
     Deferred(u32),
 }
 
@@ -56,8 +56,8 @@ impl Frame {
         pieces
     }
 
-    /// Returns the whole frame as one buffer. Copies it if it contains records. Returns `None` if
-    /// some of them are deferred.
+    /// Returns the whole frame as one buffer, which requires a copy if it contains records. Returns
+    /// `None` if any records are deferred.
     pub fn into_bytes(self) -> Option<Bytes> {
         if self.inserts.is_empty() {
             return Some(self.encoded);

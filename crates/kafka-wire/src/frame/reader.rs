@@ -5,8 +5,7 @@ use bytes::{Buf, BufMut, Bytes, buf::Limit};
 /// The size of the buffer for small frames. An idle connection needs no more memory.
 const SHARED_BYTES: usize = 4096;
 
-/// The growth of the buffer for a larger frame: at most this multiple of the bytes that have
-/// arrived.
+/// The buffer for a large frame grows to at most this multiple of the bytes received so far.
 const GROWTH: usize = 4;
 
 /// The size of the length before each frame, in bytes.
@@ -14,16 +13,16 @@ const LENGTH_BYTES: usize = 4;
 
 /// Splits the bytes that a connection receives into frames.
 ///
-/// The length of a frame is checked first and causes no allocation. If a peer sends a length of 100
-/// MiB and 10 bytes, this costs one small buffer.
+/// A frame's declared length is validated first and never allocated up front. If a peer declares
+/// 100 MiB and sends only 10 bytes, that costs one small buffer.
 ///
-/// Each frame has its own memory, so a small request that is kept for a long time does not keep
-/// others.
+/// Each frame has its own allocation, so holding on to a small request does not pin other requests'
+/// memory.
 #[derive(Debug)]
 pub struct FrameReader {
     frame_bytes_max: usize,
-    /// Received bytes that are not part of a returned frame, from the start of a length. Empty
-    /// while `frame` is present.
+    /// Received bytes that have not been returned in a frame, starting at a length prefix. Empty
+    /// while `frame` is set.
     shared: Vec<u8>,
     /// The received part of a frame that does not fit into `shared`.
     frame: Option<Partial>,
@@ -53,13 +52,13 @@ impl FrameReader {
         Self { frame_bytes_max, shared: Vec::new(), frame: None }
     }
 
-    /// Changes the maximum for the following frames, for example after authentication.
+    /// Changes the maximum size for subsequent frames, for example after authentication.
     pub fn set_frame_bytes_max(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = frame_bytes_max;
     }
 
-    /// Returns the buffer for the next bytes from the connection. It has free space if
-    /// [`Self::next_frame`] was called until it returned `None`.
+    /// Returns the buffer into which to read more bytes. It has free space provided that
+    /// [`Self::next_frame`] has been called until it returned `None`.
     pub fn space(&mut self) -> Limit<&mut Vec<u8>> {
         let Some(Partial { length, bytes }) = &mut self.frame else {
             self.shared.reserve_exact(SHARED_BYTES.saturating_sub(self.shared.len()));
