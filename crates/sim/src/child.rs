@@ -27,11 +27,12 @@ const STANDSTILL_MAX: Duration = Duration::from_secs(300);
 /// The interval at which to check whether a process has exited.
 const CHECK_PAUSE: Duration = Duration::from_millis(10);
 
-/// The file with the report, in the directory of the process. A panic message can be too long for a
-/// pipe.
+/// The report file, in the child process's directory. A file is used because a panic message can be
+/// too long for a pipe.
 const REPORT: &str = "report.json";
 
-/// A file system in memory. Brokers sync their small files, which takes milliseconds on a disk.
+/// An in-memory file system. Brokers sync their small files, which would take milliseconds on a
+/// disk.
 const MEMORY: &str = "/dev/shm";
 
 /// The stack size of a simulation. All hosts share this stack.
@@ -42,7 +43,7 @@ const STACK_BYTES: usize = 32 * 1024 * 1024;
 pub(crate) struct Runner {
     /// A known bug to inject into all servers and clients.
     pub(crate) mutant: Option<Mutant>,
-    /// Whether the process writes logs.
+    /// The log level of the child process, or `None` for no logs.
     pub(crate) log: Option<LevelFilter>,
 }
 
@@ -53,7 +54,7 @@ impl Runner {
         report.unwrap_or_else(|| Report::of_simulator("the process was interrupted".to_owned()))
     }
 
-    /// Like [`run`](Self::run), but ends the process at `deadline`, and then returns `None`.
+    /// Like [`run`](Self::run), but kills the process and returns `None` if `deadline` passes.
     pub(crate) fn run_until(&self, plan: &Plan, deadline: Option<Instant>) -> Option<Report> {
         self.run_child(plan, deadline).unwrap_or_else(|error| Some(Report::of_simulator(error)))
     }
@@ -94,7 +95,7 @@ fn simulated_ms(progress: &Path) -> u64 {
     fs::read_to_string(progress).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// Waits until a process has ended. Ends it at `deadline`, and then returns `false`.
+/// Waits for a process to exit. Kills it and returns `false` if `deadline` passes.
 fn wait(child: &mut Child, deadline: Option<Instant>, progress: &Path) -> Result<bool, String> {
     let (mut checked_ms, mut checked_at) = (0, Instant::now());
     let end = |child: &mut Child| {
@@ -121,7 +122,7 @@ fn wait(child: &mut Child, deadline: Option<Instant>, progress: &Path) -> Result
     if status.success() { Ok(true) } else { Err(format!("the process has failed: {status}")) }
 }
 
-/// Runs the plan on stdin, and writes the report to a file in `directory`.
+/// Runs the plan read from stdin, and writes the report to a file in `directory`.
 pub(crate) fn run_here(runner: Runner, directory: PathBuf) -> Result<(), String> {
     let plan: Plan = serde_json::from_reader(io::stdin()).map_err(|error| format!("the plan: {error}"))?;
     match runner.log {

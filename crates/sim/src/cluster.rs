@@ -26,7 +26,7 @@ pub(crate) fn url(id: u16) -> String {
     format!("http://{}:{PORT}", address(id))
 }
 
-/// Returns the addresses of these brokers for Kafka clients.
+/// Returns the Kafka addresses of these brokers.
 pub(crate) fn kafka_addresses(brokers: &[u16]) -> Vec<Address> {
     brokers.iter().map(|id| Address::new(address(*id).to_string(), KAFKA_PORT)).collect()
 }
@@ -43,7 +43,7 @@ pub(crate) fn config(plan: &Plan) -> ClusterConfig {
         ..BrokerEntry::local(id.into(), PORT, Some(KAFKA_PORT))
     };
     config.broker.leader_rebalance = Duration::from_millis(plan.leader_rebalance_ms);
-    // These have the same proportions as the defaults.
+    // Keep the same ratios between these timeouts as the defaults have.
     config.broker.session_timeout = Duration::from_millis(plan.session_ms);
     config.broker.heartbeat = config.broker.session_timeout / 6;
     config.broker.request_timeout = config.broker.session_timeout / 3;

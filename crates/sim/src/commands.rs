@@ -75,7 +75,8 @@ fn read_plan(path: &Path) -> Result<Plan, String> {
     serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Returns a number that differs in each run. `getrandom` would always return the same value.
+/// Returns a seed based on the clock, since the overridden `getrandom` always returns the same
+/// value.
 fn random_seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     (u64::from(now.subsec_nanos()) ^ (now.as_secs() << 8)) & 0xffff_ffff
@@ -131,7 +132,7 @@ fn print_run(plan: &Plan, report: &Report) {
     println!("seed {} ({}, {simulated_ms} ms in {cpu_ms} ms): {result}", plan.seed, plan.kind());
 }
 
-/// Runs all nightly tests, even after a failure.
+/// Runs all nightly tests, continuing after failures.
 fn run_nightly(args: &Args, runner: Runner, jobs: usize) -> Result<(), String> {
     let searched = search_and_print(args, runner, jobs).and_then(|missing| {
         if missing.is_empty() { Ok(()) } else { Err(format!("no run has reached {missing:?}")) }

@@ -1,4 +1,4 @@
-//! Finds out which rare situations the runs reach, from the events in the logs of all processes.
+//! Tracks which rare situations the runs reach, based on the log events of all processes.
 
 use std::{
     collections::BTreeSet,
@@ -38,7 +38,7 @@ const RARE: [&str; 11] = [
 
 static REACHED: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
 
-/// Returns a layer that observes the log events with a name. Other events and spans cost no time.
+/// Returns a layer that observes named log events. Other events and spans add no overhead.
 pub(crate) fn observer<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
     let has_name = filter_fn(|metadata| metadata.is_event() && metadata.fields().field("event").is_some());
     Observer.with_filter(has_name.with_max_level_hint(LevelFilter::DEBUG))
@@ -69,7 +69,7 @@ impl Visit for EventName {
     fn record_debug(&mut self, _field: &Field, _value: &dyn Debug) {}
 }
 
-/// Starts to observe this process, which writes no logs.
+/// Starts observing log events in a process that does not write logs.
 pub(crate) fn observe() {
     tracing_subscriber::registry().with(observer()).init();
 }

@@ -13,7 +13,7 @@ use record_batch::BatchHeader;
 
 use crate::records::MIN_INSYNC_REPLICAS;
 
-/// All copies of records that brokers have ever synced. Clones share them.
+/// Every record copy that a broker has ever synced. Clones share the same data.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SyncedRecords(Arc<Mutex<Copies>>);
 
@@ -27,7 +27,8 @@ struct Copies {
 #[derive(Debug)]
 struct SyncedCopy {
     broker: u16,
-    /// The leader epoch and the checksum of its batch. Other records can have the same offset.
+    /// The leader epoch and checksum of its batch, which distinguish records that have the same
+    /// offset.
     batch: (LeaderEpoch, u32),
     synced_ms: u64,
     truncated_ms: Option<u64>,
@@ -42,7 +43,7 @@ impl SyncedRecords {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sets the simulated time of the following changes.
+    /// Sets the simulated time for subsequent changes.
     pub(crate) fn set_time(&self, now_ms: u64) {
         self.lock().now_ms = now_ms;
     }
@@ -87,7 +88,7 @@ impl SyncedRecords {
             synced.map(|copy| copy.broker).collect::<BTreeSet<u16>>().len()
         };
         let record = || format!("offset {offset} of partition {partition} was acknowledged at {at_ms} ms");
-        // Copies on lost disks count, so the batch of an earlier leader can also have enough
+        // Copies on lost disks are counted, so an earlier leader's batch may also have enough
         // copies.
         let replicated = kept().filter(|copy| brokers(copy.batch) >= MIN_INSYNC_REPLICAS);
         let Some(committed) = replicated.max_by_key(|copy| copy.batch) else {

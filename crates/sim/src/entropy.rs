@@ -1,4 +1,4 @@
-//! Random numbers of the whole process from one seed.
+//! Derives all of the process's random numbers from one seed.
 //!
 //! `std`, tokio, `uuid` and `rand` take their entropy from libc's `getrandom`. The linker resolves
 //! it to the function in this file.
@@ -11,8 +11,8 @@ use common::SplitMix64;
 /// The seed of the next random number.
 static STATE: AtomicU64 = AtomicU64::new(0);
 
-/// Sets the seed of all random numbers that this process requests from now on. Call it first in the
-/// thread of the simulation, because `std` requests random numbers once per thread.
+/// Seeds all random numbers that this process requests from now on. Call this first on the
+/// simulation thread, because `std` requests entropy only once per thread.
 pub(crate) fn seed(seed: u64) {
     STATE.store(seed, Ordering::Relaxed);
     fastrand::seed(seed);

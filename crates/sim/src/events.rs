@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 /// The number of events that a report shows.
 const SHOWN_MAX: usize = 50;
 
-/// A hash of numbers, like FNV-1a but of whole words. Two runs with the same hash had the same
-/// events.
+/// A hash like FNV-1a, but over whole words rather than bytes. Two runs with the same hash had the
+/// same events.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct EventHash(u64);
 
@@ -32,7 +32,7 @@ impl EventHash {
 /// Something that happened in a run.
 #[derive(Debug)]
 pub(crate) struct Event {
-    /// The text is the same in every run of a plan.
+    /// The description, which is identical in every run of a plan.
     text: String,
     /// An error message. It can contain temporary paths and process ids, which differ in each run.
     reason: Option<String>,

@@ -13,16 +13,16 @@ use crate::{
     workload::{History, Phase},
 };
 
-/// The topic of the copies.
+/// The topic that receives the copies.
 const COPIES: &str = "copies";
 
-/// The longest pause between two changes of the members.
+/// The longest pause between two membership changes.
 const CHANGE_PAUSE_MS: u64 = 1_000;
 
 /// The time limit for each of the clients' final steps.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// The number of consumer groups of a run.
+/// The number of consumer groups in a run.
 pub(crate) const GROUPS: usize = 2;
 
 /// Reads the records in a consumer group whose members change until the faults are repaired.

@@ -80,12 +80,12 @@ impl Host {
         self.process.is_some()
     }
 
-    /// Changes the wall clock.
+    /// Shifts the wall clock by `by_ms`.
     pub(crate) fn move_clock(&self, by_ms: i64) {
         self.environment.clock_error_ms.fetch_add(by_ms, Ordering::Relaxed);
     }
 
-    /// Corrects the wall clock.
+    /// Resets the wall clock to the correct time.
     pub(crate) fn correct_clock(&self) {
         self.environment.clock_error_ms.store(0, Ordering::Relaxed);
     }
@@ -93,7 +93,7 @@ impl Host {
     /// Starts a process that runs `main`.
     ///
     /// # Errors
-    /// Returns an error if the machine that runs the simulation has no resources.
+    /// Returns an error if the real machine lacks the resources to create a runtime.
     pub(crate) fn start(&mut self, main: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         self.kill();
         // I/O is disabled, so that using a real socket causes a panic.
@@ -106,7 +106,8 @@ impl Host {
         Ok(())
     }
 
-    /// Advances the process by 1 ms. A paused process continues later, and its clock then jumps.
+    /// Advances the process by 1 ms. A paused process does not run; its clock jumps when it
+    /// resumes.
     pub(crate) fn step(&mut self, now_ms: u64, is_paused: bool) {
         self.environment.now_ms.store(now_ms, Ordering::Relaxed);
         logs::set_source(now_ms, self.environment.address);
@@ -128,13 +129,13 @@ impl Host {
         });
     }
 
-    /// Ends the process immediately. The system closes its connections.
+    /// Kills the process. The simulated operating system closes its connections.
     pub(crate) fn kill(&mut self) {
         let process = self.process.take();
         self.run(|| drop(process));
     }
 
-    /// Runs `work` as a part of the process.
+    /// Runs `work` in the context of this host's process.
     pub(crate) fn run<R>(&self, work: impl FnOnce() -> R) -> R {
         run_on(Arc::clone(&self.environment) as Arc<dyn SimulatedHost>, work)
     }

@@ -1,16 +1,16 @@
-//! Conditions that hold at any time, whatever fails.
+//! Invariants that must hold at all times, under any fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::BrokerId;
 use metadata_node::simulation::NodeState;
 
-/// The states of all nodes so far.
+/// The node states observed so far.
 #[derive(Debug, Default)]
 pub(crate) struct Invariants {
     /// The leader of each term.
     leaders: BTreeMap<u64, u16>,
-    /// The digest of the metadata by the index of the last applied entry.
+    /// The metadata digest at each applied log index.
     digests: BTreeMap<u64, u64>,
     /// The brokers that must stay ONLINE, see [`Plan::steady_brokers`](crate::plan::Plan).
     steady_brokers: BTreeSet<BrokerId>,
@@ -29,7 +29,7 @@ impl Invariants {
     /// # Errors
     /// - A term has two leaders.
     /// - Two nodes have applied different entries, or one node before and after a restart.
-    /// - A broker is OFFLINE without a reason.
+    /// - A broker is OFFLINE although it has no fault.
     pub(crate) fn observe(&mut self, node: u16, state: NodeState) -> Result<Option<String>, String> {
         let NodeState { term, is_leader, applied, digest, online_brokers } = state;
         let expected = *self.digests.entry(applied).or_insert(digest);
@@ -49,7 +49,7 @@ impl Invariants {
         }
     }
 
-    /// Checks that the steady brokers are ONLINE, once they have all been.
+    /// Checks that the steady brokers stay ONLINE once they have all come ONLINE.
     fn check_brokers(&mut self, applied: u64, online: &[BrokerId]) -> Result<(), String> {
         match self.steady_brokers.iter().find(|broker| !online.contains(broker)) {
             Some(broker) if self.steady_since.is_some_and(|since| since < applied) => {

@@ -19,7 +19,7 @@ use crate::coverage;
 static NOW_MS: AtomicU64 = AtomicU64::new(0);
 static HOST: AtomicU32 = AtomicU32::new(0);
 
-/// Sets the time and the host of the following lines.
+/// Sets the time and host for subsequent log lines.
 pub(crate) fn set_source(now_ms: u64, host: Ipv4Addr) {
     NOW_MS.store(now_ms, Ordering::Relaxed);
     HOST.store(host.to_bits(), Ordering::Relaxed);
@@ -38,6 +38,6 @@ impl FormatTime for Source {
 /// Writes the logs of this process to stderr, and observes the events of rare situations.
 pub(crate) fn write_to_stderr(level: LevelFilter) {
     let lines = tracing_subscriber::fmt::layer().with_timer(Source).with_ansi(false).with_writer(io::stderr);
-    // Each layer has its own level, because `level` can exclude the events of rare situations.
+    // Filter each layer separately, because `level` could otherwise hide rare-situation events.
     tracing_subscriber::registry().with(lines.with_filter(level)).with(coverage::observer()).init();
 }

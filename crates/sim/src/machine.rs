@@ -1,4 +1,4 @@
-//! [`Machine`]: a simulated machine with one server, and the faults that all servers have.
+//! [`Machine`]: a simulated machine that runs one server, and the faults common to all servers.
 
 use std::{
     io,
@@ -52,9 +52,9 @@ impl Process {
         self.report.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the state of a metadata node visible.
+    /// Exposes a metadata node's state to the simulation.
     pub(crate) fn observe(&self, probe: NodeProbe) {
-        // A probe would delay the shutdown.
+        // Holding on to a probe would delay the shutdown.
         if !self.tasks.shutdown().is_requested() {
             self.report().probe = Some(probe);
         }
@@ -85,7 +85,7 @@ impl Machine {
     /// process has started or ended.
     ///
     /// # Errors
-    /// Returns an error if the process has ended without a reason.
+    /// Returns an error if the process has exited unexpectedly.
     pub(crate) fn step(&mut self, now_ms: u64) -> Result<Option<Event>, String> {
         self.server.end_faults(now_ms);
         if self.other_database_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some() {
@@ -120,20 +120,20 @@ impl Machine {
         })
     }
 
-    /// Ends the process at once, as by SIGKILL. It starts again after this time.
+    /// Kills the process, as SIGKILL would. It restarts after `for_ms`.
     pub(crate) fn crash(&mut self, now_ms: u64, for_ms: u64) {
         self.server.crash(false);
         self.end_process(now_ms, for_ms);
     }
 
-    /// Cuts the power. The server starts again after this time.
+    /// Cuts the power. The server restarts after `for_ms`.
     pub(crate) fn cut_power(&mut self, now_ms: u64, for_ms: u64) {
         self.network.power_off(self.host.address());
         self.server.crash(true);
         self.end_process(now_ms, for_ms);
     }
 
-    /// Ends the process at once. After this time, the server starts with another disk.
+    /// Kills the process. After `for_ms`, the server restarts with a different disk.
     ///
     /// # Errors
     /// Returns an error if the files of the disk cannot be replaced.
@@ -142,7 +142,7 @@ impl Machine {
         self.server.replace_disk(content)
     }
 
-    /// Restarts a metadata node with an empty database until this time.
+    /// Restarts a metadata node with an empty database, which it uses until `until_ms`.
     pub(crate) fn replace_database(&mut self, now_ms: u64, until_ms: u64) {
         self.crash(now_ms, 0);
         self.server.replace_database();

@@ -38,7 +38,7 @@ mod workload;
 #[derive(Parser)]
 #[command(name = "cargo xtask sim", about = "Simulates a cluster from one seed")]
 struct Args {
-    /// Test random seeds for this time, and stop at the first failure [default: 100, 14400 with
+    /// Test random seeds for this long, stopping at the first failure [default: 100, 14400 with
     /// --nightly, no limit with --seeds]
     #[arg(long)]
     seconds: Option<u64>,
@@ -72,15 +72,15 @@ struct Args {
     /// Add a mutant, which is a known bug, to all servers and clients
     #[arg(long, value_name = "NAME", value_parser = parse_mutant)]
     mutant: Option<Mutant>,
-    /// Check that each mutant, or that of --mutant, is found within 1,000 seeds, and that these
-    /// seeds pass without it
+    /// Check that each mutant (or only the one given by --mutant) is found within 1,000 seeds, and
+    /// that those seeds pass without it
     #[arg(long, conflicts_with_all = ["seed", "plan"])]
     mutants: bool,
     /// Test random seeds for hours, check that they reach all rare situations, and then test each
     /// mutant
     #[arg(long, conflicts_with_all = ["seed", "plan", "mutant", "mutants"])]
     nightly: bool,
-    /// Number of runs at the same time [default: one per core]
+    /// Number of concurrent runs [default: one per core]
     #[arg(long)]
     jobs: Option<usize>,
     /// Run the plan on stdin in this process, with files in this directory

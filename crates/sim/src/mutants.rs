@@ -12,7 +12,7 @@ use crate::{child::Runner, plan::Plan, report::Report, search::Search, triggers:
 /// Each known bug must be found within this number of seeds.
 const SEEDS_MAX: u64 = 1_000;
 
-/// Tests one mutant after the other.
+/// Tests the mutants one at a time.
 ///
 /// # Errors
 /// Returns an error if a mutant is not found, or if a seed also fails without it.
@@ -32,11 +32,11 @@ pub(crate) fn test(mutants: &[Mutant], first_seed: u64, jobs: usize) -> Result<(
     if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
 }
 
-/// Whether the cluster of a plan executes the code with the bug, and a fault can expose it. Other
-/// seeds count as passed.
+/// Whether a plan executes the buggy code and has a fault that can expose it. Other seeds count as
+/// passed.
 fn can_find(plan: &Plan, mutant: Mutant) -> bool {
     match mutant {
-        // Brokers only make these runs slower.
+        // Skip plans with brokers, which would only slow these runs down.
         Mutant::RestoreLeader | Mutant::ReadWithoutQuorum => plan.brokers == 0,
         Mutant::ForgetStaticMembers => {
             plan.triggered_faults.iter().any(|fault| fault.trigger == Trigger::GenerationWritten)

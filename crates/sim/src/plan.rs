@@ -11,25 +11,25 @@ use crate::triggers::{Trigger, TriggeredFault};
 /// The default session timeout of brokers.
 const SESSION_MS: u64 = 3_000;
 
-/// The time with faults.
+/// The duration of the fault phase.
 const DURATION_MS: u64 = 20_000;
 
-/// The options and the faults of a run. The seed determines the plan, and a plan can be changed
-/// without changing the other random numbers of its run.
+/// A run's options and faults. The seed determines the plan, but a plan can be edited without
+/// affecting the run's other random numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Plan {
-    /// The seed of the random numbers of the network, the processes and their order.
+    /// The random seed for the network, the processes and their scheduling order.
     pub(crate) seed: u64,
     /// The number of metadata nodes. Their ids start at 1.
     pub(crate) nodes: u16,
     /// The number of brokers, 0 or 3. Their ids start at 101.
     pub(crate) brokers: u16,
-    /// Whether records are also written over REST. Needs brokers.
+    /// Whether records are also written over REST. Requires brokers.
     pub(crate) rest: bool,
-    /// Whether groups read and copy the records. Needs brokers.
+    /// Whether groups read and copy the records. Requires brokers.
     pub(crate) groups: bool,
-    /// Whether a share group reads the records over REST. Needs brokers.
+    /// Whether a share group reads the records over REST. Requires brokers.
     pub(crate) share_group: bool,
     /// Whether a client sends requests that impersonate servers.
     pub(crate) intruder: bool,
@@ -37,13 +37,13 @@ pub(crate) struct Plan {
     pub(crate) writers: u16,
     /// The number of clients that read.
     pub(crate) readers: u16,
-    /// The longest pause of a client between two requests.
+    /// The longest pause between a client's requests.
     pub(crate) pause_ms: u64,
-    /// The pause of a producer between two records of a partition.
+    /// The pause between a producer's records to the same partition.
     pub(crate) record_pause_ms: u64,
     /// The duration of the fault phase. Afterwards, everything is repaired.
     pub(crate) duration_ms: u64,
-    /// The shortest and the longest latency of the network.
+    /// The minimum and maximum network latency.
     pub(crate) latency_ms: (u64, u64),
     /// The longest time until a process notices that a socket is ready.
     pub(crate) wakeup_delay_ms: u64,
@@ -63,7 +63,7 @@ pub(crate) struct Plan {
     pub(crate) fault_points: Vec<FaultPoint>,
     /// The faults in chronological order.
     pub(crate) faults: Vec<PlannedFault>,
-    /// The faults that follow an event.
+    /// The faults that are triggered by an event.
     pub(crate) triggered_faults: Vec<TriggeredFault>,
 }
 
@@ -85,7 +85,7 @@ impl fmt::Display for PlanKind {
     }
 }
 
-/// A fault with its time.
+/// A fault scheduled for a specific time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PlannedFault {
     pub(crate) at_ms: u64,
@@ -132,7 +132,7 @@ pub(crate) enum Fault {
     EmptyDatabase { for_ms: u64 },
     /// The disk of a broker breaks. The broker starts again with an empty one.
     LostDisk { for_ms: u64 },
-    /// The disk of a broker is restored from a copy that was made before the last start.
+    /// The broker's disk is restored from a copy that was made before its last start.
     OldDisk { for_ms: u64 },
 }
 
@@ -164,7 +164,7 @@ const FAULTS: &[MakeFault] = &[
     |random, _| Fault::MoveClock { by_ms: random.i64(-7_200_000..=7_200_000) },
 ];
 
-/// The faults that can follow an event. Each one lets another server take over.
+/// The faults that an event can trigger. Each one causes another server to take over.
 const TRIGGERED_FAULTS: &[MakeFault] = &[
     |random, _| Fault::Crash { for_ms: duration(random, 1..=2_000) },
     |random, _| Fault::PowerCut { for_ms: duration(random, 1..=2_000) },
@@ -180,7 +180,7 @@ fn duration(random: &mut Rng, range: RangeInclusive<u64>) -> u64 {
 }
 
 impl Fault {
-    /// Whether only metadata nodes can have this fault.
+    /// Whether this is a database fault, which only metadata nodes can have.
     fn is_of_database(self) -> bool {
         matches!(self, Self::SlowDisk { .. } | Self::LostDatabase { .. })
     }
@@ -191,7 +191,8 @@ impl Fault {
         matches!(self, Self::Crash { .. } | Self::Restart | Self::SlowDisk { .. } | Self::MoveClock { .. })
     }
 
-    /// Returns the duration, or 0 for an event that takes as long as the cluster needs.
+    /// Returns the duration, or 0 for a one-off event from which the cluster recovers at its own
+    /// pace.
     fn duration_ms(self) -> u64 {
         match self {
             Self::Crash { for_ms }
@@ -248,7 +249,7 @@ impl Plan {
         self.broker_ids().filter(move |id| are_sessions_kept && !has_fault(*id))
     }
 
-    /// Whether a broker continues with an earlier copy of its disk.
+    /// Whether a broker's disk is restored from an older copy.
     pub(crate) fn restores_disk(&self, broker: u16) -> bool {
         let mut faults = self.faults.iter().filter(|planned| planned.server == broker);
         faults.any(|planned| matches!(planned.fault, Fault::OldDisk { .. }))
@@ -302,8 +303,8 @@ impl Plan {
         plan
     }
 
-    /// Adds faults of a few kinds. With all kinds in each run, the cluster would never be quiet
-    /// long enough for bugs that need it.
+    /// Adds faults of only a few kinds. With every kind in each run, the cluster would never be
+    /// stable for long enough to hit bugs that need a quiet period.
     fn add_faults(&mut self, random: &mut Rng) {
         let servers: Vec<u16> = (1..=self.nodes).chain(self.broker_ids()).collect();
         let servers = servers.as_slice();
@@ -319,7 +320,7 @@ impl Plan {
         // completing.
         let shortest_pause_ms = if are_brokers_steady { 500 } else { 100 };
         let pause_ms = random.choice([shortest_pause_ms, 1_000, 4_000]).unwrap_or(1_000);
-        // The cluster first elects a leader, which raises the feature level.
+        // Give the cluster time to elect a leader, which raises the feature level.
         let mut at_ms = 2_000 + random.u64(0..=pause_ms);
         while at_ms < self.duration_ms {
             if let Some(make) = random.choice(&kinds) {
@@ -335,12 +336,13 @@ impl Plan {
             self.cut_power_of_all(random, servers);
         }
         if !are_brokers_steady && random.u8(0..4) == 0 {
-            // Before the leader has recorded the first database, it would accept another one.
+            // Start late: until the leader has recorded the first database, it would accept another
+            // one.
             let at_ms = random.u64(5_000..self.duration_ms);
             let fault = Fault::EmptyDatabase { for_ms: duration(random, 100..=5_000) };
             self.faults.push(PlannedFault { at_ms, server: random.u16(1..=self.nodes), fault });
         }
-        // A second replaced disk could hold the last copy of a record.
+        // Replace at most one disk, since a second one could hold the last copy of a record.
         if let Some(server) = random.choice(&brokers).copied().filter(|_| random.u8(0..4) == 0) {
             let (at_ms, for_ms) = (random.u64(2_000..self.duration_ms), duration(random, 1..=3_000));
             let fault = if random.bool() { Fault::LostDisk { for_ms } } else { Fault::OldDisk { for_ms } };
@@ -354,7 +356,7 @@ impl Plan {
         }
     }
 
-    /// Adds faults that follow one or two kinds of events, in most plans.
+    /// In most plans, adds faults that are triggered by one or two kinds of events.
     fn add_triggered_faults(&mut self, random: &mut Rng, servers: &[u16]) {
         let is_possible = |trigger: &Trigger| match trigger {
             Trigger::ControllerElected | Trigger::SnapshotInstalled => self.brokers == 0,
@@ -373,8 +375,8 @@ impl Plan {
         }
     }
 
-    /// Adds a simultaneous power failure of these servers. Only data that was synced survives it on
-    /// all replicas.
+    /// Adds a simultaneous power failure on these servers. Since it hits all replicas, only synced
+    /// data survives.
     fn cut_power_of_all(&mut self, random: &mut Rng, servers: &[u16]) {
         let at_ms = random.u64(5_000..self.duration_ms);
         for server in servers {

@@ -14,13 +14,14 @@ use crate::{
     workload::{History, Phase},
 };
 
-/// The topic of the records.
+/// The topic that receives the records.
 pub(crate) const TOPIC: &str = "records";
 
 /// The number of partitions of each topic.
 pub(crate) const PARTITIONS: u16 = 3;
 
-/// The number of replicas that must have a record before it is acknowledged. Topics have three.
+/// The number of replicas that must have a record before it is acknowledged. Topics have three
+/// replicas.
 pub(crate) const MIN_INSYNC_REPLICAS: usize = 2;
 
 /// The pause between two attempts to create a topic.

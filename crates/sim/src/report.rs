@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Report {
     /// `None` if the run has passed.
     pub(crate) failure: Option<Failure>,
-    /// The hash of all events. Each run of a plan has the same hash.
+    /// The hash of all events, which is identical in every run of a plan.
     pub(crate) hash: u64,
     pub(crate) simulated_ms: u64,
     /// The CPU time of the run.
@@ -58,7 +58,8 @@ pub(crate) enum FailureKind {
 }
 
 impl FailureKind {
-    /// Whether the cluster has violated an invariant. Otherwise, the run has tested nothing.
+    /// Whether the cluster violated an invariant. Any other failure means that the run was
+    /// inconclusive.
     pub(crate) fn is_violation(self) -> bool {
         match self {
             Self::WrongResponse | Self::Inconsistent | Self::Ended | Self::Panic | Self::NotRecovered => true,
@@ -68,7 +69,7 @@ impl FailureKind {
 }
 
 impl Report {
-    /// Returns the report of a run without a result.
+    /// Returns the report for a run in which the simulator itself failed.
     pub(crate) fn of_simulator(message: String) -> Self {
         let failure = Failure { kind: FailureKind::Simulator, at_ms: 0, message };
         Self { failure: Some(failure), ..Self::default() }

@@ -20,7 +20,7 @@ pub(crate) struct Search {
     pub(crate) first_seed: u64,
     /// The number of consecutive seeds.
     pub(crate) seeds: u64,
-    /// Runs that have not ended after this time are interrupted. They neither pass nor fail.
+    /// Runs that are still going after this time are interrupted, and neither pass nor fail.
     pub(crate) time: Option<Duration>,
     /// Whether the first plan runs twice, to detect runs that cannot be reproduced.
     pub(crate) repeats_first: bool,

@@ -31,14 +31,15 @@ use crate::{
 /// After the repair, each step of the recovery must succeed within this time.
 const RECOVERY_MS: u64 = 30_000;
 
-/// A run with fewer acknowledged writes during the faults tests too little.
+/// The minimum number of writes that must be acknowledged during the faults for a run to count.
 const WRITES_MIN: u64 = 10;
 
 /// A cluster that is free of faults for this long must acknowledge records, even right after it
 /// starts.
 const CALM_MS: u64 = 10_000;
 
-/// The file with the simulated time in milliseconds, for a run that does not end.
+/// The file that records the simulated time in milliseconds, for detecting and diagnosing a hung
+/// run.
 pub(crate) const PROGRESS: &str = "simulated_ms";
 
 /// Executes a plan. The process can do this only once, because tokio and `std` keep random state.
@@ -150,7 +151,7 @@ impl<'a> Simulation<'a> {
         self.check_coverage(&during_faults).map_err(|message| self.failure(FailureKind::Vacuous, message))
     }
 
-    /// Checks that the clients and the faults have tested something before the repair.
+    /// Checks that the clients and faults did enough before the repair to make the run meaningful.
     fn check_coverage(&self, during_faults: &Progress) -> Result<(), String> {
         let writes: u64 = during_faults.writes.values().sum();
         if writes < WRITES_MIN {
@@ -232,7 +233,7 @@ impl<'a> Simulation<'a> {
                 self.clients.step(self.now_ms, false);
                 continue;
             };
-            // Earlier events belong to the clients or to a process that was ended.
+            // Discard earlier events, which came from the clients or from a killed process.
             Logged::take();
             let (id, event) = (machine.id, machine.step(self.now_ms));
             self.schedule.observe(self.now_ms, id, Logged::take());
@@ -313,8 +314,8 @@ impl<'a> Simulation<'a> {
         self.events.add(self.now_ms, "everything is repaired".to_owned());
     }
 
-    /// Checks that all clients make progress again, that all nodes get the same state, and that
-    /// nothing acknowledged is missing.
+    /// Checks that all clients make progress again, that all nodes converge on the same state, and
+    /// that nothing acknowledged is missing.
     fn check_recovery(&mut self, during_faults: &Progress) -> Result<(), Failure> {
         let (writers, has_brokers) = (self.plan.writers, self.plan.brokers > 0);
         self.wait("clients make no progress", |simulation| {
@@ -323,13 +324,13 @@ impl<'a> Simulation<'a> {
         })?;
         self.history.begin(Phase::Last);
         self.wait("the nodes have different states or a broker is not ONLINE", Self::is_settled)?;
-        // Each reader can have one read in progress, which began earlier.
+        // Each reader may still have one earlier read in progress.
         let reads = self.history.progress().reads + u64::from(self.plan.readers);
         self.wait("the final reads have not ended", |simulation| {
             let progress = simulation.history.progress();
             progress.reads > reads && progress.records.is_some() == has_brokers
         })?;
-        // One client creates topics.
+        // With brokers, there is one additional client, which creates topics.
         let groups = usize::from(self.plan.share_group) + if self.plan.groups { GROUPS } else { 0 };
         let clients = usize::from(has_brokers) + groups;
         self.wait("the other clients have not ended", |simulation| {

@@ -1,4 +1,4 @@
-//! [`Speed`]: how fast runs are.
+//! [`Speed`]: measures how fast runs execute.
 
 use std::{fmt, time::Duration};
 
@@ -9,7 +9,8 @@ use nix::sys::{
 
 use crate::report::Report;
 
-/// The total duration of some runs. It uses their CPU time, so other processes do not affect it.
+/// The total duration of a set of runs. It is measured in CPU time, so other processes do not
+/// affect it.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Speed {
     runs: u64,

@@ -1,7 +1,7 @@
-//! Faults that follow an event of a server.
+//! Faults that are triggered by a server event.
 //!
-//! Many bugs need a second fault within milliseconds, for example directly after an election.
-//! Faults at random times rarely achieve that.
+//! Many bugs require a second fault within milliseconds, for example immediately after an election.
+//! Randomly timed faults rarely achieve that.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -56,7 +56,7 @@ impl Trigger {
 /// A fault that hits the first server to log a given event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TriggeredFault {
-    /// Earlier events have no effect.
+    /// Events before this time do not trigger the fault.
     pub(crate) from_ms: u64,
     pub(crate) trigger: Trigger,
     /// The time between the event and the fault.
@@ -95,7 +95,7 @@ impl Schedule {
         Self { planned, triggered }
     }
 
-    /// Plans the first fault that waits for one of the events that `server` has logged.
+    /// Schedules the first fault that is waiting for one of the events that `server` has logged.
     pub(crate) fn observe(&mut self, now_ms: u64, server: u16, logged: Logged) {
         let is_due = |fault: &TriggeredFault| fault.from_ms <= now_ms && logged.0 & fault.trigger.bit() != 0;
         let Some(position) = self.triggered.iter().position(is_due) else { return };

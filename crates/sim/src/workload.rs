@@ -1,8 +1,8 @@
-//! The clients of a run, and the check of everything they see.
+//! A run's clients, and the checks on everything they observe.
 //!
-//! Each writer increases a number that no other client writes. Readers require linearizable reads.
-//! So a read returns at least every number that was acknowledged or read before it began, and at
-//! most the last number that was sent.
+//! Each writer increments a number that no other client writes, and readers request linearizable
+//! reads. A read must therefore return at least the highest number that was acknowledged or read
+//! before it began, and at most the last number that was sent.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ use tokio::{sync::watch, time::sleep};
 /// The pause after a failed request.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
-/// The parts of a run.
+/// The phases of a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     #[default]
@@ -42,7 +42,7 @@ pub(crate) struct History {
 
 #[derive(Debug, Default)]
 struct HistoryState {
-    /// The numbers that clients write. Each one is stored in the quota of the user with this name.
+    /// The numbers that clients write, keyed by user name. Each is stored as that user's quota.
     numbers: BTreeMap<String, Number>,
     progress: Progress,
     violation: Option<String>,
@@ -57,7 +57,7 @@ struct Number {
     known: u64,
 }
 
-/// The successful requests.
+/// Counts of successful requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     /// The number of acknowledged writes of each writer.
@@ -75,7 +75,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Whether each of `writers` writers and a reader were successful since `earlier`.
+    /// Whether every writer and at least one reader have succeeded since `earlier`.
     pub(crate) fn is_complete_since(&self, earlier: &Self, writers: u16) -> bool {
         let count = |progress: &Self, writer| progress.writes.get(&writer).copied().unwrap_or(0);
         self.reads > earlier.reads && (1..=writers).all(|writer| count(self, writer) > count(earlier, writer))
@@ -124,7 +124,7 @@ impl History {
         self.state().progress.records = Some(acknowledged);
     }
 
-    /// A client has ended. The error is a violated guarantee.
+    /// Records that a client has finished. An error describes a violated guarantee.
     pub(crate) fn client_finished(&self, result: Result<(), String>) {
         match result {
             Ok(()) => self.state().progress.finished_clients += 1,
@@ -152,12 +152,12 @@ impl History {
         *state.progress.writes.entry(writer).or_default() += 1;
     }
 
-    /// Returns the numbers that a read must include if it begins now.
+    /// Returns the lowest numbers that a read starting now may return.
     fn known(&self) -> BTreeMap<String, u64> {
         self.state().numbers.iter().map(|(user, number)| (user.clone(), number.known)).collect()
     }
 
-    /// Checks the result of a read that began when `known` was returned.
+    /// Checks a read's result against `known`, which was captured when the read began.
     fn check(&self, known: &BTreeMap<String, u64>, list: &QuotaList) {
         let mut state = self.state();
         let state = &mut *state;
@@ -211,8 +211,8 @@ impl Client {
 
     /// Writes until the last phase.
     pub(crate) async fn write(self, writer: u16) {
-        // A request without a response can take effect at any later time. So the writer then
-        // continues with another number.
+        // An unanswered request can take effect at any later time, so the writer then switches to a
+        // fresh counter.
         for generation in 1.. {
             let user = format!("writer-{writer}-{generation}");
             let mut number = 1;
@@ -227,7 +227,7 @@ impl Client {
         }
     }
 
-    /// Returns `false` if the writer must not write this number again.
+    /// Returns `false` if the writer must stop using this counter.
     async fn write_number(&self, writer: u16, user: &str, number: u64) -> bool {
         if self.history.has_begun(Phase::Last) {
             return false;

@@ -28,7 +28,7 @@ impl Side {
     }
 }
 
-/// A part of the traffic to one end.
+/// A unit of traffic sent to one end.
 #[derive(Debug)]
 pub(super) enum Segment {
     /// A request to open the connection.
@@ -40,7 +40,7 @@ pub(super) enum Segment {
     Data(Vec<u8>),
     /// No more data follows.
     End,
-    /// The other end does not exist anymore.
+    /// The other end no longer exists.
     Reset,
 }
 
@@ -65,11 +65,11 @@ pub(super) struct Connection {
     server: End,
 }
 
-/// The state of one end, as the operating system of its host knows it.
+/// The state of one end, as seen by its host's operating system.
 #[derive(Debug)]
 pub(super) struct End {
     pub(super) address: SocketAddrV4,
-    /// Traffic on its way to this end, in order, with the time of its arrival.
+    /// Traffic in transit to this end, in order, with arrival times.
     incoming: VecDeque<(u64, Segment)>,
     /// Bytes that have arrived.
     received: VecDeque<u8>,
@@ -81,9 +81,9 @@ pub(super) struct End {
     pub(super) is_open: bool,
     /// Whether this end disappeared without notifying the other one.
     pub(super) is_lost: bool,
-    /// Whether this end sends no more data.
+    /// Whether this end has finished sending.
     has_shut_down: bool,
-    /// Whether the other end sends no more data.
+    /// Whether the other end has finished sending.
     has_ended: bool,
     error: Option<io::ErrorKind>,
     reader: Option<Waker>,
@@ -118,7 +118,8 @@ impl Connection {
         !self.client.is_open && !self.server.is_open
     }
 
-    /// Whether anything can change in this step, if the hosts and their links have no fault.
+    /// Whether anything can change in this step, assuming that the hosts and their links are
+    /// healthy.
     pub(super) fn is_busy(&self, now_ms: u64) -> bool {
         self.client.is_busy(now_ms) || self.server.is_busy(now_ms)
     }
@@ -143,7 +144,7 @@ impl Connection {
         !matches!(self.space(side), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
     }
 
-    /// Wakes the task that waits to send on the end `side`, if it can.
+    /// Wakes the task waiting to write on `side`, if that end is writable.
     pub(super) fn wake_writer(&mut self, side: Side, wakers: &mut Vec<Waker>) {
         if self.end(side).writer.is_some() && self.is_writable(side) {
             wakers.extend(self.end_mut(side).writer.take());
@@ -214,7 +215,7 @@ impl End {
         !self.received.is_empty()
     }
 
-    /// Breaks the connection. The first error remains.
+    /// Breaks the connection. If it is already broken, the first error is kept.
     pub(super) fn fail(&mut self, error: io::ErrorKind, wakers: &mut Vec<Waker>) {
         self.error.get_or_insert(error);
         wakers.extend(self.writer.take());
@@ -225,12 +226,13 @@ impl End {
         wakers.extend(self.reader.take());
     }
 
-    /// Reads the bytes that have arrived, then the end of the stream or its error.
+    /// Reads the bytes that have arrived. Once they are drained, reports the end of the stream or
+    /// its error.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if buffer.is_empty() {
             return Ok(0);
         }
-        // Each call copies one of the two parts of the queue.
+        // Read twice, since each call copies only one of the deque's two slices.
         let first = self.received.read(buffer)?;
         let read = first + self.received.read(buffer.get_mut(first..).unwrap_or_default())?;
         if read > 0 {

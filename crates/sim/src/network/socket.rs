@@ -59,7 +59,7 @@ impl Network {
 }
 
 impl Socket {
-    /// Accesses the connection. It does not exist anymore after a power failure of both hosts.
+    /// Accesses the connection. Returns `None` if it is gone because both hosts lost power.
     fn with<R>(&self, use_connection: impl FnOnce(&mut Connection) -> R) -> Option<R> {
         self.network.state().connections.get_mut(&self.connection).map(use_connection)
     }

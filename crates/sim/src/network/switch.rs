@@ -18,7 +18,7 @@ use super::{
 };
 use crate::events::EventHash;
 
-/// The first port that the system assigns.
+/// The first ephemeral port.
 const FIRST_FREE_PORT: u16 = 32_768;
 
 /// The network of a simulation.
@@ -34,14 +34,14 @@ pub(super) struct NetworkState {
     /// Hosts without power.
     off: BTreeSet<Ipv4Addr>,
     pub(super) connections: BTreeMap<u64, Connection>,
-    /// The connections that can change without a fault of the network. Most others are idle.
+    /// The connections that can change state without a network fault. Most others are idle.
     pub(super) active: BTreeSet<u64>,
     next_connection: u64,
     pub(super) listeners: BTreeMap<SocketAddrV4, Backlog>,
     hash: EventHash,
 }
 
-/// The connections that wait until a process accepts them.
+/// The connections waiting to be accepted.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     pub(super) waiting: VecDeque<u64>,
@@ -74,7 +74,7 @@ impl Network {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Delays some wakeups by up to this time after their sockets have become ready.
+    /// Delays some wakeups by up to `delay_max_ms` after their sockets become ready.
     pub(crate) fn delay_wakeups(&self, delay_max_ms: u64, random: Rng) {
         self.state().wakeups = Wakeups::new(delay_max_ms, random);
     }
@@ -82,7 +82,7 @@ impl Network {
     /// Advances the time and delivers everything that has arrived.
     pub(crate) fn step(&self, now_ms: u64) {
         let wakers = self.state().step(now_ms);
-        // Waking a task can drop another one, which then closes its sockets.
+        // Wake outside the lock: waking a task can drop another one, which then closes its sockets.
         wakers.into_iter().for_each(Waker::wake);
     }
 
@@ -91,17 +91,17 @@ impl Network {
         self.state().hash.value()
     }
 
-    /// Holds back all data from one host to another until this time.
+    /// Holds back all data from one host to another until `until_ms`.
     pub(crate) fn block(&self, from: Ipv4Addr, to: Ipv4Addr, until_ms: u64) {
         self.state().links.block((from, to), until_ms);
     }
 
-    /// Delays data from one host to another until this time.
+    /// Delays data from one host to another until `until_ms`.
     pub(crate) fn slow_down(&self, from: Ipv4Addr, to: Ipv4Addr, latency_ms: u64, until_ms: u64) {
         self.state().links.slow_down((from, to), latency_ms, until_ms);
     }
 
-    /// Ends all faults of links.
+    /// Ends all link faults.
     pub(crate) fn repair(&self) {
         self.state().links.repair();
     }
@@ -186,7 +186,7 @@ impl NetworkState {
         self.active.insert(id);
     }
 
-    /// Closes the end `side`, as the system does for a process that ends.
+    /// Closes one end, as the operating system does when a process exits.
     pub(super) fn close(&mut self, id: u64, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let end = connection.end_mut(side);
@@ -234,7 +234,7 @@ impl NetworkState {
         self.wakeups.delay(now_ms, wakers)
     }
 
-    /// Whether a host has no power or a link holds its data, so that an end can lose its peer.
+    /// Whether a host is powered off or a link is blocked, in which case an end can lose its peer.
     fn is_interrupted(&self, connection: &Connection) -> bool {
         let (client, server) = link(connection, Side::Server);
         self.off.contains(&client)

@@ -1,4 +1,4 @@
-//! [`Wakeups`]: lets processes notice some events of their sockets late.
+//! [`Wakeups`]: makes processes notice some socket events late.
 //!
 //! Otherwise, a task with new data would always run before all other tasks of its process.
 
@@ -9,7 +9,7 @@ use fastrand::Rng;
 /// One in this many wakeups is delayed.
 const WAKEUPS_PER_DELAY: u8 = 4;
 
-/// The tasks that are not woken yet, although their sockets are ready.
+/// Tasks whose sockets are ready but that have not been woken yet.
 #[derive(Debug)]
 pub(super) struct Wakeups {
     delay_max_ms: u64,
@@ -18,12 +18,13 @@ pub(super) struct Wakeups {
 }
 
 impl Wakeups {
-    /// With a maximum of 0, no wakeup is late.
+    /// If `delay_max_ms` is 0, no wakeup is delayed.
     pub(super) fn new(delay_max_ms: u64, random: Rng) -> Self {
         Self { delay_max_ms, random, late: Vec::new() }
     }
 
-    /// Keeps some of `wakers` for later. Returns the others, and earlier ones that are due.
+    /// Holds back some of `wakers`. Returns the rest, along with previously delayed ones that are
+    /// now due.
     pub(super) fn delay(&mut self, now_ms: u64, wakers: Vec<Waker>) -> Vec<Waker> {
         for waker in wakers {
             let is_late = self.delay_max_ms > 0 && self.random.u8(0..WAKEUPS_PER_DELAY) == 0;

@@ -1,5 +1,5 @@
-//! A broker. Its logs are on a simulated disk. Its small files are in a directory of this machine,
-//! because the broker syncs them before it relies on them.
+//! A broker. Its logs are on a simulated disk. Its small files can live in a real directory,
+//! because the broker syncs them before relying on them.
 
 use std::{
     fs,
@@ -27,8 +27,8 @@ use crate::{
     plan::{Plan, stream},
 };
 
-/// Returns the settings of all brokers. Sessions of group members are short, and internal topics
-/// have few partitions.
+/// Returns the settings shared by all brokers, with short group sessions and few partitions for
+/// internal topics.
 fn broker_settings(plan: &Plan) -> Vec<String> {
     let mut settings = Drill::RebalanceStorm.broker_settings();
     settings.extend([
@@ -37,7 +37,7 @@ fn broker_settings(plan: &Plan) -> Vec<String> {
         "offsets.topic.num.partitions=3".to_owned(),
         "transaction.state.log.num.partitions=3".to_owned(),
         "share.coordinator.state.topic.num.partitions=3".to_owned(),
-        // Responses can be lost repeatedly.
+        // Allow more deliveries, since responses can be lost repeatedly.
         "group.share.delivery.count.limit=10".to_owned(),
     ]);
     settings
@@ -50,11 +50,12 @@ pub(crate) struct BrokerServer {
     observer: DiskObserver,
     /// Whether to copy the disk at each start.
     keeps_copy: bool,
-    /// The disk before the last start. [`BrokerServer::copied_files`] has the small files.
+    /// A copy of the disk from before the last start. The small files are in
+    /// [`BrokerServer::copied_files`].
     copy: Option<SimDisk>,
     /// Whether the disk was replaced.
     has_other_disk: bool,
-    /// The time until which the disk is full, if it is.
+    /// When the disk-full fault ends, if one is active.
     full_until_ms: Option<u64>,
     /// Determines which data survives a power failure.
     random: Rng,
@@ -123,7 +124,7 @@ impl BrokerServer {
         if is_power_cut {
             remaining.reboot(self.random.u64(..));
         }
-        // The destructors of the process must not write.
+        // Prevent the old process's destructors from writing.
         self.disk.fail_after(0, Fault::PowerCut);
         self.disk = remaining;
     }

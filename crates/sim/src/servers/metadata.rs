@@ -1,4 +1,4 @@
-//! A metadata node with a database in memory.
+//! A metadata node with an in-memory database.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use crate::{machine::Process, plan::Plan};
 pub(crate) struct MetadataServer {
     options: SimulatedNode,
     commit_time: Duration,
-    /// The end of a fault, if there is one.
+    /// When the slow-disk fault ends, if one is active.
     slow_until_ms: Option<u64>,
     failed_until_ms: Option<u64>,
     /// The node's own database, kept here while the node uses a substitute.
     own_database: Option<MemoryDatabase>,
-    /// Whether the database had a fault since the start of the process.
+    /// Whether the database has had a fault since the process started.
     may_fail: bool,
 }
 
@@ -63,7 +63,7 @@ impl MetadataServer {
         self.own_database.get_or_insert(own);
     }
 
-    /// Restores the node's own database, which then has no fault.
+    /// Restores the node's own database and clears its faults.
     pub(super) fn return_database(&mut self) {
         let Some(own) = self.own_database.take() else { return };
         self.options.database = own;

@@ -19,7 +19,7 @@ pub(crate) type ServerMain = std::pin::Pin<Box<dyn Future<Output = Result<(), St
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DiskContent {
     Empty,
-    /// The content of the previous disk before the last start of the server.
+    /// The previous disk's contents from before the server's last start.
     Copy,
 }
 
@@ -38,8 +38,8 @@ impl Server {
         }
     }
 
-    /// Disconnects the disk from the current process, which ends now. After a power failure, some
-    /// of the data that was not synced is lost.
+    /// Disconnects the disk from the current process, which is about to be killed. A power failure
+    /// also loses some of the unsynced data.
     pub(crate) fn crash(&mut self, is_power_cut: bool) {
         match self {
             Self::Metadata(server) => server.crash(),
@@ -47,7 +47,7 @@ impl Server {
         }
     }
 
-    /// Whether a fault of the disk can end the current process.
+    /// Whether a disk fault may legitimately end the current process.
     pub(crate) fn may_fail(&self) -> bool {
         match self {
             Self::Metadata(server) => server.may_fail(),
@@ -55,7 +55,7 @@ impl Server {
         }
     }
 
-    /// Ends the faults of the disk that have expired.
+    /// Ends the disk faults that have expired.
     pub(crate) fn end_faults(&mut self, now_ms: u64) {
         match self {
             Self::Metadata(server) => server.end_faults(now_ms),
@@ -70,7 +70,7 @@ impl Server {
         }
     }
 
-    /// Fills the disk of the database or of the logs.
+    /// Fills the disk that holds the database or the logs.
     pub(crate) fn fill_disk(&mut self, until_ms: u64) {
         match self {
             Self::Metadata(server) => server.fail_database(MemoryFault::Full, until_ms),

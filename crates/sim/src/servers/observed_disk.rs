@@ -16,7 +16,7 @@ use crate::{durability::SyncedRecords, records::TOPIC};
 /// The synced batches of each segment, with their end positions.
 type Segments = BTreeMap<PathBuf, Vec<(u64, BatchHeader)>>;
 
-/// The synced batches of the topic [`TOPIC`] on the disk of a broker. Clones share them.
+/// The synced batches of [`TOPIC`] on one broker's disk. Clones share the same data.
 #[derive(Debug, Clone)]
 pub(super) struct DiskObserver {
     broker: u16,
@@ -44,7 +44,7 @@ impl DiskObserver {
         Self { broker, segments: Arc::default(), synced }
     }
 
-    /// Continues with another disk.
+    /// Forgets all segments, after the disk has been replaced.
     pub(super) fn forget_files(&self) {
         self.segments().clear();
     }
