@@ -22,7 +22,7 @@ struct Args {
     /// Targets to run [default: all]
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
-    /// Total duration of all targets
+    /// Total duration across all targets
     #[arg(long, default_value_t = 60)]
     seconds: u64,
     /// Run each target this many times instead

@@ -15,14 +15,14 @@ use peak_alloc::PeakAlloc;
 
 use crate::{Target, mutate::mutate};
 
-/// Maximum number of kept inputs. With more, each would be used too rarely.
+/// Maximum number of inputs in the corpus. With more, each would be used too rarely.
 const CORPUS_MAX: usize = 2_048;
 
 /// Maximum size of an input.
 const INPUT_BYTES_MAX: usize = 64 * 1024;
 
-/// Maximum duration of one execution. It is generous for busy machines, and only finds endless
-/// loops.
+/// Maximum duration of one execution. It is generous to allow for busy machines, so it catches only
+/// infinite loops.
 const EXECUTION_MAX: Duration = Duration::from_secs(2);
 
 /// When a run ends.

@@ -9,27 +9,27 @@ pub struct Target {
     pub about: &'static str,
     /// Valid inputs to start with. Code creates them, so that they match the current formats.
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// Corrects checksums after a mutation. The runner applies it to half of the inputs, because
-    /// the code after a checksum would otherwise never run.
+    /// Fixes up checksums after a mutation. The runner applies it to half of the inputs, because
+    /// the code behind a checksum check would otherwise never run.
     pub repair: fn(&mut Vec<u8>),
     /// Processes an input and panics on an error. Returns a fingerprint of the execution. Inputs
     /// with a new fingerprint are kept and mutated further.
     pub run: fn(&[u8]) -> u64,
-    /// Limits of one execution.
+    /// Resource limits for one execution.
     pub limits: Limits,
 }
 
-/// Limits of one execution.
+/// Resource limits for one execution.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// Heap bytes for each byte of input.
     pub heap_per_input_byte: usize,
-    /// Heap bytes in addition to that.
+    /// A fixed heap allowance on top of the per-byte limit.
     pub heap_bytes: usize,
 }
 
 impl Limits {
-    /// The limit for data that is decoded before its sender is known.
+    /// The limits for data that is decoded before its sender is authenticated.
     pub const DECODE: Self = Self { heap_per_input_byte: 4, heap_bytes: 1 << 20 };
 
     /// The limit for an input of this length.

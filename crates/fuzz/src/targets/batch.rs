@@ -63,7 +63,7 @@ fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Corrects length and CRC of the first batch, which then extends to the end of the input.
+/// Fixes up the first batch's length and CRC, so that the batch extends to the end of the input.
 fn repair(bytes: &mut [u8]) {
     let size = bytes.len();
     if size < HEADER_BYTES {
@@ -116,7 +116,7 @@ fn check_batch(batch: &Batch<'_>, fingerprint: &mut Fingerprint) {
     }
 }
 
-/// Reads the records, builds a new batch from them, and compares its records.
+/// Reads the records, builds a new batch from them, and checks that it has the same records.
 fn read_records(batch: &Batch<'_>, fingerprint: &mut Fingerprint) -> Result<(), BatchError> {
     fingerprint.add(batch.header().attributes.compression()?);
     let payload = batch.payload(DECOMPRESSED_BYTES_MAX)?;

@@ -1,4 +1,4 @@
-//! Data of Kafka connections: frames, headers, and the bodies of all APIs and versions.
+//! Kafka connection data: frames, headers, and the bodies of all APIs and versions.
 
 use bytes::Bytes;
 use kafka_wire::{
@@ -44,14 +44,14 @@ pub(super) const CONNECTION: Target = Target {
     limits: Limits { heap_per_input_byte: 6, ..Limits::DECODE },
 };
 
-/// Runs a function on a body. The input consists of the index of an API, a version, a side, and the
-/// body.
+/// Runs a function on a body. The input consists of an API index, a version, a byte that selects
+/// request or response, and the body.
 fn body(input: &[u8], run: impl FnOnce(&BodyCodec, i16, &Bytes, &mut Fingerprint)) -> u64 {
     let mut fingerprint = Fingerprint::default();
     let Some(([api, version, side], bytes)) = input.split_first_chunk() else { return 0 };
     let Some(schema) = SCHEMAS.get(usize::from(*api) % SCHEMAS.len()) else { return 0 };
     let body = if side & 1 == 0 { &schema.request } else { &schema.response };
-    // Includes a version that does not exist.
+    // The range deliberately includes one nonexistent version.
     let version = i16::from(*version) % (schema.versions.end() + 2);
     fingerprint.add((body.name, version));
     run(body, version, &Bytes::copy_from_slice(bytes), &mut fingerprint);
@@ -159,7 +159,7 @@ fn requests() -> Vec<Vec<u8>> {
     inputs
 }
 
-/// Corrects the length of the first frame, which then extends to the end of the input.
+/// Fixes up the first frame's length, so that the frame extends to the end of the input.
 fn repair(input: &mut [u8]) {
     let length = u32::try_from(input.len().saturating_sub(5)).unwrap_or(u32::MAX);
     super::batch::put(input, 1, &length.to_be_bytes());

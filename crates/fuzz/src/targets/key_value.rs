@@ -1,4 +1,4 @@
-//! Batches of the key-value store: from the JSON of a client to the replicated state.
+//! Key-value store batches, from a client's JSON through to the replicated state.
 
 use common::Revision;
 use http_api::kv::BatchRequest;
@@ -13,7 +13,7 @@ pub(super) const KEY_VALUE: Target = Target {
     seeds,
     repair: nothing_to_repair,
     run,
-    // The check of a value creates a map for each of its objects.
+    // Validating a value allocates a map for each JSON object in it.
     limits: Limits { heap_per_input_byte: 256, ..Limits::DECODE },
 };
 

@@ -124,7 +124,7 @@ fn run_tier_manifest(bytes: &[u8]) -> u64 {
     fingerprint.finish()
 }
 
-/// Adds a message without the text that it quotes from the input.
+/// Adds an error message to the fingerprint, omitting any text quoted from the input.
 fn add_reason(fingerprint: &mut Fingerprint, reason: &str) {
     fingerprint.add_message(reason.split(['"', '`']).next().unwrap_or_default());
 }

@@ -36,8 +36,8 @@ pub fn by_name(name: &str) -> Option<&'static Target> {
     ALL.iter().find(|target| target.name == name)
 }
 
-/// Runs a target for a coverage-guided fuzzer, on the original and on the repaired input. Coverage
-/// alone does not find correct checksums.
+/// Runs a target for a coverage-guided fuzzer, on both the original and the repaired input, since
+/// coverage guidance alone cannot discover valid checksums.
 ///
 /// # Panics
 /// If the target is unknown or panics.

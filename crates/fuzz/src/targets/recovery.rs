@@ -94,7 +94,7 @@ pub(super) const FRAMES: Target = Target {
     ..BASE
 };
 
-/// The assumptions of a target.
+/// The assumptions that a target makes about its input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Trust {
     /// Index entries with a valid checksum were written by a log.
@@ -121,7 +121,7 @@ fn open(disk: &SimDisk) -> Result<(Log, commit_log::RecoveryReport), LogError> {
     Log::open(Path::new(DIR), Arc::new(OpenFiles::new(Arc::new(disk.clone()), 64)), options())
 }
 
-/// A log after a clean shutdown, and one that was killed after a checkpoint.
+/// Two valid logs: one that was shut down cleanly, and one that was killed after a checkpoint.
 fn valid_logs() -> &'static [Image; 2] {
     static LOGS: OnceLock<[Image; 2]> = OnceLock::new();
     LOGS.get_or_init(|| [true, false].map(|clean| write_log(clean).expect("a simulated disk without faults")))
@@ -166,7 +166,7 @@ fn files_of(disk: &SimDisk) -> io::Result<Image> {
     Ok(files)
 }
 
-/// The last file with this ending in each valid log.
+/// The last file with this suffix in each valid log.
 fn files_of_valid_logs(ending: &str) -> Vec<Vec<u8>> {
     let last = |log: &Image| log.iter().rfind(|(name, _)| name.ends_with(ending)).cloned();
     valid_logs().iter().filter_map(last).map(|(_, bytes)| bytes).collect()
@@ -178,8 +178,8 @@ fn last_base() -> Offset {
     Offset(last.and_then(|(name, _)| name.strip_suffix(".frames")?.parse().ok()).unwrap_or(0))
 }
 
-/// Recovers the killed log after its last file with this ending was replaced. Snapshots are only
-/// used without a checkpoint.
+/// Recovers the killed log after replacing its last file with this suffix. Snapshots are used only
+/// in the absence of a checkpoint.
 fn with_file(ending: &str, bytes: &[u8], trust: Trust) -> u64 {
     let mut files = valid_logs()[1].clone();
     if ending == ".snapshot" {
@@ -239,7 +239,7 @@ fn write(disk: &SimDisk, files: &Image) -> io::Result<()> {
 }
 
 /// Reads the log. All returned batches must be valid and in order. Damage must be reported, and
-/// reading must be possible after it.
+/// reading must be able to continue past it.
 fn read_all(log: &Log, trust: Trust, fingerprint: &mut Fingerprint) {
     let mut next = log.log_start();
     while next < log.log_end() {

@@ -1,5 +1,5 @@
-//! Requests of share groups as seeds. The other implementation, whose messages the targets for
-//! Kafka start with, does not have them.
+//! Share group requests to use as seeds. The Kafka targets take their other seeds from another
+//! implementation, which does not support share groups.
 
 use kafka_wire::{
     Request,
@@ -62,7 +62,7 @@ pub(super) fn bodies() -> Vec<Vec<u8>> {
     vec![body(2, &fetch), body(1, &acknowledge), body(1, &heartbeat), body(0, &write), body(0, &alter)]
 }
 
-/// Encodes the number of the API, the version, the side and the body.
+/// Encodes a target input: the API index, the version, the request/response selector and the body.
 fn body<R: Request>(version: u8, request: &R) -> Vec<u8> {
     let (api, _) = (0..).zip(SCHEMAS).find(|(_, schema)| schema.key == R::KEY).expect("the API has a schema");
     let written = request.write_body(vec![api, version, 0], version.into());
