@@ -166,7 +166,7 @@ impl Broker {
         tracing::info!(
             event = "broker.started", broker_id = %settings.broker_id, %url, %incarnation_id,
             data_dir = %data_dir.path().display(), %directory_id,
-            "broker {} listens at {url}", settings.broker_id,
+            "broker {} is listening at {url}", settings.broker_id,
         );
         let shutdown_timeout = settings.shutdown_timeout;
         Ok(Self { link, url, kafka_ports, shutdown_timeout, ended, _data_dirs: data_dirs })

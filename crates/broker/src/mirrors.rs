@@ -75,10 +75,10 @@ impl MirrorHost {
                 run(&mirror, &owner, &Controllers { metadata, http }).await
             };
             match executor::block_on(1, stop.or(work)) {
-                Ok(Some(Ok(true))) => tracing::info!(event = "mirror.ended", %mirror, "no longer copying"),
+                Ok(Some(Ok(true))) => tracing::info!(event = "mirror.ended", %mirror, "mirroring has ended"),
                 Ok(Some(Ok(false)) | None) => {}
                 Ok(Some(Err(error))) => {
-                    tracing::warn!(event = "mirror.failed", %mirror, "cannot copy: {error}");
+                    tracing::warn!(event = "mirror.failed", %mirror, "mirroring failed: {error}");
                 }
                 Err(error) => {
                     tracing::warn!(event = "mirror.failed", %mirror, "cannot start a thread: {error}")

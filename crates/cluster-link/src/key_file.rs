@@ -30,7 +30,7 @@ pub fn load(data_dir: &Path) -> BrokerKey {
         Err(error) => {
             tracing::error!(
                 event = "broker_key.unreadable", %error,
-                "cannot read the key of the broker; using a new one",
+                "cannot read the broker's key; using a new one",
             );
         }
     }
@@ -38,7 +38,7 @@ pub fn load(data_dir: &Path) -> BrokerKey {
     if let Err(error) = atomic_file::write_private(&path, FORMAT_VERSION, key.to_hex().as_bytes()) {
         tracing::error!(
             event = "broker_key.not_stored", %error,
-            "cannot store the key of the broker; the next start will use another one"
+            "cannot store the broker's key; the next start will use another one"
         );
     }
     key

@@ -82,7 +82,7 @@ pub(crate) async fn get(
 fn without_query(uri: &Uri) -> Result<Uri, Problem> {
     if let Some(other) = parameters(uri).find(|name| !matches!(*name, PARAMETER | "redirect")) {
         let other: String = other.chars().take(100).collect();
-        let detail = format!("query: `{PARAMETER}` describes the present; remove `{other}`");
+        let detail = format!("query: `{PARAMETER}` applies only to the current state; remove `{other}`");
         return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", other));
     }
     let parsed = uri.path().parse::<Uri>();

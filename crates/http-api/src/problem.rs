@@ -101,7 +101,7 @@ error_codes! {
     /// The quota has an invalid entity, name or value.
     InvalidQuota = 400, "Invalid quota", Never;
     /// The quorum membership change is invalid.
-    InvalidMembership = 400, "Invalid change of membership", Never;
+    InvalidMembership = 400, "Invalid membership change", Never;
     /// The record cannot be written.
     InvalidRecord = 400, "Invalid record", Never;
     /// The client has not logged in, or its password, token or certificate is not valid.
@@ -120,7 +120,7 @@ error_codes! {
     /// The topic has `deletion.protection=true`.
     TopicDeletionDisabled = 403, "Topic is protected from deletion", Never;
     /// The topic has `read.only=true`, or the request requires that setting and the topic lacks it.
-    ReadOnlyTopic = 403, "Topic is read-only, or must be", Never;
+    ReadOnlyTopic = 403, "Conflict with the topic's read-only setting", Never;
     /// The path does not exist.
     NotFound = 404, "No such resource", Never;
     /// The topic does not exist.
@@ -165,7 +165,7 @@ error_codes! {
     FencedLeaderEpoch = 409, "Fenced leader epoch", Never;
     /// The partition has changed since the caller read it. Read it again, then retry with the new
     /// version.
-    InvalidUpdateVersion = 409, "Partition changed in between", Never;
+    InvalidUpdateVersion = 409, "Partition changed concurrently", Never;
     /// The proposed ISR lacks the leader, or contains a duplicate or a broker without a replica.
     InvalidIsr = 400, "Invalid ISR", Never;
     /// A replica in the proposed ISR is not eligible.
@@ -224,7 +224,7 @@ error_codes! {
     /// The group's coordinator is not available or is still loading its state.
     CoordinatorNotAvailable = 503, "Group coordinator is not available", Later;
     /// The partition leader is not responding. Nothing was written.
-    LeaderUnreachable = 503, "Partition leader does not answer", Later;
+    LeaderUnreachable = 503, "Partition leader is unreachable", Later;
     /// The node's database is not responding, or the partition leader's disk is not accepting
     /// writes. Nothing was written.
     StorageUnavailable = 503, "Storage unavailable", Later;

@@ -46,7 +46,7 @@ pub struct PushAck {
     pub success: bool,
     /// Id of the broker.
     pub broker_id: BrokerId,
-    /// Whether the broker contacts the controller because of this notification.
+    /// Whether the broker will contact the controller in response to this notification.
     pub applied: bool,
 }
 

@@ -169,7 +169,7 @@ impl SaslExchange {
         }
         let incoming = IncomingRequest::read(request).map_err(|error| error.to_string())?;
         let IncomingRequest::Request { header, body } = incoming else {
-            return Err("the request is not a login".to_owned());
+            return Err("expected a SASL request".to_owned());
         };
         let (correlation_id, version) = (header.correlation_id, header.version);
         if header.key == ApiKey::SaslHandshake {

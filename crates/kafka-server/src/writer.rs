@@ -108,7 +108,7 @@ impl ResponseWriter<'_> {
                     Err(_) => return timed_out("the client is not reading its responses"),
                 },
                 () = self.budget.release_requested(started), if uses_memory => {
-                    return timed_out("the client reads too slowly while other requests wait for memory");
+                    return timed_out("the client is reading too slowly while other requests wait for memory");
                 }
             }
         }

@@ -57,7 +57,7 @@ impl Connector {
             }
         };
         let stream = tokio::time::timeout(self.timeout, connecting).await.map_err(|_| {
-            let message = format!("not connected within {} ms", self.timeout.as_millis());
+            let message = format!("timed out after {} ms", self.timeout.as_millis());
             io::Error::new(io::ErrorKind::TimedOut, message)
         })??;
         if let Some(idle) = self.keepalive_idle {

@@ -328,7 +328,10 @@ impl State {
     pub(crate) fn restore<E>(&mut self, position: usize, record: Record) -> Result<(), SnapshotError<E>> {
         match record {
             Record::Header { .. } => {
-                return Err(SnapshotError::Misplaced { position, expected: "anything but a second header" });
+                return Err(SnapshotError::Misplaced {
+                    position,
+                    expected: "a record other than a second header",
+                });
             }
             Record::Broker { broker } => {
                 self.brokers.insert(broker);

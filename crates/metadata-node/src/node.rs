@@ -143,9 +143,9 @@ impl NodeConfig {
             Some(url) => DatabaseUrl::parse(url).map_err(|error| invalid(format!("--database: {error}")))?,
             None => node.database.clone(),
         };
-        let database = database
-            .expand(|name| std::env::var(name).ok())
-            .map_err(|error| invalid(format!("database of metadata node {id}: {error}")))?;
+        let database = database.expand(|name| std::env::var(name).ok()).map_err(|error| {
+            invalid(format!("cannot configure the database of metadata node {id}: {error}"))
+        })?;
         store::check_encryption(database.expose(), config.security.mode)?;
         Ok(Self {
             node_id: id,

@@ -145,7 +145,7 @@ impl DataDirs {
         if known.has_missing() {
             tracing::warn!(
                 event = "data_dir.missing",
-                "a data directory of an earlier start is missing; if its disk is not mounted, mount it and \
+                "a previously used data directory is missing; if its disk is not mounted, mount it and \
                  restart the broker",
             );
         }

@@ -207,7 +207,7 @@ impl<'a> CoordinatorRequest<'a> {
             }),
             Some(id) if !self.headers.contains_key(headers::FORWARDED_BY) => self.forward(id).await,
             Some(id) => Err(not_available(format!("broker {id} is the coordinator of {resource}"))),
-            None => Err(not_available(format!("the partition of {resource} has no leader"))),
+            None => Err(not_available(format!("the partition that stores {resource} has no leader"))),
         }
     }
 
@@ -221,7 +221,7 @@ impl<'a> CoordinatorRequest<'a> {
         if response.status != StatusCode::SERVICE_UNAVAILABLE {
             return Ok(relay(response));
         }
-        let failed = || not_available(format!("broker {coordinator} failed"));
+        let failed = || not_available(format!("the request to broker {coordinator} failed"));
         Err(read_problem(response).await.unwrap_or_else(failed))
     }
 
@@ -354,7 +354,7 @@ pub(crate) fn add_load_error(context: &Context, partition: Option<PartitionId>, 
 }
 
 fn unreachable(coordinator: BrokerId, error: &HttpError) -> String {
-    format!("broker {coordinator}, the coordinator: {error}")
+    format!("the request to the coordinator (broker {coordinator}) failed: {error}")
 }
 
 /// Returns the problem for a coordinator that cannot respond. The request can be retried.

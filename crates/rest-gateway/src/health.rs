@@ -100,7 +100,7 @@ fn check(name: &str, ok: bool, detail: impl Into<String>) -> Check {
 }
 
 fn controller(link: &LinkStatus) -> Check {
-    let reason = link.error.as_deref().unwrap_or("no controller was found yet");
+    let reason = link.error.as_deref().unwrap_or("no controller has been found yet");
     match &link.controller {
         Some(controller) => {
             let (id, url, term) = (controller.id, transport::client_url(&controller.url), link.term);

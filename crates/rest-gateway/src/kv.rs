@@ -134,7 +134,7 @@ impl KvGateway {
                     response = self.http.open(attempt) => response,
                     // Stop waiting, because the former controller may be paused or partitioned.
                     () = self.wait_for_successor(node), if is_to_controller => {
-                        let detail = "another node is the controller now".to_owned();
+                        let detail = "another node has become the controller".to_owned();
                         Err(HttpError::Broken { url: base_url.clone(), detail })
                     }
                 };
@@ -205,7 +205,8 @@ fn wait_ms(parts: &Parts, body: &Bytes) -> u64 {
 /// Creates the request to the metadata node. Its URL has no host yet.
 fn prepare(context: &Context, parts: &Parts, body: Bytes) -> Result<HttpRequest, Problem> {
     let session = parts.extensions.get::<Arc<ClientSession>>();
-    let session = session.ok_or_else(|| Problem::new(ErrorCode::Internal, "the request has no session"))?;
+    let session = session
+        .ok_or_else(|| Problem::new(ErrorCode::Internal, "no client session is attached to the request"))?;
     let path = parts.uri.path_and_query().map_or(paths::KV, |path| path.as_str());
     let mut request = HttpRequest::new(parts.method.clone(), path);
     request.body = Some(body).filter(|body| !body.is_empty());

@@ -42,7 +42,7 @@ pub async fn check_hosts(
         if let Some(address) = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback()) {
             return Err(StartError::Configuration(format!(
                 "other machines can connect to `{host}` ({}), but `security.mode` is not set in services.json. \
-                 Set it to `required` to encrypt connections and to limit users; docs/security.md explains \
+                 Set it to `required` to encrypt connections and restrict access; docs/security.md explains \
                  how. Set it to `off` if all clients in this network may read and change everything",
                 address.ip()
             )));

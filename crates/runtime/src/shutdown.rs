@@ -120,7 +120,7 @@ pub fn watch_signals(tasks: &Tasks) -> std::io::Result<()> {
 }
 
 fn exit_now(signal: &'static str, number: i32) {
-    tracing::warn!(event = "shutdown.forced", signal, "second signal: exiting immediately");
+    tracing::warn!(event = "shutdown.forced", signal, "received a second signal; exiting immediately");
     std::process::exit(128 + number);
 }
 

@@ -149,7 +149,7 @@ impl CertificateFiles {
     fn certificates(&self, name: &str) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
         let certificates = self.objects(name)?;
         if certificates.is_empty() {
-            Err(self.invalid(name, "no certificate in PEM format"))
+            Err(self.invalid(name, "the file contains no certificate in PEM format"))
         } else {
             Ok(certificates)
         }

@@ -316,7 +316,7 @@ impl Tls {
 
     async fn handshake(&self, stream: &mut TlsStream) -> io::Result<()> {
         let timed_out = |_| {
-            let message = format!("not completed within {} s", HANDSHAKE_TIMEOUT.as_secs());
+            let message = format!("the handshake did not complete within {} s", HANDSHAKE_TIMEOUT.as_secs());
             io::Error::new(io::ErrorKind::TimedOut, message)
         };
         timeout(HANDSHAKE_TIMEOUT, stream.handshake(&self.handshakes)).await.map_err(timed_out)?

@@ -98,5 +98,9 @@ fn roots(content: &[u8]) -> Result<RootCertStore, String> {
         let certificate = certificate.map_err(|error| error.to_string())?;
         roots.add(certificate).map_err(|error| error.to_string())?;
     }
-    if roots.is_empty() { Err("no certificate in PEM format".to_owned()) } else { Ok(roots) }
+    if roots.is_empty() {
+        Err("the file contains no certificate in PEM format".to_owned())
+    } else {
+        Ok(roots)
+    }
 }

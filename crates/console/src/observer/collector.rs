@@ -110,7 +110,7 @@ impl Collector {
         let mut missing = Vec::new();
         let is_login_required = is_refused(&nodes, ErrorCode::NotAuthenticated);
         if !is_login_required && let Err(error) = self.read_image(&nodes, is_round_complete).await {
-            missing.push(format!("topics and brokers: {error}"));
+            missing.push(format!("cannot read topics and brokers: {error}"));
         }
         let image = self.image.clone().unwrap_or_else(|| Arc::new(empty_image()));
         let reads_brokers = is_round_complete && (!is_urgent || self.brokers_read.is_none());

@@ -205,7 +205,7 @@ impl ShareStateClient {
     pub async fn call<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ErrorCode> {
         let connection = self.connection(broker).await.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         connection.call(request).await.map_err(|error| {
-            tracing::debug!(event = "share.state_request", %broker, "no response: {error}");
+            tracing::debug!(event = "share.state_request", %broker, "the state request failed: {error}");
             ErrorCode::COORDINATOR_NOT_AVAILABLE
         })
     }

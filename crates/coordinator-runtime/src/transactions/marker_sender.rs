@@ -273,7 +273,7 @@ fn retry_unwritten(
                 transactional_id = %pending.marker.transactional_id,
                 topic = %partition.topic, partition = partition.partition,
                 "a partition has a marker with a higher coordinator epoch; \
-                 the marker is sent again while this broker is the coordinator",
+                 resending the marker as long as this broker is the coordinator",
             ),
             Some(ErrorCode::INVALID_PRODUCER_EPOCH) => tracing::error!(
                 event = "coordinator.marker_refused",

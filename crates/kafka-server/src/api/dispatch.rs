@@ -151,7 +151,7 @@ async fn start_handler(context: RequestContext, body: &Bytes) -> Result<PendingO
         ApiKey::ListGroups => run_in_turn(context, body, list_groups::handle),
         ApiKey::ApiVersions => run_in_turn(context, body, api_versions::handle),
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
-            Err("the connection processes logins before it starts requests".to_owned())
+            Err("SASL requests must be handled before dispatch".to_owned())
         }
         ApiKey::CreateTopics => run_in_turn(context, body, create_topics::handle),
         ApiKey::DeleteTopics => run_in_turn(context, body, delete_topics::handle),

@@ -34,8 +34,8 @@ pub(super) fn publish(state: &State, sender: BrokerId, epoch: BrokerEpoch, chang
     }
     if current != previous.as_ref() || !is_successor(current, next) {
         let detail = format!(
-            "topic `{topic_name}` partition {id}: offsets {} to {} do not continue the offsets already \
-             published to the tier",
+            "topic `{topic_name}` partition {id}: offsets {} to {} are not contiguous with the offsets \
+             already published to the tier",
             next.start, next.end
         );
         return Err(Rejection::InvalidUpdateVersion { detail });

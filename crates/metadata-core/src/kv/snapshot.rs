@@ -114,7 +114,7 @@ impl KeyValueStore {
         let KvRecord::Store { revision, skipped_revisions, sessions, keys, requests, digest } = first else {
             return Err(SnapshotError::Misplaced {
                 position: 0,
-                expected: "the head of the key-value store",
+                expected: "the header of the key-value store",
             });
         };
         store.revision = revision;
@@ -139,7 +139,10 @@ impl KeyValueStore {
     fn restore<E>(&mut self, position: usize, record: KvRecord) -> Result<(), SnapshotError<E>> {
         match record {
             KvRecord::Store { .. } => {
-                return Err(SnapshotError::Misplaced { position, expected: "anything but a second head" });
+                return Err(SnapshotError::Misplaced {
+                    position,
+                    expected: "a record other than a second header",
+                });
             }
             KvRecord::Session { id, principal, ttl_ms } => {
                 self.insert_session(id, Session { principal, ttl_ms, keys: BTreeSet::new() });

@@ -94,7 +94,7 @@ impl State {
         let valid = |configs, for_one| broker_config::validate(configs, for_one).map_err(|it| it.to_string());
         valid(configs.cluster_wide(), false)?;
         configs.brokers().try_for_each(|(id, configs)| {
-            ensure!(self.broker(id).is_some(), "settings of broker {id}, which is not registered");
+            ensure!(self.broker(id).is_some(), "broker {id} has settings but is not registered");
             ensure!(!configs.is_empty(), "broker {id} has an entry without settings");
             valid(configs, true)
         })
@@ -117,7 +117,7 @@ impl State {
         let other = self.topics.colliding(name);
         ensure!(other.is_none(), "topics {name} and {other:?} collide");
         let found = self.topic_by_id(topic.topic_id).map(|found| &found.topic_name);
-        ensure!(found == Some(name), "topic id {} of {name} finds {found:?}", topic.topic_id);
+        ensure!(found == Some(name), "topic id {} of {name} resolves to {found:?}", topic.topic_id);
         topic_config::validate(&topic.configs).map_err(|error| format!("topic {name}: {error}"))?;
         for (position, partition) in topic.partitions.iter().enumerate() {
             let id = partition.id.0;
@@ -139,7 +139,7 @@ impl State {
             ensure!(self.broker(*replica).is_some(), "replica {replica} is not registered");
             ensure!(
                 !replicas.iter().skip(position + 1).any(|other| other == replica),
-                "two replicas on {replica}"
+                "broker {replica} has two replicas"
             );
         }
         let eligible = &partition.eligible_leader_replicas;
@@ -152,21 +152,24 @@ impl State {
         let min_isr = partition.min_isr(rules.min_insync);
         ensure!(
             eligible.is_empty() || isr.len() < min_isr,
-            "eligible {eligible:?}, but the ISR {isr:?} has at least {min_isr} members"
+            "replicas {eligible:?} are eligible, but the ISR {isr:?} has at least {min_isr} members"
         );
         let is_online = |id: &&BrokerId| self.brokers.is_online(**id);
         match leader {
             Some(leader) => {
                 ensure!(isr.contains(leader), "leader {leader} is not in the ISR {isr:?}");
                 let offline = isr.iter().find(|member| !is_online(member));
-                ensure!(offline.is_none(), "led by {leader}, but {offline:?} of the ISR is not ONLINE");
+                ensure!(
+                    offline.is_none(),
+                    "the leader is {leader}, but ISR member {offline:?} is not ONLINE"
+                );
             }
             None => {
                 let unclean = if rules.unclean { settled(partition) } else { &[] };
                 let possible_leader = isr.iter().chain(eligible).chain(unclean).find(is_online);
                 ensure!(
                     possible_leader.is_none(),
-                    "no leader, but {possible_leader:?} can lead: {partition:?}"
+                    "the partition has no leader, but {possible_leader:?} can lead: {partition:?}"
                 );
             }
         }
@@ -198,9 +201,9 @@ impl State {
 fn check_move(partition: &Partition, rules: ElectionRules) -> Result<(), String> {
     let Some(moving) = partition.reassignment.as_deref() else { return Ok(()) };
     let (target, settled) = (&moving.target, settled(partition));
-    ensure!((1..=REPLICATION_FACTOR_MAX).contains(&target.len()), "{} replicas in the target", target.len());
+    ensure!((1..=REPLICATION_FACTOR_MAX).contains(&target.len()), "the target has {} replicas", target.len());
     let distinct: BTreeSet<_> = target.iter().collect();
-    ensure!(distinct.len() == target.len(), "the target {target:?} has a replica twice");
+    ensure!(distinct.len() == target.len(), "the target {target:?} contains a duplicate replica");
     let difference = |ids: &[BrokerId], others: &[BrokerId]| {
         ids.iter().copied().filter(|id| !others.contains(id)).collect::<Vec<_>>()
     };
@@ -218,6 +221,6 @@ fn check_move(partition: &Partition, rules: ElectionRules) -> Result<(), String>
     );
     let mut completed = partition.clone();
     complete(&mut completed, rules);
-    ensure!(completed == *partition, "the move is complete: {partition:?}");
+    ensure!(completed == *partition, "the reassignment is complete but still recorded: {partition:?}");
     Ok(())
 }

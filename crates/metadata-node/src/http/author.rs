@@ -26,8 +26,9 @@ impl FromRequestParts<Arc<Api>> for Author {
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ProblemResponse> {
         let session = parts.extensions.get::<Arc<ClientSession>>().cloned();
-        let session = session
-            .ok_or_else(|| ProblemResponse::from_code(ErrorCode::Internal, "the request has no session"))?;
+        let session = session.ok_or_else(|| {
+            ProblemResponse::from_code(ErrorCode::Internal, "no client session is attached to the request")
+        })?;
         if !parts.headers.contains_key(headers::ON_BEHALF_OF) {
             return Ok(Self::User(session));
         }

@@ -63,7 +63,8 @@ impl ProblemResponse {
             return Self::from_code(ErrorCode::NotController, detail);
         }
         let url = transport::client_url(&leader.url);
-        let detail = format!("this node is not the controller; node {} at {url} is", leader.id);
+        let detail =
+            format!("this node is not the controller; the controller is node {} at {url}", leader.id);
         let problem = Problem::new(ErrorCode::NotController, detail)
             .with("controllerId", leader.id.0)
             .with("controllerUrl", &*url)

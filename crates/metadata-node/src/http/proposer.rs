@@ -146,6 +146,6 @@ impl Proposer {
 pub(crate) fn unexpected_outcome(outcome: &CommandOutcome) -> ProblemResponse {
     ProblemResponse::from_code(
         ErrorCode::Internal,
-        format!("the command has an unexpected outcome: {outcome:?}"),
+        format!("the command returned an unexpected outcome: {outcome:?}"),
     )
 }

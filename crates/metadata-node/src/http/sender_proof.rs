@@ -37,11 +37,8 @@ impl FromRequestParts<Arc<Api>> for SenderProof {
         };
         let proof = value.to_str().ok().and_then(|text| text.parse().ok());
         let invalid = || {
-            Problem::new(
-                ErrorCode::InvalidParameter,
-                "header X-Broker-Proof is not a valid proof of a broker",
-            )
-            .with("header", "X-Broker-Proof")
+            Problem::new(ErrorCode::InvalidParameter, "header X-Broker-Proof is malformed")
+                .with("header", "X-Broker-Proof")
         };
         Ok(Self { proof: Some(proof.ok_or_else(invalid)?), name })
     }

@@ -202,7 +202,7 @@ fn decide(
     }
     let voters = founders.len();
     if !founders.contains_key(&id) {
-        return Ok(Decision::Wait("no node of the cluster responds yet".to_owned()));
+        return Ok(Decision::Wait("no node in the cluster has responded yet".to_owned()));
     }
     if let Some(hello) = answers.iter().find(|hello| hello.founders != *founders) {
         return Err(AdmissionError::OtherFounders {
@@ -274,7 +274,7 @@ impl ConsensusInner {
             let answers = self.query_founders().await;
             match decide(id, self.identity.storage_id(), &self.founders, &answers)? {
                 Decision::Join => {
-                    tracing::info!(event = "raft.admitted", "this node joins the existing quorum");
+                    tracing::info!(event = "raft.admitted", "this node is joining the existing quorum");
                     return Ok(());
                 }
                 Decision::Form => {
@@ -288,7 +288,7 @@ impl ConsensusInner {
                         tracing::warn!(
                             event = "raft.admission_waits",
                             %reason,
-                            "this node does not participate yet"
+                            "this node is not participating in the quorum yet"
                         );
                     }
                     tokio::time::sleep(if is_slow { SLOW_RETRY_PAUSE } else { RETRY_PAUSE }).await;
@@ -307,7 +307,7 @@ impl ConsensusInner {
                     event = "raft.shared_database_server",
                     node = %hello.node_id,
                     server_id,
-                    "another voter uses the same Postgres server: the quorum does not survive the loss of \
+                    "another voter uses the same Postgres server: the quorum would not survive the loss of \
                      that server. Use one server per node"
                 );
             }

@@ -138,7 +138,7 @@ pub(super) fn log_row(
     if fmt != LOG_FORMAT {
         return Err(wrong(format!("fmt is {fmt}; this version supports {LOG_FORMAT}")));
     }
-    let kind = EntryKind::from_name(kind).ok_or_else(|| wrong(format!("kind is `{kind}`")))?;
+    let kind = EntryKind::from_name(kind).ok_or_else(|| wrong(format!("unrecognized kind `{kind}`")))?;
     if payload.is_none() != (kind == EntryKind::Blank) {
         let has = if payload.is_some() { "an unexpected" } else { "no" };
         let reason = format!("raft_log entry {idx} of kind {} has {has} payload", kind.name());
@@ -537,7 +537,7 @@ macro_rules! common_sql {
                     last: sql::position(last_idx, last_term, "raft_snapshot.last")?,
                     membership: json_column(membership, "raft_snapshot.membership")?,
                     format: u16::try_from(fmt)
-                        .map_err(|_| DatabaseError::Damaged(format!("raft_snapshot.fmt is {fmt}")))?,
+                        .map_err(|_| DatabaseError::Damaged(format!("invalid raft_snapshot.fmt: {fmt}")))?,
                     codec,
                 };
                 Ok(Some(SnapshotHead { id, record, bytes, sha256 }))

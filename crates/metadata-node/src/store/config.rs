@@ -121,7 +121,9 @@ impl SqliteUrl {
             match setting.split_once('=') {
                 Some(("synchronous", value)) => synchronous = value.to_owned(),
                 Some(("max_page_count", value)) => {
-                    let count = value.parse().map_err(|_| format!("`{setting}`: not a number of pages"))?;
+                    let count = value
+                        .parse()
+                        .map_err(|_| format!("`{setting}` does not specify a valid number of pages"))?;
                     max_page_count = Some(count);
                 }
                 _ => {

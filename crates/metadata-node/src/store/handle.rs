@@ -144,8 +144,9 @@ impl Store {
         let url = without_password(&config.database);
         let damaged = |reason: String| OpenError::Damaged { url: url.clone(), reason };
         let storage_id = parts.storage_id.parse();
-        let storage_id =
-            storage_id.map_err(|_| damaged(format!("raft_node.storage_id is `{}`", parts.storage_id)))?;
+        let storage_id = storage_id.map_err(|_| {
+            damaged(format!("raft_node.storage_id is not a valid UUID: `{}`", parts.storage_id))
+        })?;
         let snapshot = parts.reader.snapshot().await.map_err(|error| damaged(error.to_string()))?;
         let snapshot_last = snapshot.and_then(|head| head.record.last);
         let index = |at: Option<LogPosition>| at.map(|at| at.index);

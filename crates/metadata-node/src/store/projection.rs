@@ -300,7 +300,9 @@ pub(super) fn snapshot_event(at: LogPosition, node: u64, time_ms: u64) -> EventR
 
 /// Converts an event into a row of `metadata_events`.
 fn event_row(change: &Change) -> Result<EventRow, StoreError> {
-    let json = |error: serde_json::Error| StoreError::Misuse(format!("event {}: {error}", change.version));
+    let json = |error: serde_json::Error| {
+        StoreError::Misuse(format!("cannot serialize event {}: {error}", change.version))
+    };
     let (kind, subject) = kind_and_subject(&change.event);
     let before = match &change.before {
         PreviousValue::Nothing => None,

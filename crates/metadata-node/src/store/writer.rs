@@ -363,7 +363,7 @@ impl<D: Database> Writer<D> {
                 event = "store_full",
                 backend = backend.name(),
                 reason,
-                "the disk is full; this node stores nothing until there is space"
+                "the disk is full; this node cannot write until space is available"
             );
         }
         self.parts.full.send_replace(Some(reason));
@@ -382,7 +382,7 @@ impl<D: Database> Writer<D> {
             event = "store_connection_lost",
             backend = backend.name(),
             reason,
-            "the connection to the database broke; reconnecting"
+            "the connection to the database was lost; reconnecting"
         );
         let began = Instant::now();
         let deadline = began + self.parts.config.reconnect_timeout;

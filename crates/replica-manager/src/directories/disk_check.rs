@@ -98,7 +98,7 @@ impl DiskCheck {
                 DiskState::Hangs => {
                     if self.hanging.insert(path.clone()) {
                         let path = path.display();
-                        tracing::error!(event = "data_dir.hangs", %path, "the disk does not respond");
+                        tracing::error!(event = "data_dir.hangs", %path, "the disk is not responding");
                     }
                 }
             }
@@ -109,7 +109,7 @@ impl DiskCheck {
         for (path, error) in self.failures.add(checked) {
             tracing::error!(
                 event = "data_dir.failed",
-                "{error}; its replicas are created again in other data directories",
+                "{error}; its replicas will be recreated in other data directories",
             );
             log_dirs.record_failure(&path, &error.to_string());
         }

@@ -398,7 +398,7 @@ impl DirectoryReconciler {
                 Err(error) => {
                     tracing::error!(
                         event = "replica.not_moved", %topic_id, partition = %id, %to,
-                        "the replica stays in its data directory: {error}",
+                        "cannot move the replica to another data directory: {error}",
                     );
                     let _ = fs::remove_dir_all(copy.dir());
                 }
@@ -606,7 +606,7 @@ impl DirectoryReconciler {
                 Ok(false) => {
                     tracing::warn!(
                         event = "replica.unknown_topic", %topic, %topic_id,
-                        "kept a topic that the metadata lacks, because its deletion was not committed",
+                        "kept a topic that is not in the metadata, because its deletion was not committed",
                     );
                     if self.pending.topics.contains(&topic) {
                         self.conflicting_topics.insert((topic, topic_id));

@@ -262,7 +262,7 @@ fn apply_one(partitions: &FetchedPartitions, metrics: &ReplicationMetrics, resul
             if partitions.record_failure(&key, Some(error), Instant::now()) {
                 tracing::debug!(
                     event = "replication.refused", partition = %name, %leader, ?error,
-                    "the leader refuses a partition; fetching it again later",
+                    "the leader refused the fetch for a partition; retrying later",
                 );
             }
             return;

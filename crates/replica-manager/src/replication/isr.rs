@@ -59,7 +59,7 @@ impl IsrReporter {
             Some(Err(error)) => {
                 tracing::warn!(
                     event = "replication.isr_refused", %error,
-                    "the controller refuses ISR changes",
+                    "the controller refused ISR changes",
                 );
                 self.metrics.isr_answered(false);
                 complete_all(batch, &IsrResult::Rejected);

@@ -13,10 +13,10 @@ pub struct FollowerFetch {
     pub broker_id: BrokerId,
     /// The follower's broker epoch (KIP-903).
     pub broker_epoch: BrokerEpoch,
-    /// The leader epoch that the follower is following. It has already truncated its log for this
-    /// epoch.
+    /// The leader epoch that the follower is following. The follower has already truncated its log
+    /// for this epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The follower's log end offset. It has durably stored all records below this offset.
+    /// The follower's log end offset. The follower has durably stored all records below it.
     pub fetch_offset: Offset,
     /// The leader epoch of the follower's last record. `None` if its log is empty.
     pub last_fetched_epoch: Option<LeaderEpoch>,

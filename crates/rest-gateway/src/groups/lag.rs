@@ -115,7 +115,9 @@ pub(crate) async fn fetch_page(
     let path = paths::partition_records(topic, partition);
     let request = HttpRequest::get(format!("{leader}{path}?{query}")).timeout(timeout);
     let reply = context.records.http.send(request).await;
-    let reply = reply.map_err(|error| unreachable(format!("the leader of {topic}-{partition}: {error}")))?;
+    let reply = reply.map_err(|error| {
+        unreachable(format!("cannot fetch records from the leader of {topic}-{partition}: {error}"))
+    })?;
     let invalid = || unreachable(format!("the leader of {topic}-{partition} sent an invalid response"));
     if reply.status.is_success() {
         let bytes = reply.body.len();

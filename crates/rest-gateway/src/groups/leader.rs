@@ -465,7 +465,8 @@ fn refuse(
 
 /// Returns the problem for a lease whose records have since been delivered to other readers.
 pub(super) fn lease_expired(group_id: &str, refused: &[RefusedRecord]) -> Problem {
-    let detail = format!("group `{group_id}`: the lease has expired, and its records are delivered again");
+    let detail =
+        format!("group `{group_id}`: the lease has expired, and its records will be delivered again");
     let problem = Problem::new(ErrorCode::LeaseExpired, detail);
     if refused.is_empty() {
         return problem;
@@ -508,7 +509,7 @@ pub(super) async fn finish_dead_letters(
         return Ok(());
     }
     let detail = format!(
-        "a consumer of group `{group_id}` has {} of the dead letters, or there are too many gaps between \
+        "a consumer of group `{group_id}` holds {} of the dead letters, or there are too many gaps between \
          them",
         result.lost
     );

@@ -128,9 +128,19 @@ async fn list_remote(
         reply = forward::get(context, coordinator, paths::GROUPS, request_headers).await?;
     }
     if reply.status.is_success() {
-        let invalid = |error| Problem::new(ErrorCode::Internal, format!("broker {coordinator}: {error}"));
+        let invalid = |error| {
+            Problem::new(
+                ErrorCode::Internal,
+                format!("broker {coordinator} sent an invalid response: {error}"),
+            )
+        };
         return reply.json().map_err(invalid);
     }
-    let failed = || Problem::new(ErrorCode::CoordinatorNotAvailable, format!("broker {coordinator} failed"));
+    let failed = || {
+        Problem::new(
+            ErrorCode::CoordinatorNotAvailable,
+            format!("cannot list the groups on broker {coordinator}"),
+        )
+    };
     Err(reply.json().unwrap_or_else(|_| failed()))
 }

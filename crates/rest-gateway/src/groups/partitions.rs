@@ -110,7 +110,9 @@ impl GroupSender {
         let mut sent = created.map_err(|problem| unreachable(problem.detail))?.timeout(timeout);
         sent.body = Some(to_json(request));
         let reply = records.send(broker, sent).await;
-        let reply = reply.map_err(|error| unreachable(format!("broker {broker}, a leader: {error}")))?;
+        let reply = reply.map_err(|error| {
+            unreachable(format!("the request to a partition leader (broker {broker}) failed: {error}"))
+        })?;
         if reply.status.is_success() {
             return Ok(reply.body);
         }
@@ -123,7 +125,7 @@ impl GroupSender {
         let Self { context, group_id, permissions, .. } = self;
         match request {
             GroupPartitionsRequest::Start(_) => {
-                let detail = "`start` is a request to the coordinator of the group";
+                let detail = "a `start` request must be sent to the group coordinator";
                 Err(Problem::new(ErrorCode::InvalidRequest, detail))
             }
             GroupPartitionsRequest::Wait(wait) => {

@@ -55,7 +55,7 @@ pub(super) fn check_length(field: &str, bytes: usize, bytes_max: usize) -> Resul
     if bytes <= bytes_max {
         return Ok(());
     }
-    Err(invalid(field, format!("`{field}` has {bytes} bytes; the maximum is {bytes_max}")))
+    Err(invalid(field, format!("`{field}` is {bytes} bytes long; the maximum is {bytes_max}")))
 }
 
 /// Checks that a field is in a range.

@@ -248,7 +248,7 @@ impl RecordGateway {
         self.breakers.admit(leader, Instant::now()).map_err(|wait| {
             let wait_ms = clock::as_ms(wait);
             let detail =
-                format!("broker {leader}, the leader, did not respond recently; retry in {wait_ms} ms");
+                format!("the leader (broker {leader}) recently failed to respond; retry in {wait_ms} ms");
             Problem::new(ErrorCode::LeaderUnreachable, detail).with("brokerId", leader.0)
         })
     }

@@ -82,7 +82,7 @@ async fn write_one_within(
     match write_within(gateway, topic, std::slice::from_ref(record), key, codec, time_limit).await.pop() {
         Some(RecordOutcome::Written(written)) => Ok(written),
         Some(RecordOutcome::Problem { problem }) => Err(*problem),
-        None => Err(Problem::new(ErrorCode::Internal, "the record has no result")),
+        None => Err(Problem::new(ErrorCode::Internal, "the write returned no result for the record")),
     }
 }
 
@@ -214,7 +214,7 @@ impl<'a> Delivery<'a> {
     async fn write(mut self, mut batch: BatchBuilder, identity: ProducerIdentity) -> Result<Offset, Problem> {
         batch = batch.producer(identity.stamp());
         let batch = batch.build(Offset(0)).map_err(|error| {
-            Problem::new(ErrorCode::RecordTooLarge, format!("cannot build the batch of a partition: {error}"))
+            Problem::new(ErrorCode::RecordTooLarge, format!("cannot build a record batch: {error}"))
         })?;
         let request = ProduceRequest {
             acks: ACKS_ALL,

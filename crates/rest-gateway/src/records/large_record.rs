@@ -95,7 +95,10 @@ impl LargeRecord {
             read.map(|()| first)
         });
         let record = converted.await.map_err(|error| {
-            Problem::new(ErrorCode::StorageUnavailable, format!("{topic}-{partition}: {error}"))
+            Problem::new(
+                ErrorCode::StorageUnavailable,
+                format!("cannot read the record from {topic}-{partition}: {error}"),
+            )
         })?;
         let record = record.filter(|record| record.offset == self.offset).ok_or_else(|| {
             let detail = format!("{topic}-{partition} no longer has offset {}", self.offset);

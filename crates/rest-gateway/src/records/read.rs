@@ -342,7 +342,7 @@ pub(super) async fn forward(
         |detail: String| Problem::new(ErrorCode::LeaderUnreachable, detail).with("brokerId", leader.0);
     let path = uri.path_and_query().map_or("/", |it| it.as_str());
     let request = gateway.request_to(leader, Method::GET, path);
-    let unregistered = || unreachable(format!("broker {leader}, the leader, is not registered"));
+    let unregistered = || unreachable(format!("the leader (broker {leader}) is not registered"));
     let mut request =
         request.ok_or_else(unregistered)?.timeout(LEADER_TIMEOUT + Duration::from_millis(max_wait_ms));
     gateway.admit(leader)?;
@@ -369,6 +369,8 @@ pub(super) async fn forward(
             }
             Ok(response)
         }
-        Err(error) => Err(unreachable(format!("broker {leader}, the leader: {error}"))),
+        Err(error) => {
+            Err(unreachable(format!("cannot fetch records from the leader (broker {leader}): {error}")))
+        }
     }
 }

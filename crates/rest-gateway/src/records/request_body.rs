@@ -73,7 +73,11 @@ pub(super) async fn read<T: DeserializeOwned + Send>(
         Body::from_stream(body.into_data_stream().map(move |bytes| {
             let bytes = bytes?;
             let is_reserved = arriving.reserve(&budget, bytes.len());
-            if is_reserved { Ok(bytes) } else { Err(axum::Error::new("no memory is available")) }
+            if is_reserved {
+                Ok(bytes)
+            } else {
+                Err(axum::Error::new("no memory is available for the request body"))
+            }
         }))
     });
     let Ok(body) = timeout(TRANSFER_TIMEOUT, JsonBody::from_request(request, &())).await else {

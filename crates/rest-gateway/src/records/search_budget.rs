@@ -57,7 +57,8 @@ impl SearchBudget {
         };
         timeout(TURN_TIMEOUT, waiting).await.ok().flatten().ok_or_else(|| {
             let rate = RATE.per_second / 1e6;
-            let detail = format!("other searches use the limit of this broker, {rate} MB/s; retry later");
+            let detail =
+                format!("other searches have exhausted this broker's limit of {rate} MB/s; retry later");
             Problem::new(ErrorCode::Overloaded, detail)
         })
     }

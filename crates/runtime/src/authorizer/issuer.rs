@@ -86,7 +86,7 @@ impl TokenIssuer {
         let mut failures = 0;
         loop {
             let fetched = timeout(FETCH_TIMEOUT, fetch()).await;
-            let fetched = fetched.unwrap_or_else(|_| Err("no response in time".to_owned()));
+            let fetched = fetched.unwrap_or_else(|_| Err("the request timed out".to_owned()));
             // These keys are current for all tokens received so far.
             let _ = self.unknown_key.notified().now_or_never();
             failures = if fetched.is_ok() { 0 } else { failures + 1 };

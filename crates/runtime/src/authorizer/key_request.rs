@@ -54,17 +54,17 @@ impl KeyRequest {
         }
         let url = description.jwks_uri;
         let keys = get(&connector, &url).await?;
-        KeySet::parse(&keys).map_err(|error| format!("{}: {error}", url.escape_debug()))
+        KeySet::parse(&keys).map_err(|error| format!("invalid key set at {}: {error}", url.escape_debug()))
     }
 }
 
 fn parse<T: DeserializeOwned>(url: &str, json: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(json).map_err(|error| format!("{url}: {error}"))
+    serde_json::from_slice(json).map_err(|error| format!("invalid response from {url}: {error}"))
 }
 
 /// Returns the body of a successful response. Does not follow redirects.
 async fn get(connector: &WebConnector, url: &str) -> Result<Bytes, String> {
-    let failed = |error: String| format!("{}: {error}", url.escape_debug());
+    let failed = |error: String| format!("the request to {} failed: {error}", url.escape_debug());
     let uri: Uri = url.parse().map_err(|_| failed("the URL is invalid".to_owned()))?;
     let (Some("https"), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
         return Err(failed("the URL does not begin with https://".to_owned()));

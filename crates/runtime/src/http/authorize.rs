@@ -53,8 +53,9 @@ impl<S: Sync> FromRequestParts<S> for Permissions {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ProblemResponse> {
         let permissions = parts.extensions.get::<Self>().cloned();
-        permissions
-            .ok_or_else(|| ProblemResponse::because(ErrorCode::Internal, "the request has no permissions"))
+        permissions.ok_or_else(|| {
+            ProblemResponse::because(ErrorCode::Internal, "no permissions are attached to the request")
+        })
     }
 }
 
@@ -135,7 +136,8 @@ impl Permissions {
 /// Authenticates the client and authorizes the request. Returns the client's permissions.
 async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permissions, Problem> {
     let session = parts.extensions.get::<Arc<ClientSession>>().cloned();
-    let session = session.ok_or_else(|| Problem::new(ErrorCode::Internal, "the request has no session"))?;
+    let session = session
+        .ok_or_else(|| Problem::new(ErrorCode::Internal, "no client session is attached to the request"))?;
     let session = identify(authorizer, &session, &mut parts.headers).await?;
     let permissions = authorizer.permissions(&session);
     let template = parts.extensions.get::<MatchedPath>().cloned();

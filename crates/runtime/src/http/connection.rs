@@ -287,8 +287,12 @@ impl TimeoutStream {
     fn deadline(&self) -> (Instant, Option<&'static str>) {
         let HttpLimits { header_timeout, idle_timeout, .. } = self.limits;
         match self.state {
-            (ReadState::Head, _, since) => (since + header_timeout, Some("request head too slow")),
-            (ReadState::Idle, 0, since) => (since + header_timeout, Some("no request")),
+            (ReadState::Head, _, since) => {
+                (since + header_timeout, Some("timed out reading the request headers"))
+            }
+            (ReadState::Idle, 0, since) => {
+                (since + header_timeout, Some("timed out waiting for the first request"))
+            }
             (ReadState::Idle, _, since) => (since + idle_timeout, Some("idle for too long")),
             // Reaching this deadline is not an error. However, hyper keeps a read pending and may
             // not poll it again after sending the response, so the timer has to wake it.
@@ -308,7 +312,10 @@ impl TimeoutStream {
         }
         let timeout = self.limits.response_stall_timeout;
         let sleep = self.write_timeout.get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
-        sleep.as_mut().poll(cx).map(|()| Err(io::Error::new(io::ErrorKind::TimedOut, "response not read")))
+        sleep
+            .as_mut()
+            .poll(cx)
+            .map(|()| Err(io::Error::new(io::ErrorKind::TimedOut, "the client is not reading the response")))
     }
 
     /// Returns an error when the deadline of the current state has passed.

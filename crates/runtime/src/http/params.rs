@@ -89,7 +89,7 @@ impl<S: Send + Sync> FromRequestParts<S> for NoQueryParams {
         let all = parse_query::<Vec<(String, String)>>(parts)?;
         let Some((name, _)) = all.into_iter().next() else { return Ok(Self) };
         let name: String = name.chars().take(SHOWN_CHARS_MAX).collect();
-        Err(invalid(format!("query: unknown parameter `{name}`; this call has no parameters"))
+        Err(invalid(format!("query: unknown parameter `{name}`; this endpoint accepts no parameters"))
             .with("parameter", name)
             .into())
     }

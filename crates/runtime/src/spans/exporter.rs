@@ -77,7 +77,7 @@ impl Exporter {
             match timeout(REQUEST_TIMEOUT, self.send(&batch)).await {
                 Ok(Ok(())) => self.recorder.add_exported(batch.len()),
                 Ok(Err(reason)) => self.lose(batch.len(), &reason),
-                Err(_) => self.lose(batch.len(), "no response in time"),
+                Err(_) => self.lose(batch.len(), "the request timed out"),
             }
             batch.clear();
         }

@@ -47,7 +47,7 @@ pub fn start(name: &NodeName, tasks: &Tasks) {
         Ok(None) => return,
         // The variables may be meant for other programs, so invalid values do not prevent startup.
         Err(problem) => {
-            tracing::warn!(event = "spans.disabled", "no spans are recorded: {problem}");
+            tracing::warn!(event = "spans.disabled", "cannot record spans: {problem}");
             return;
         }
     };
@@ -56,7 +56,7 @@ pub fn start(name: &NodeName, tasks: &Tasks) {
         return;
     }
     let Some(recorder) = RECORDER.get() else { return };
-    tracing::info!(event = "spans.started", url = %options.url, ratio = options.ratio, "spans are exported");
+    tracing::info!(event = "spans.started", url = %options.url, ratio = options.ratio, "exporting spans");
     let exporter = Exporter::new(options.url, name, recorder);
     tasks.spawn(TaskKind::Observer, "spans.export", move |_stop| exporter.run(finished));
 }

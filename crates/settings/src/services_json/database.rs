@@ -25,7 +25,7 @@ pub enum DatabaseKind {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidDatabaseUrl {
     /// The scheme is unknown.
-    #[error("a database must be `sqlite:<path>` or `postgres://<user>@<host>/<database>`")]
+    #[error("the database URL must be `sqlite:<path>` or `postgres://<user>@<host>/<database>`")]
     Scheme,
     /// The path is missing.
     #[error("`sqlite:` must be followed by the path of a file")]

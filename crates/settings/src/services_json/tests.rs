@@ -214,7 +214,7 @@ fn errors_do_not_contain_the_secrets_of_a_database_url() {
     assert_eq!(
         found,
         [
-            "services.metadata-services[0].database: a database must be `sqlite:<path>` or `postgres://<user>@<host>/<database>`"
+            "services.metadata-services[0].database: the database URL must be `sqlite:<path>` or `postgres://<user>@<host>/<database>`"
         ]
     );
     let shared = changed("sqlite:data/metadata-1/raft.db", "postgres://dmq:secret@db/raft").replacen(

@@ -59,7 +59,7 @@ impl FromRequestParts<Arc<Api>> for KvClient {
             Author::User(_) | Author::Broker(_) => parts.extensions.get::<Permissions>().cloned(),
         };
         let permissions = permissions.ok_or_else(|| {
-            ProblemResponse::from_code(ErrorCode::Internal, "the request has no permissions")
+            ProblemResponse::from_code(ErrorCode::Internal, "no permissions are attached to the request")
         })?;
         Ok(Self { api: Arc::clone(api), author, permissions, request_id })
     }

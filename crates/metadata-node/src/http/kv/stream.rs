@@ -182,14 +182,15 @@ impl KeyEvents {
         }
     }
 
-    /// Returns the position of an idle stream. Ends the stream if this node may lack changes.
+    /// Returns the position of an idle stream. Ends the stream if this node may be out of date.
     async fn keep_alive(self, position: Revision) -> (Bytes, Option<Self>) {
         let state = tokio::select! {
             () = self.client.kv().shutdown() => return (LEAVING.into(), None),
             state = self.client.kv().wait_for_state(RECENT_STATE) => state,
         };
         if state.is_err() {
-            let detail = "this node cannot reach the quorum and may lack changes; reconnect to another node";
+            let detail =
+                "this node cannot reach the quorum and may have missed changes; reconnect to another node";
             return (problem_event(&Problem::new(ErrorCode::QuorumUnavailable, detail)), None);
         }
         // An event without data only sets the id.

@@ -163,7 +163,7 @@ impl<R: BufRead> LineReader<R> {
     }
 
     fn head(&mut self) -> io::Result<Head> {
-        let line = self.next_line()?.ok_or_else(|| damaged("it has no head"))?;
+        let line = self.next_line()?.ok_or_else(|| damaged("it has no header"))?;
         let head: HeadLine = serde_json::from_slice(&line)?;
         if head.format != FORMAT {
             let text = format!("the snapshot has format {}; this version reads format {FORMAT}", head.format);
@@ -220,7 +220,7 @@ pub(super) fn read_head(data: &[u8]) -> io::Result<Head> {
 pub(crate) fn decode(data: &[u8], cluster_id: &ClusterId) -> io::Result<AppliedState> {
     let mut lines = LineReader::new(BufReader::new(zstd::Decoder::new(data)?))?;
     let head = lines.head()?;
-    let incomplete = || Err(damaged("it ends in the key-value store"));
+    let incomplete = || Err(damaged("it ends in the middle of the key-value store"));
     let kv_records = (0..head.kv_records).map(|_| {
         let record = lines.next_record::<KvRecord>(|line| serde_json::from_slice(line));
         record.unwrap_or_else(incomplete)

@@ -113,12 +113,12 @@ impl PeerContext {
             Ok(()) if lost.is_empty() => {}
             Ok(()) => {
                 if lost.remove(&id) {
-                    tracing::info!(event = "raft.peer_back", node = %id, "the peer responds again");
+                    tracing::info!(event = "raft.peer_back", node = %id, "the peer is reachable again");
                 }
             }
             Err(error) => {
                 if lost.insert(id) {
-                    tracing::warn!(event = "raft.peer_lost", node = %id, %error, "the peer does not respond");
+                    tracing::warn!(event = "raft.peer_lost", node = %id, %error, "the peer is unreachable");
                 }
             }
         }

@@ -184,7 +184,9 @@ const LOCK_RETRY: std::time::Duration = std::time::Duration::from_millis(10);
 async fn lock_file(path: &Path, url: &str, config: &StoreConfig) -> Result<File, OpenError> {
     let mut lock_path = path.as_os_str().to_owned();
     lock_path.push(".lock");
-    let failed = |error: std::io::Error| io_error(url, &format!("lock file {}", lock_path.display()), &error);
+    let failed = |error: std::io::Error| {
+        io_error(url, &format!("cannot use lock file {}", lock_path.display()), &error)
+    };
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)

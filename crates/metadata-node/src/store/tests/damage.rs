@@ -25,7 +25,7 @@ async fn damaged_entries_are_reported(database: TestDatabase) {
     for (change, names) in [
         ("payload = '{\"cut'", "payload of raft_log entry 2"),
         ("payload = NULL", "entry 2 of kind command has no payload"),
-        ("kind = 'wish'", "kind is `wish`"),
+        ("kind = 'wish'", "unrecognized kind `wish`"),
         ("kind = 'command', payload = '{}', fmt = 7", "fmt is 7"),
         ("fmt = 1, term = -1", "raft_log.term is -1"),
     ] {

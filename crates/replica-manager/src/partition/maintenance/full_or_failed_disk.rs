@@ -209,7 +209,7 @@ impl Partition {
                 if !was_logged {
                     tracing::error!(
                         event = "partition.still_failed", partition = %self.name(),
-                        "the disk still fails: {error}",
+                        "the disk is still failing: {error}",
                     );
                 }
             }
@@ -286,7 +286,7 @@ impl Partition {
         }
         tracing::info!(
             event = "partition.reopened", partition = %self.name(), log_end = %log.log_end(),
-            "the disk works again: the log accepts records",
+            "the disk has recovered; the log accepts records again",
         );
         running.log = log;
         running.disk_error = None;

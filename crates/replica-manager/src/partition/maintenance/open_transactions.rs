@@ -93,7 +93,7 @@ impl Running {
             tracing::warn!(
                 event = "partition.transaction_late", %partition, producer = %open.producer,
                 epoch = open.epoch, offset = %open.first,
-                "a transaction stays open; find its cause with `kafka-transactions.sh find-hanging`",
+                "a transaction is still open; find the cause with `kafka-transactions.sh find-hanging`",
             );
         }
         self.oldest_transaction = Some(oldest);
@@ -114,7 +114,7 @@ impl Running {
         if is_final {
             tracing::warn!(
                 event = "partition.loss_accepted", %partition,
-                "no replica can restore the lost records; some transactions may have lost their end",
+                "no replica can restore the lost records; some transaction markers may have been lost",
             );
             self.log.accept_loss();
         }

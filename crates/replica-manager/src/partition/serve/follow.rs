@@ -156,7 +156,7 @@ impl Partition {
             error => {
                 tracing::warn!(
                     event = "partition.fetch_refused", partition = %self.name(),
-                    "the records of the leader do not fit the log: {error}",
+                    "cannot append the leader's records to the log: {error}",
                 );
                 PartitionError::Storage(error.to_string())
             }

@@ -170,7 +170,7 @@ fn invalid(error: impl Into<InvalidBatch>) -> PartitionError {
 fn single(bytes: &Bytes) -> Result<Batch<'_>, InvalidBatch> {
     match Batch::split_first(bytes) {
         Ok((batch, [])) => Ok(batch),
-        Ok(_) => Err(InvalidBatch::Malformed("more than one batch")),
+        Ok(_) => Err(InvalidBatch::Malformed("it contains more than one batch")),
         Err(error) => Err(BatchError::into(error)),
     }
 }

@@ -126,7 +126,7 @@ impl TieredStorage {
                 Err(error) => {
                     tracing::warn!(
                         event = "tier.not_copied", partition = %partition.name(),
-                        "the records stay on the local disk: {error}",
+                        "cannot copy records to object storage; keeping them on the local disk: {error}",
                     );
                     progress.is_clean = false;
                     if matches!(error, TierError::Refused(_) | TierError::NotLeader) {
@@ -261,7 +261,7 @@ impl PointerStore for ControllerPointers {
                     return Ok(());
                 }
                 Err(CallError::Problem(problem)) => return Err(PublishError::Refused(problem.to_string())),
-                Err(error) => tracing::debug!(event = "tier.unanswered", %error, "publishing again"),
+                Err(error) => tracing::debug!(event = "tier.unanswered", %error, "cannot publish; retrying"),
             }
             if self.partition.leader_epoch() != Some((self.leader_epoch, true)) {
                 return Err(PublishError::NotLeader);
