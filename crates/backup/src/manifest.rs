@@ -223,8 +223,8 @@ impl Manifest {
         };
         found.ok_or_else(|| {
             let known: Vec<&str> = ids.iter().rev().take(5).map(String::as_str).collect();
-            let detail = if known.is_empty() { "there are none".to_owned() } else { known.join(", ") };
-            BackupError::Request(format!("there is no backup `{id}`; the newest are: {detail}"))
+            let detail = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+            BackupError::Request(format!("there is no backup `{id}`; newest backups: {detail}"))
         })
     }
 

@@ -47,10 +47,12 @@ impl Contexts {
     fn read(path: &Path) -> Result<Self, Failure> {
         let text = match fs::read_to_string(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            text => text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?,
+            text => {
+                text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?
+            }
         };
         serde_json::from_str(&text)
-            .map_err(|error| Failure::usage(format!("{}: invalid contexts: {error}", path.display())))
+            .map_err(|error| Failure::usage(format!("invalid contexts file {}: {error}", path.display())))
     }
 
     /// Saves the contexts, replacing the file.
@@ -61,7 +63,8 @@ impl Contexts {
         let path = file().ok_or_else(|| {
             Failure::usage("cannot find the configuration directory; set HOME or XDG_CONFIG_HOME")
         })?;
-        self.write(&path).map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
+        self.write(&path)
+            .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
     }
 
     /// Writes a temporary file and renames it, so that other commands never see a partially written

@@ -41,8 +41,10 @@ impl BootstrapArgs {
     /// Returns an error if an address, the services file or the context is invalid.
     pub(crate) fn addresses(&self, connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
         encrypt_connections(connection)?;
-        let parse =
-            |list: &str| Address::list(list).map_err(|error| Failure::usage(format!("--bootstrap: {error}")));
+        let parse = |list: &str| {
+            Address::list(list)
+                .map_err(|error| Failure::usage(format!("invalid value for --bootstrap: {error}")))
+        };
         // A named context takes precedence, because DMQ_BOOTSTRAP may be set for another cluster.
         if let (Some(list), None) = (&self.bootstrap, &connection.context) {
             return parse(list);

@@ -183,8 +183,9 @@ fn password(file: Option<&Path>) -> Result<String, Failure> {
                        `dmq user add`, the option is --login-password-file)";
         return std::env::var("DMQ_PASSWORD").map_err(|_| Failure::usage(missing));
     };
-    let text = std::fs::read_to_string(file)
-        .map_err(|error| Failure::usage(format!("--password-file {}: {error}", file.display())))?;
+    let text = std::fs::read_to_string(file).map_err(|error| {
+        Failure::usage(format!("cannot read --password-file {}: {error}", file.display()))
+    })?;
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 

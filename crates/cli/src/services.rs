@@ -44,13 +44,13 @@ impl ServicesFile {
     pub(crate) fn find(named: Option<&Path>) -> Result<Option<Self>, Failure> {
         let Some(path) = named.map(Path::to_owned).or_else(find_default_file) else { return Ok(None) };
         let text = fs::read_to_string(&path)
-            .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
+            .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
         Self::parse(&path, &text).map(Some)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
         let json = serde_json::from_str(text)
-            .map_err(|error| Failure::usage(format!("{}: invalid JSON: {error}", path.display())))?;
+            .map_err(|error| Failure::usage(format!("{} contains invalid JSON: {error}", path.display())))?;
         Ok(Self { path: path.to_owned(), json })
     }
 
@@ -179,7 +179,7 @@ mod tests {
             Ok(file) => file.metadata_urls().unwrap_err().message,
             Err(failure) => failure.message,
         };
-        assert!(message("{").starts_with("s.json: invalid JSON: "), "{}", message("{"));
+        assert!(message("{").starts_with("s.json contains invalid JSON: "), "{}", message("{"));
         assert!(message(r#"{"services": {}}"#).starts_with("s.json: the file has no metadata node with"));
         assert!(file("{}").unwrap().kafka_addresses().unwrap_err().message.contains("--bootstrap"));
     }

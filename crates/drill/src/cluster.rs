@@ -78,7 +78,7 @@ impl DrillCluster {
         let members = control.state().map_err(DrillError::failed)?.members;
         if let Some(down) = members.iter().find(|member| member.pid.is_none()) {
             return Err(DrillError::failed(format!(
-                "not run: {} is down; its log {} shows the reason",
+                "cannot run the drill because {} is down; see its log {}",
                 down.name,
                 down.log.display()
             )));
@@ -267,7 +267,7 @@ impl DrillCluster {
                 // Ignore errors: if the topic still exists, the next attempt finds it again.
                 let _ = client.call(&api::delete_topic(name)).await;
             }
-            let result = if own.is_empty() { Ok(()) } else { Err(format!("{own:?} existed")) };
+            let result = if own.is_empty() { Ok(()) } else { Err(format!("topics {own:?} still existed")) };
             deleted.extend(own);
             result
         });

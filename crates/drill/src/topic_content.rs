@@ -64,13 +64,14 @@ impl TopicContent {
                     }
                     true
                 });
-                read.map_err(|error| DrillError::failed(format!("{topic}-{partition}: {error}")))?;
+                read.map_err(|error| {
+                    DrillError::failed(format!("cannot decode the records of {topic}-{partition}: {error}"))
+                })?;
             }
             Ok(content)
         };
-        let late = || {
-            DrillError::failed(format!("reading topic {topic} takes longer than {} s", deadline.as_secs()))
-        };
+        let late =
+            || DrillError::failed(format!("reading topic {topic} took longer than {} s", deadline.as_secs()));
         tokio::time::timeout(deadline, reading).await.map_err(|_| late())?
     }
 

@@ -261,7 +261,7 @@ fn offset_in(
     match result {
         Some(result) if code.is_none() => Ok((result.offset >= 0).then_some(Offset(result.offset))),
         _ => {
-            let action = format!("offsets of {}-{}", partition.topic, partition.partition);
+            let action = format!("listing the offsets of {}-{}", partition.topic, partition.partition);
             Err(ClusterError::Refused { action, code, message: None })
         }
     }

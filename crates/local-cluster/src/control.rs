@@ -348,7 +348,7 @@ impl ControlClient {
         let gone = wait_for(&condition, EXIT_DEADLINE, async || {
             let members = self.state().map_err(|error| error.to_string())?.members;
             match members.iter().find(|member| member.name == name).and_then(|member| member.pid) {
-                Some(pid) => Err(format!("it still runs as process {pid}")),
+                Some(pid) => Err(format!("it is still running as process {pid}")),
                 // The process has closed its port, but may still be using its data directory.
                 None if is_running(stopped) => Err(format!("process {stopped} has not exited")),
                 None => Ok(()),

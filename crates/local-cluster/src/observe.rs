@@ -89,9 +89,10 @@ impl Observer {
         wait_for("all nodes agree on a leader", deadline, async || {
             let mut leaders = Vec::new();
             for (node, status) in self.raft_statuses().await {
-                let status = status.map_err(|error| format!("node {node}: {error}"))?;
+                let status =
+                    status.map_err(|error| format!("cannot read the status of node {node}: {error}"))?;
                 let leader =
-                    status.leader_id.ok_or_else(|| format!("node {node} knows no leader: {status:?}"))?;
+                    status.leader_id.ok_or_else(|| format!("node {node} reports no leader: {status:?}"))?;
                 if !self.nodes.contains_key(&leader) {
                     return Err(format!("node {node} still names node {leader}, which is excluded"));
                 }
@@ -116,9 +117,11 @@ impl Observer {
     pub async fn wait_until_applied(&self, index: u64, deadline: Duration) -> Result<(), WaitError> {
         wait_for(&format!("all nodes apply index {index}"), deadline, async || {
             for (node, status) in self.raft_statuses().await {
-                let applied = status.map_err(|error| format!("node {node}: {error}"))?.last_applied;
+                let applied = status
+                    .map_err(|error| format!("cannot read the status of node {node}: {error}"))?
+                    .last_applied;
                 if applied < index {
-                    return Err(format!("node {node} has applied {applied}"));
+                    return Err(format!("node {node} has applied entries only up to index {applied}"));
                 }
             }
             Ok(())
@@ -145,12 +148,15 @@ impl Observer {
             let mut images = BTreeMap::new();
             for node in self.nodes() {
                 let image = self.call(node, &api::cluster()).await;
-                images.insert(node, image.map_err(|error| format!("node {node}: {error}"))?);
+                images.insert(
+                    node,
+                    image.map_err(|error| format!("cannot read the metadata of node {node}: {error}"))?,
+                );
             }
             let versions: Vec<_> = images.values().map(|image| image.version).collect();
             match versions.iter().min() == versions.iter().max() {
                 true => Ok(images),
-                false => Err(format!("versions {versions:?}")),
+                false => Err(format!("the nodes report metadata versions {versions:?}")),
             }
         })
         .await

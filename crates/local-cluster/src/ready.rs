@@ -38,7 +38,11 @@ async fn ready(http: &HttpClient, url: &str, begun: Instant, deadline: Duration)
         let request = HttpRequest::get(format!("{url}{}?verbose", paths::READYZ)).timeout(REQUEST_TIMEOUT);
         let response = match http.send(request).await {
             Ok(reply) if reply.status.is_success() => return Ok(()),
-            Ok(reply) => format!("{url}: {} {}", reply.status, String::from_utf8_lossy(&reply.body)),
+            Ok(reply) => format!(
+                "the readiness check of {url} failed with HTTP status {}: {}",
+                reply.status,
+                String::from_utf8_lossy(&reply.body)
+            ),
             Err(error) => error.to_string(),
         };
         if begun.elapsed() >= deadline {

@@ -81,7 +81,9 @@ impl RecordDigests {
                 }
                 true
             });
-            visited.map_err(|error| MirrorError::Request(format!("{name}: {error}")))?;
+            visited.map_err(|error| {
+                MirrorError::Request(format!("cannot decode the records of {name}: {error}"))
+            })?;
             remaining.start = records.next;
         }
         Ok(fetched.pop_front())

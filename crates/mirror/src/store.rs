@@ -101,7 +101,7 @@ impl MirrorStore {
             return Ok(found);
         }
         let known: Vec<String> = self.definitions().await?.into_keys().collect();
-        let known = if known.is_empty() { "there are none".to_owned() } else { known.join(", ") };
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         Err(MirrorError::Request(format!("there is no mirror `{name}`; existing mirrors: {known}")))
     }
 

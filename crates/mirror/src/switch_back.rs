@@ -216,8 +216,12 @@ impl<'a> SwitchBack<'a> {
             }
             true
         });
-        visited
-            .map_err(|error| MirrorError::Request(format!("{}-{}: {error}", here.topic, here.partition)))?;
+        visited.map_err(|error| {
+            MirrorError::Request(format!(
+                "cannot decode the records of {}-{}: {error}",
+                here.topic, here.partition
+            ))
+        })?;
         let source = &partition.source;
         let mut deliveries = Vec::with_capacity(new.len());
         for record in &new {

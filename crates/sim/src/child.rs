@@ -103,7 +103,9 @@ fn wait(child: &mut Child, deadline: Option<Instant>, progress: &Path) -> Result
         ended.map_err(|error| format!("cannot end the process: {error}"))
     };
     let status = loop {
-        if let Some(status) = child.try_wait().map_err(|error| format!("cannot wait: {error}"))? {
+        if let Some(status) =
+            child.try_wait().map_err(|error| format!("cannot wait for the process: {error}"))?
+        {
             break status;
         }
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
@@ -124,7 +126,8 @@ fn wait(child: &mut Child, deadline: Option<Instant>, progress: &Path) -> Result
 
 /// Runs the plan read from stdin, and writes the report to a file in `directory`.
 pub(crate) fn run_here(runner: Runner, directory: PathBuf) -> Result<(), String> {
-    let plan: Plan = serde_json::from_reader(io::stdin()).map_err(|error| format!("the plan: {error}"))?;
+    let plan: Plan =
+        serde_json::from_reader(io::stdin()).map_err(|error| format!("cannot read the plan: {error}"))?;
     match runner.log {
         Some(level) => logs::write_to_stderr(level),
         None => coverage::observe(),

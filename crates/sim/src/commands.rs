@@ -72,7 +72,7 @@ pub(crate) fn run(args: &Args) -> Result<(), String> {
 fn read_plan(path: &Path) -> Result<Plan, String> {
     let text =
         fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))
+    serde_json::from_str(&text).map_err(|error| format!("invalid plan in {}: {error}", path.display()))
 }
 
 /// Returns a seed based on the clock, since the overridden `getrandom` always returns the same

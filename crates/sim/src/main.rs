@@ -91,7 +91,7 @@ struct Args {
 /// Returns the mutant with this name.
 fn parse_mutant(name: &str) -> Result<Mutant, String> {
     let mutant = Mutant::ALL.into_iter().find(|mutant| format!("{mutant:?}") == name);
-    mutant.ok_or_else(|| format!("the mutants are {:?}", Mutant::ALL))
+    mutant.ok_or_else(|| format!("unknown mutant; expected one of {:?}", Mutant::ALL))
 }
 
 fn main() -> ExitCode {

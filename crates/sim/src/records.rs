@@ -50,7 +50,7 @@ pub(crate) async fn write_and_read(
     check_copies(&records, &synced, &history);
     history.records_survived_faults(records.acknowledged());
     if !records.wait_for_progress(TIME_LIMIT).await {
-        history.report_violation("records are not written or not read after the repair".to_owned());
+        history.report_violation("producers or consumers made no progress after the repair".to_owned());
     }
     history.records_resumed();
     history.wait_for(Phase::Last).await;

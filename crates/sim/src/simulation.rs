@@ -318,22 +318,22 @@ impl<'a> Simulation<'a> {
     /// that nothing acknowledged is missing.
     fn check_recovery(&mut self, during_faults: &Progress) -> Result<(), Failure> {
         let (writers, has_brokers) = (self.plan.writers, self.plan.brokers > 0);
-        self.wait("clients make no progress", |simulation| {
+        self.wait("the clients made no progress", |simulation| {
             let progress = simulation.history.progress();
             progress.is_complete_since(during_faults, writers) && progress.has_records == has_brokers
         })?;
         self.history.begin(Phase::Last);
-        self.wait("the nodes have different states or a broker is not ONLINE", Self::is_settled)?;
+        self.wait("the nodes did not converge, or a broker did not become ONLINE,", Self::is_settled)?;
         // Each reader may still have one earlier read in progress.
         let reads = self.history.progress().reads + u64::from(self.plan.readers);
-        self.wait("the final reads have not ended", |simulation| {
+        self.wait("the final reads did not finish", |simulation| {
             let progress = simulation.history.progress();
             progress.reads > reads && progress.records.is_some() == has_brokers
         })?;
         // With brokers, there is one additional client, which creates topics.
         let groups = usize::from(self.plan.share_group) + if self.plan.groups { GROUPS } else { 0 };
         let clients = usize::from(has_brokers) + groups;
-        self.wait("the other clients have not ended", |simulation| {
+        self.wait("the other clients did not finish", |simulation| {
             simulation.history.progress().finished_clients == clients
         })
     }

@@ -37,6 +37,8 @@ pub fn install() {
         Ok(status) => {
             eprintln!("xtask: tests with an S3 server are skipped: `{installer}` exited with {status}")
         }
-        Err(error) => eprintln!("xtask: tests with an S3 server are skipped: `{installer}`: {error}"),
+        Err(error) => {
+            eprintln!("xtask: tests with an S3 server are skipped: cannot start `{installer}`: {error}")
+        }
     }
 }

@@ -102,7 +102,7 @@ impl Workspace {
             .output()
             .map_err(|error| format!("cannot start `cargo metadata`: {error}"))?;
         if !output.status.success() {
-            return Err(format!("`cargo metadata`: {}", String::from_utf8_lossy(&output.stderr)));
+            return Err(format!("`cargo metadata` failed: {}", String::from_utf8_lossy(&output.stderr)));
         }
         let metadata: Metadata = serde_json::from_slice(&output.stdout).map_err(|error| error.to_string())?;
         Self::from_metadata(&metadata)
@@ -176,14 +176,15 @@ fn read_files(root: &Path, dir: &Path) -> Result<Vec<SourceFile>, String> {
     let mut files = Vec::new();
     let mut remaining = vec![dir.to_owned()];
     while let Some(dir) = remaining.pop() {
-        let entries = std::fs::read_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+        let entries =
+            std::fs::read_dir(&dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?;
         for entry in entries.flatten() {
             let path = entry.path();
             if path.is_dir() {
                 remaining.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
-                let text =
-                    std::fs::read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+                let text = std::fs::read_to_string(&path)
+                    .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
                 let relative = path.strip_prefix(root).unwrap_or(&path).to_owned();
                 files.push(SourceFile { path: relative, text });
             }

@@ -86,7 +86,9 @@ impl DelayPositions<'_> {
         for (key, value) in &self.values {
             builder.record(time_ms, Some(key), Some(value));
         }
-        let batch = builder.build(offset).map_err(|error| format!("positions in delay topics: {error}"))?;
+        let batch = builder
+            .build(offset)
+            .map_err(|error| format!("cannot encode the positions in delay topics: {error}"))?;
         Ok(ImportBatches::divide(&batch.into()).pop())
     }
 }

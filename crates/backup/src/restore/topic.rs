@@ -150,7 +150,7 @@ impl PartitionImport<'_> {
         let Some(delay_topics) = self.delay_topics else { return Ok(None) };
         let mut positions = delay_topics.positions();
         let partition = name_of(self.topic, self.partition.partition);
-        let invalid = |reason| BackupError::Request(format!("{partition}: {reason}"));
+        let invalid = |reason| BackupError::Request(format!("cannot restore {partition}: {reason}"));
         let mut reader = BatchReader::new(self.storage, &self.partition.objects, Offset(0));
         while let Some(batches) = reader.next().await? {
             positions.replay(&batches.records).map_err(invalid)?;

@@ -351,7 +351,7 @@ async fn warn_about_unknown_user(client: &MetadataClient, user: &str) {
 fn principal(user: &str) -> Result<AclPrincipal, Failure> {
     let is_role = user.starts_with("Role:");
     let name = if is_role { user.to_owned() } else { format!("User:{user}") };
-    name.parse().map_err(|error| Failure::usage(format!("user `{user}`: {error}")))
+    name.parse().map_err(|error| Failure::usage(format!("invalid user name `{user}`: {error}")))
 }
 
 /// Parses `describe-configs` as [`Operation::DescribeConfigs`].

@@ -39,14 +39,14 @@ const RESTORED_BYTES_PER_SECOND: u64 = 100_000_000;
 /// Commands for backups.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Back up all topics, jobs, keys, settings, users and group offsets; copies only new records
+    /// Back up all topics, jobs, keys, settings, users and group offsets; copy only new records
     Create {
         #[command(flatten)]
         storage: StorageArgs,
         /// Back up only this topic; can be repeated
         #[arg(long = "topic", value_name = "NAME")]
         topics: Vec<String>,
-        /// Back up the cluster with these brokers, which can be Apache Kafka; omits users and ACLs
+        /// Back up the cluster with these brokers, which can be Apache Kafka; omit users and ACLs
         #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
         bootstrap: Vec<Address>,
         /// Copy all records again, for example after `verify` has found damage
@@ -149,8 +149,9 @@ impl StorageArgs {
     fn key(&self) -> Result<Option<MetadataKey>, Failure> {
         let read = |path: &Path| {
             let text = fs::read_to_string(path)
-                .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
-            MetadataKey::parse(&text).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+                .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
+            MetadataKey::parse(&text)
+                .map_err(|error| Failure::usage(format!("invalid key file {}: {error}", path.display())))
         };
         self.key_file.as_deref().map(read).transpose()
     }

@@ -41,7 +41,7 @@ impl AddArgs {
                 }
             };
             return Err(Failure::failed(format!(
-                "no `dmq up` of this user runs the cluster on this machine\n     \
+                "the cluster is not managed by one of your `dmq up` processes on this machine\n     \
                  add broker {id} to services.json on its machine, and run these commands there:\n       \
                  dmq broker --id {id}\n       dmq cluster rebalance"
             )));

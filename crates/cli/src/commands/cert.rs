@@ -155,7 +155,7 @@ fn copy(from: &Path, to: &Path, name: &str) -> Result<(), Failure> {
     match std::fs::read_to_string(from.join(name)) {
         Ok(text) => certificates::write(&to.join(name), &text, 0o644).map_err(Failure::failed),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Failure::failed(format!("{}: {error}", from.join(name).display()))),
+        Err(error) => Err(Failure::failed(format!("cannot read {}: {error}", from.join(name).display()))),
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) struct InitArgs {
         value_parser = check_host
     )]
     hosts: Vec<String>,
-    /// Alternative to the positional arguments
+    /// Host names or IP addresses of the machines, given as an option instead of as arguments
     #[arg(
         long = "hosts",
         value_name = "HOST",
@@ -80,7 +80,7 @@ impl InitArgs {
             written.map_err(|error| {
                 let exists = error.kind() == io::ErrorKind::AlreadyExists;
                 let advice = if exists { "; choose another file with --file" } else { "" };
-                Failure::failed(format!("{}: {error}{advice}", self.file.display()))
+                Failure::failed(format!("cannot write {}: {error}{advice}", self.file.display()))
             })?;
             say!("wrote {}", self.file.display());
         }

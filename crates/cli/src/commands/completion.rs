@@ -47,7 +47,9 @@ impl ManCommand {
         let directory = self.directory.display();
         fs::create_dir_all(&self.directory)
             .and_then(|()| clap_mangen::generate_to(CommandLine::command(), &self.directory))
-            .map_err(|error| Failure::failed(format!("{directory}: {error}")))?;
+            .map_err(|error| {
+                Failure::failed(format!("cannot write the manual pages to {directory}: {error}"))
+            })?;
         say!("wrote the manual pages to {directory}");
         Ok(())
     }

@@ -20,8 +20,8 @@ use crate::{
 /// Commands for contexts.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContextCommand {
-    /// Save --metadata or --services, and --user, as a named context; replaces any context with the
-    /// same name
+    /// Save --metadata or --services, and --user, as a named context, replacing any context with
+    /// the same name
     Add {
         /// Name of the context
         name: String,
@@ -54,8 +54,9 @@ impl ContextCommand {
                 let metadata = connection.nodes()?;
                 let bootstrap = match bootstrap {
                     Some(list) => {
-                        Address::list(&list)
-                            .map_err(|error| Failure::usage(format!("--bootstrap: {error}")))?;
+                        Address::list(&list).map_err(|error| {
+                            Failure::usage(format!("invalid value for --bootstrap: {error}"))
+                        })?;
                         Some(list)
                     }
                     None => find_brokers(connection).await?,

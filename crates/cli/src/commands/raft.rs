@@ -111,7 +111,7 @@ pub(super) fn database_failure(id: NodeId, error: &StartError) -> Failure {
         3 => Exit::Refused,
         _ => Exit::Failed,
     };
-    Failure::new(exit, format!("node {id}: {error}"))
+    Failure::new(exit, format!("the database operation failed on node {id}: {error}"))
 }
 
 /// Commands for members of the quorum.
@@ -303,7 +303,7 @@ impl QuorumView {
     fn check_leader(&self) -> Result<(), Failure> {
         match self.leader() {
             Some(_) => Ok(()),
-            None => Err(Failure::new(Exit::Unavailable, "no node leads")),
+            None => Err(Failure::new(Exit::Unavailable, "the quorum has no leader")),
         }
     }
 }

@@ -79,7 +79,7 @@ pub(crate) enum TopicCommand {
         #[command(flatten)]
         change: ConfigArgs,
     },
-    /// Delete old records permanently; shows the plan unless `--execute` is given
+    /// Delete old records permanently; without `--execute`, only show the plan
     Trim(TrimArgs),
     /// Delete a topic; by default, it can be restored for 24 hours
     #[command(visible_alias = "rm")]

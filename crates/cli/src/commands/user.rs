@@ -155,7 +155,8 @@ impl AddUserArgs {
 }
 
 fn open_password_file(path: &Path) -> Result<File, Failure> {
-    File::open(path).map_err(|error| Failure::usage(format!("--password-file {}: {error}", path.display())))
+    File::open(path)
+        .map_err(|error| Failure::usage(format!("cannot open --password-file {}: {error}", path.display())))
 }
 
 /// Reads a password and strips the line terminator.

@@ -28,7 +28,7 @@ pub(super) async fn run(connection: &ConnectionArgs) -> Result<(), Failure> {
     for url in &urls {
         match api::would_refuse().send(&http, url).await {
             Ok(list) => lists.push(list),
-            Err(error) => say!("The requests to {url} are missing: {error}"),
+            Err(error) => say!("Cannot list the requests that {url} would refuse: {error}"),
         }
     }
     if lists.is_empty() {

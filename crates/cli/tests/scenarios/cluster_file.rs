@@ -81,7 +81,7 @@ async fn failures_are_reported(metadata: &str, file: &Path) {
     let failed = run(metadata, &args).await;
     assert_eq!(failed.exit, 1);
     assert!(failed.stderr.contains("created topic:a.b\n"), "{}", failed.stderr);
-    assert!(failed.stderr.contains("dmq: topic:a_b: "), "{}", failed.stderr);
+    assert!(failed.stderr.contains("dmq: cannot apply the change to topic:a_b: "), "{}", failed.stderr);
     assert!(failed.stderr.ends_with("1 of 3 changes were applied before the error\n"), "{}", failed.stderr);
 
     std::fs::write(file, "{version: 1, topics: {orders: {partitions: 1}, d: {}}}").unwrap();

@@ -234,7 +234,7 @@ fn a_directory_without_logs_is_refused() {
     let output = dmq(&["log", "verify", text(dir.path())]);
     assert_eq!(output.exit, 2);
     assert!(
-        output.stderr.contains("neither the directory of a partition nor a data directory"),
+        output.stderr.contains("neither a partition directory nor a data directory"),
         "{}",
         output.stderr
     );

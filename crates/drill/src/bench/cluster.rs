@@ -153,7 +153,7 @@ impl BenchCluster {
                 let topic = client.look_up(topic).await.map_err(|error| error.to_string())?;
                 behind += topic.partitions.iter().filter(|one| one.isr.len() < one.replicas.len()).count();
             }
-            if behind == 0 { Ok(()) } else { Err(format!("{behind} partitions have replicas that are not")) }
+            if behind == 0 { Ok(()) } else { Err(format!("{behind} partitions have out-of-sync replicas")) }
         });
         in_sync.await.map_err(DrillError::failed)
     }

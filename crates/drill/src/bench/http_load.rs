@@ -139,7 +139,7 @@ impl Connection {
                 result.refused += 1;
                 result.example.get_or_insert_with(|| {
                     let body = response.body.get(..300).unwrap_or(response.body);
-                    format!("{} {}", response.status, String::from_utf8_lossy(body))
+                    format!("HTTP status {}: {}", response.status, String::from_utf8_lossy(body))
                 });
             }
         }
@@ -217,8 +217,8 @@ impl Head {
 pub(super) async fn resolve(url: &str) -> io::Result<SocketAddr> {
     let authority = url.trim_start_matches("http://");
     let found = tokio::net::lookup_host(authority).await;
-    let mut addresses =
-        found.map_err(|error| io::Error::new(error.kind(), format!("{authority}: {error}")))?;
+    let mut addresses = found
+        .map_err(|error| io::Error::new(error.kind(), format!("cannot resolve {authority}: {error}")))?;
     addresses.next().ok_or_else(|| io::Error::other(format!("{authority} has no address")))
 }
 

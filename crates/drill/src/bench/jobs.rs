@@ -270,7 +270,10 @@ impl JobClient {
         let response = self.send(path, body).await?;
         if response.status != 200 {
             let text = String::from_utf8_lossy(response.body.get(..300).unwrap_or(response.body));
-            return Err(DrillError::failed(format!("{path}: status {}: {text}", response.status)));
+            return Err(DrillError::failed(format!(
+                "request to {path} failed with HTTP status {}: {text}",
+                response.status
+            )));
         }
         serde_json::from_slice(response.body).map_err(DrillError::failed)
     }

@@ -101,7 +101,7 @@ impl KvOptions {
         }
         match self.parts.iter().find(|part| !is_possible(part)) {
             Some(part) => {
-                Err(DrillError::usage(format!("{} stops processes: it needs --ephemeral", part.name())))
+                Err(DrillError::usage(format!("{} stops processes, so it requires --ephemeral", part.name())))
             }
             None => Ok(self.parts.clone()),
         }
@@ -341,7 +341,11 @@ impl KvBench {
             let current = wait_for("the node has all writes", DEADLINE, async || {
                 let status = self.observer.call(follower, &api::kv::status()).await;
                 let revision = status.map_err(|error| error.to_string())?.revision;
-                if revision >= last { Ok(()) } else { Err(format!("it has {revision} of {last}")) }
+                if revision >= last {
+                    Ok(())
+                } else {
+                    Err(format!("the node is at revision {revision}; expected {last}"))
+                }
             });
             current.await.map_err(DrillError::failed)?;
             samples.push(begun.elapsed());

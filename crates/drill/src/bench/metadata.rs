@@ -86,7 +86,7 @@ impl MetadataOptions {
             self.parts.iter().copied().partition(|part| MetadataPart::DISRUPTIVE.contains(part));
         match disruptive.first() {
             Some(part) if !can_stop => {
-                Err(DrillError::usage(format!("{} stops processes: it needs --ephemeral", part.name())))
+                Err(DrillError::usage(format!("{} stops processes, so it requires --ephemeral", part.name())))
             }
             _ => Ok((non_disruptive, disruptive)),
         }
@@ -283,7 +283,10 @@ impl MetadataBench {
         let response = connection.send(&request).await?;
         if response.status != 201 {
             let body = String::from_utf8_lossy(response.body);
-            return Err(DrillError::failed(format!("cannot create a topic: {} {body}", response.status)));
+            return Err(DrillError::failed(format!(
+                "topic creation failed with HTTP status {}: {body}",
+                response.status
+            )));
         }
         Ok(self.client.call(&api::cluster()).await?.version.0)
     }
@@ -305,5 +308,9 @@ impl MetadataBench {
 }
 
 fn expect_ok(status: u16) -> Result<(), DrillError> {
-    if status == 200 { Ok(()) } else { Err(DrillError::failed(format!("a pull returned status {status}"))) }
+    if status == 200 {
+        Ok(())
+    } else {
+        Err(DrillError::failed(format!("a metadata pull failed with HTTP status {status}")))
+    }
 }

@@ -12,7 +12,7 @@ pub(super) fn find_violations(expected: &[Vec<u8>], copies: &[Vec<u8>]) -> Vec<S
     for copy in copies {
         let text = String::from_utf8_lossy(copy);
         let Some((position, count)) = counts.get_mut(copy.as_slice()) else {
-            violations.push(format!("`{text}` is the copy of no record"));
+            violations.push(format!("`{text}` is not a copy of any record"));
             continue;
         };
         *count += 1;
@@ -47,6 +47,6 @@ mod tests {
         assert_eq!(violations(&["a", "c"]), ["`b` is missing"]);
         assert_eq!(violations(&["a", "b", "b", "c"]), ["`b` exists 2 times"]);
         assert_eq!(violations(&["a", "c", "b"]), ["`b` comes after the copy of a later record"]);
-        assert_eq!(violations(&["a", "x", "b", "c"]), ["`x` is the copy of no record"]);
+        assert_eq!(violations(&["a", "x", "b", "c"]), ["`x` is not a copy of any record"]);
     }
 }

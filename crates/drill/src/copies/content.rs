@@ -26,7 +26,9 @@ pub(super) fn values(fetched: &FetchedRecords) -> Result<Values, DrillError> {
     });
     read.map_err(|error| {
         let (topic, partition, from) = (&fetched.topic, fetched.partition, fetched.from);
-        DrillError::failed(format!("{topic}-{partition} at offset {from}: {error}"))
+        DrillError::failed(format!(
+            "cannot decode the records of {topic}-{partition} at offset {from}: {error}"
+        ))
     })?;
     Ok(values)
 }

@@ -83,7 +83,7 @@ impl Copier {
             while let Some(change) = self.member.next().now_or_never() {
                 match change {
                     Ok(change) => self.apply(&change),
-                    Err(error) => return progress!("{}: {error}", self.name),
+                    Err(error) => return progress!("{} is no longer a group member: {error}", self.name),
                 }
             }
             if self.producer.is_none() {
@@ -98,7 +98,7 @@ impl Copier {
         }
         // If the request is lost, the session timeout removes the member.
         if let Err(error) = self.member.leave().await {
-            progress!("{}: {error}", self.name);
+            progress!("{} cannot leave the group: {error}", self.name);
         }
     }
 
@@ -121,7 +121,7 @@ impl Copier {
         match started.await {
             Ok(producer) => self.producer = Some(producer),
             Err(error) => {
-                progress!("{}: {error}", self.name);
+                progress!("{} cannot start its producer: {error}", self.name);
                 sleep(RETRY_PAUSE).await;
             }
         }
@@ -139,7 +139,7 @@ impl Copier {
         match self.consumer.assign(starts.collect::<Vec<_>>()).await {
             Ok(()) => self.reading.append(&mut self.without_position),
             Err(error) => {
-                progress!("{}: {error}", self.name);
+                progress!("{} cannot assign its partitions: {error}", self.name);
                 sleep(RETRY_PAUSE).await;
             }
         }
@@ -157,7 +157,7 @@ impl Copier {
             match part {
                 Ok(part) => parts.push(part),
                 Err(error) => {
-                    progress!("{}: {error}", self.name);
+                    progress!("{} cannot read records: {error}", self.name);
                     return self.forget_positions();
                 }
             }
@@ -182,7 +182,7 @@ impl Copier {
                 self.producer = Some(producer);
             }
             Err(error) => {
-                progress!("{}: {error}", self.name);
+                progress!("{} cannot complete its transaction: {error}", self.name);
                 let is_abortable = matches!(error, TransactionError::Abortable(_));
                 if is_abortable && producer.abort().await.is_ok() {
                     self.producer = Some(producer);

@@ -175,19 +175,24 @@ impl CopyGroup {
                 committed.get(partition).copied().unwrap_or_default() < end
             };
             let behind: Vec<_> = ends.iter().filter(|&(partition, end)| is_behind(partition, *end)).collect();
-            if behind.is_empty() { Ok(()) } else { Err(format!("{committed:?} instead of {behind:?}")) }
+            if behind.is_empty() {
+                Ok(())
+            } else {
+                Err(format!("the committed offsets are {committed:?}; expected {behind:?}"))
+            }
         });
-        copied.await.map_err(|error| DrillError::failed(format!("records are not copied: {error}")))?;
+        copied.await.map_err(|error| DrillError::failed(format!("not all records were copied: {error}")))?;
         self.stop.store(true, Ordering::Relaxed);
         let ended = async { while self.copiers.join_next().await.is_some() {} };
-        timeout(deadline, ended).await.map_err(|_| DrillError::failed("a copier does not stop"))?;
-        let undecided = |error: String| DrillError::failed(format!("transactions are undecided: {error}"));
+        timeout(deadline, ended).await.map_err(|_| DrillError::failed("a copier did not stop in time"))?;
+        let undecided =
+            |error: String| DrillError::failed(format!("transactions did not complete in time: {error}"));
         let committed = retry(deadline, || self.committed(&view)).await.map_err(undecided)?;
         let end = retry(deadline, || self.output_ends()).await.map_err(undecided)?;
         let reading = self.compare(&committed, &end);
         timeout(deadline, reading)
             .await
-            .map_err(|_| DrillError::failed("the copies cannot be read in time"))?
+            .map_err(|_| DrillError::failed("the copies could not be read in time"))?
     }
 
     /// Returns the offset after the last copied record of each partition. Fails while an open
@@ -211,7 +216,7 @@ impl CopyGroup {
         let all = ends(IsolationLevel::ReadUncommitted).await?;
         let decided = ends(IsolationLevel::ReadCommitted).await?;
         if all != decided {
-            return Err(format!("{decided:?} instead of {all:?}"));
+            return Err(format!("the last stable offsets are {decided:?}; expected {all:?}"));
         }
         let ends = all.into_iter();
         Ok(ends.map(|(partition, end)| (partition.partition, end.unwrap_or_default())).collect())

@@ -31,7 +31,7 @@ fn minority(run: &DrillRun<'_>, leader: NodeId) -> Result<Vec<NodeId>, DrillErro
     let mut nodes: Vec<NodeId> = run.observer.nodes().collect();
     let tolerated = nodes.len().saturating_sub(1) / 2;
     if tolerated == 0 {
-        return Err(DrillError::usage("fewer than three metadata nodes do not tolerate a failure"));
+        return Err(DrillError::usage("at least three metadata nodes are required to tolerate a failure"));
     }
     nodes.sort_by_key(|node| *node != leader);
     nodes.truncate(tolerated);

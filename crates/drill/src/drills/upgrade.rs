@@ -166,7 +166,7 @@ async fn finalize(run: &mut DrillRun<'_>, program: &Path) -> Result<(), DrillErr
     let mut command = Command::new(program);
     command.args(["cluster", "upgrade", "finalize", "--metadata", &run.observer.urls().join(",")]);
     let output = tokio::time::timeout(COMMAND_TIMEOUT, command.kill_on_drop(true).output()).await;
-    let output = output.map_err(|_| DrillError::failed("`dmq cluster upgrade finalize` does not end"))??;
+    let output = output.map_err(|_| DrillError::failed("`dmq cluster upgrade finalize` timed out"))??;
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     progress!("{}{}", stderr, stdout);
     let leader = run.leader().await?;

@@ -165,7 +165,7 @@ impl MemberTask {
                 change = self.member.next() => match change {
                     Ok(change) => self.apply(change).await,
                     Err(error) => {
-                        progress!("{}: {error}", self.name);
+                        progress!("{} is no longer a group member: {error}", self.name);
                         let mut history = self.history.lock();
                         history.fatal_errors.push(format!("{}: {error}", self.name));
                         return history.end_ownership(&self.name, None, self.ownership_end());
@@ -184,7 +184,7 @@ impl MemberTask {
                         let mut records = 0;
                         let read = fetched.for_each_record(|_| { records += 1; true });
                         if let Err(error) = read {
-                            progress!("{}: {error}", self.name);
+                            progress!("{} cannot decode records: {error}", self.name);
                             continue;
                         }
                         let partition = TopicPartition::new(&*fetched.topic, fetched.partition);
@@ -194,7 +194,7 @@ impl MemberTask {
                             position.next = fetched.next;
                         }
                     }
-                    Err(error) => progress!("{}: {error}", self.name),
+                    Err(error) => progress!("{} cannot fetch records: {error}", self.name),
                 },
             }
         }
@@ -317,7 +317,7 @@ impl MemberTask {
                         self.positions.extend(starts.into_iter().map(position));
                         self.without_position.clear();
                     }
-                    Err(error) => progress!("{}: {error}", self.name),
+                    Err(error) => progress!("{} cannot assign its partitions: {error}", self.name),
                 }
             }
             Completed::Commit(begun, offsets, Ok(())) => {
@@ -349,7 +349,7 @@ impl MemberTask {
         let name = self.name.clone();
         // If the request is lost, the session timeout removes the member.
         if let Err(error) = self.member.leave().await {
-            progress!("{name}: {error}");
+            progress!("{name} cannot leave the group: {error}");
         }
     }
 }

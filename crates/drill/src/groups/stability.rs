@@ -92,7 +92,10 @@ impl SharedHistory {
                 (fewest, last_progress) = (missing, Instant::now());
             } else if last_progress.elapsed() >= patience {
                 let gaps = gaps.iter().map(|(id, from, next)| format!("{id} from {from} to {next}"));
-                return Err(format!("not consumed: {}", gaps.collect::<Vec<_>>().join("; ")));
+                return Err(format!(
+                    "some records were not consumed: {}",
+                    gaps.collect::<Vec<_>>().join("; ")
+                ));
             }
             sleep(CHECK_INTERVAL).await;
         }

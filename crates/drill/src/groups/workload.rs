@@ -50,7 +50,7 @@ impl GroupWorkload {
         let failed = |problem: String| format!("{} group: {problem}", kind.name());
         let fatal_error = history.lock().fatal_errors.first().cloned();
         if let Some(error) = fatal_error {
-            return Err(failed(format!("a member has ended: {error}")));
+            return Err(failed(format!("a member failed: {error}")));
         }
         self.group.wait_until_stable().await.map_err(failed)?;
         let ends = log_ends(&self.group.connect(), topic, partitions).await;

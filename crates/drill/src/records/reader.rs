@@ -42,7 +42,7 @@ pub(super) async fn read_continuously(state: Arc<WorkloadState>) {
         .iter()
         .map(|partition| (TopicPartition::new(&state.topic, *partition), StartAt::Offset(Offset(0))));
     if let Err(error) = consumer.assign(starts.collect::<Vec<_>>()).await {
-        progress!("consumer: {error}");
+        progress!("the consumer cannot assign its partitions: {error}");
         return;
     }
     loop {
@@ -58,7 +58,7 @@ pub(super) async fn read_continuously(state: Arc<WorkloadState>) {
             Err(error) => Err(error.into()),
         };
         if let Err(error) = read {
-            progress!("consumer: {error}");
+            progress!("the consumer cannot read records: {error}");
         }
         state.notify_progress();
     }
@@ -84,7 +84,7 @@ pub(super) async fn read_all(
         Ok(stored)
     };
     let late =
-        || DrillError::failed(format!("reading all records takes longer than {} s", deadline.as_secs()));
+        || DrillError::failed(format!("reading all records took longer than {} s", deadline.as_secs()));
     tokio::time::timeout(deadline, reading).await.map_err(|_| late())?
 }
 
@@ -141,7 +141,9 @@ fn for_each_record(
     });
     read.map_err(|error| {
         let (topic, partition, from) = (&fetched.topic, fetched.partition, fetched.from);
-        DrillError::failed(format!("{topic}-{partition} at offset {from}: {error}"))
+        DrillError::failed(format!(
+            "cannot decode the records of {topic}-{partition} at offset {from}: {error}"
+        ))
     })
 }
 

@@ -135,7 +135,7 @@ impl<'a> DrillRun<'a> {
             let info = self.observer.call(leader.id, &api::broker(broker)).await;
             match info.map_err(|error| error.to_string())?.status {
                 current if current == status => Ok(()),
-                current => Err(format!("it is {current:?}")),
+                current => Err(format!("the broker's status is {current:?}")),
             }
         });
         wait.await.map_err(DrillError::failed)

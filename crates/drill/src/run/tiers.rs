@@ -83,7 +83,11 @@ impl DrillRun<'_> {
         let copied = wait_for("the object store has the records", DEADLINE, async || {
             let copied = self.copied_ends().await.map_err(|error| error.to_string())?;
             let is_complete = ends.iter().all(|(partition, end)| copied.get(partition) >= Some(end));
-            if is_complete { Ok(()) } else { Err(format!("{copied:?} of {ends:?}")) }
+            if is_complete {
+                Ok(())
+            } else {
+                Err(format!("records are copied up to offsets {copied:?}; expected {ends:?}"))
+            }
         });
         copied.await.map_err(DrillError::failed)?;
         self.add_timing(name, since.elapsed());

@@ -69,7 +69,7 @@ impl ShareWorkload {
     ) -> Result<(), WaitError> {
         wait_for("records of each partition are accepted", DEADLINE, async || {
             match self.state.history().find_idle(partitions, since) {
-                Some(partition) => Err(format!("those of partition {partition} are not")),
+                Some(partition) => Err(format!("no record of partition {partition} was accepted")),
                 None => Ok(()),
             }
         })

@@ -279,7 +279,7 @@ async fn receive(
 
 async fn connect(address: &Address, time_limit: Duration) -> io::Result<Stream> {
     timeout(time_limit, transport::connect(&address.host, address.port)).await.map_err(|_| {
-        let reason = format!("not connected within {} ms", time_limit.as_millis());
+        let reason = format!("the connection was not established within {} ms", time_limit.as_millis());
         io::Error::new(io::ErrorKind::TimedOut, reason)
     })?
 }

@@ -32,9 +32,9 @@ pub(super) fn read(jar: &Path, file: &str) -> Result<String, String> {
         .arg("-p")
         .args([jar, Path::new(file)])
         .output()
-        .map_err(|error| format!("unzip: {error}"))?;
+        .map_err(|error| format!("cannot run `unzip`: {error}"))?;
     if !output.status.success() {
         return Err(format!("{} has no {file}", jar.display()));
     }
-    String::from_utf8(output.stdout).map_err(|error| format!("{file}: {error}"))
+    String::from_utf8(output.stdout).map_err(|error| format!("{file} is not valid UTF-8: {error}"))
 }

@@ -52,7 +52,7 @@ pub fn run(root: &Path, check: bool) -> Result<(), String> {
         }
         changed.push(name);
         if !check {
-            fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))?;
+            fs::write(&path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         }
     }
     let (apis, records) = (apis.len(), topics.iter().map(|(_, records)| records.len()).sum::<usize>());
@@ -119,7 +119,7 @@ fn files(
 }
 
 fn format_rust(root: &Path, text: &str) -> Result<String, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("rustfmt: {error}");
+    let failed = |error: &dyn std::fmt::Display| format!("cannot format the code with `rustfmt`: {error}");
     let mut rustfmt = Command::new("rustfmt")
         .args(["--edition", "2024", "--config-path", "rustfmt.toml"])
         .current_dir(root)

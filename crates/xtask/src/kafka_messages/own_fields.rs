@@ -32,7 +32,8 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
 /// Adds this project's own fields to a message schema.
 pub(super) fn add(schema: &mut Schema) -> Result<(), String> {
     for (_, structure, field) in OWN_FIELDS.iter().filter(|(message, ..)| *message == schema.name) {
-        let field: Field = serde_json::from_str(field).map_err(|error| format!("{structure}: {error}"))?;
+        let field: Field = serde_json::from_str(field)
+            .map_err(|error| format!("cannot parse an additional field of {structure}: {error}"))?;
         let declared = if schema.name == *structure {
             Some(&mut schema.fields)
         } else {

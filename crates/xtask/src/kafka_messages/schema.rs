@@ -73,7 +73,8 @@ pub(super) struct Field {
 pub(super) fn parse(text: &str) -> Result<Schema, String> {
     let json: String =
         text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n");
-    let mut schema: Schema = serde_json::from_str(&json).map_err(|error| format!("schema: {error}"))?;
+    let mut schema: Schema =
+        serde_json::from_str(&json).map_err(|error| format!("cannot parse the schema: {error}"))?;
     if schema.latest_version_unstable {
         schema.valid_versions.max -= 1;
     }

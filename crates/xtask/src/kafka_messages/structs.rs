@@ -298,7 +298,9 @@ impl Member<'_> {
             (TypeKind::Number, text) => number(text)?.to_string(),
             (TypeKind::Bool, text) => (text == "true").to_string(),
             (_, "" | "0") => "Default::default()".to_owned(),
-            (_, text) => return Err(format!("{}: default `{text}` is not known", self.field.name)),
+            (_, text) => {
+                return Err(format!("field {} has the unsupported default `{text}`", self.field.name));
+            }
         })
     }
 
@@ -346,7 +348,7 @@ fn number(text: &str) -> Result<i64, String> {
         Some(hex) => i64::from_str_radix(hex, 16),
         None => text.parse(),
     };
-    parsed.map_err(|error| format!("default `{text}`: {error}"))
+    parsed.map_err(|error| format!("invalid default `{text}`: {error}"))
 }
 
 /// Formats a doc comment with line breaks.

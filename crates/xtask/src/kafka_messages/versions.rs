@@ -55,7 +55,9 @@ impl FromStr for Versions {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = |text: &str| text.parse::<i16>().map_err(|error| format!("versions `{text}`: {error}"));
+        let number = |text: &str| {
+            text.parse::<i16>().map_err(|error| format!("invalid version range `{text}`: {error}"))
+        };
         if text == "none" {
             return Ok(Self::NONE);
         }

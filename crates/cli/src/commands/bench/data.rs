@@ -67,7 +67,7 @@ pub(crate) struct EndToEndBench {
 struct TopicArgs {
     #[command(flatten)]
     bootstrap: BootstrapArgs,
-    /// Topic, created if missing [default: a new topic that is deleted at the end]
+    /// Topic, created if missing [default: a new topic that is deleted when the benchmark ends]
     #[arg(long, short)]
     topic: Option<String>,
     /// Number of partitions for a new topic

@@ -39,7 +39,7 @@ impl IdleBench {
         if measurements.0.iter().all(|measurement| measurement.met) {
             return Ok(());
         }
-        Err(Failure::failed("a goal was missed"))
+        Err(Failure::failed("at least one measurement missed its goal"))
     }
 }
 

@@ -36,7 +36,7 @@ impl KvBench {
         let measured = kv::measure(connection.client()?, cluster.as_mut(), &options).await?;
         if let Some(path) = &self.svg {
             let written = fs::write(path, measured.to_svg());
-            written.map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;
+            written.map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))?;
         }
         connection.output.emit(&measured)
     }

@@ -14,7 +14,7 @@ pub(crate) struct LoginsBench {
     #[arg(long, short = 'n', default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..))]
     connections: u64,
     /// Number of clients that connect at the same time. Each keeps its last connection open until
-    /// the end
+    /// the benchmark ends
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     clients: u32,
 }

@@ -39,7 +39,7 @@ pub(crate) struct ApplyArgs {
     /// File in the format of `dmq cluster export`; `-` reads standard input
     #[arg(required_unless_present = "file_option")]
     file: Option<PathBuf>,
-    /// Alternative to the positional argument, as in `kubectl apply -f`
+    /// File to apply, given as an option instead of an argument, as in `kubectl apply -f`
     #[arg(long = "file", short = 'f', value_name = "FILE", hide = true, conflicts_with = "file")]
     file_option: Option<PathBuf>,
     #[command(flatten)]
@@ -53,7 +53,7 @@ impl ApplyArgs {
     /// Shows the changes and then makes them one by one.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let file = self.file.or(self.file_option).unwrap_or_else(|| PathBuf::from("-"));
-        let invalid = |error: String| Failure::usage(format!("{}: {error}", file.display()));
+        let invalid = |error: String| Failure::usage(format!("cannot apply {}: {error}", file.display()));
         let text = read(&file).map_err(|error| invalid(error.to_string()))?;
         let document = ClusterDocument::parse(&text).map_err(invalid)?;
         let client = connection.client()?;
@@ -61,7 +61,7 @@ impl ApplyArgs {
         let plan = Plan::new(&document, &image, self.prune);
         connection.output.emit(&plan)?;
         if !plan.conflicts.is_empty() {
-            return Err(Failure::failed("nothing was changed; the cluster cannot match the file"));
+            return Err(Failure::failed("the file conflicts with the cluster; nothing was changed"));
         }
         if !self.prune && plan != Plan::new(&document, &image, true) {
             say!(
@@ -78,7 +78,10 @@ impl ApplyArgs {
                 let Failure { exit, message, .. } = Failure::from(error);
                 let progress =
                     format!("{finished} of {} changes were applied before the error", plan.changes.len());
-                Failure::new(exit, format!("{}: {message}\n     {progress}", change.subject))
+                Failure::new(
+                    exit,
+                    format!("cannot apply the change to {}: {message}\n     {progress}", change.subject),
+                )
             })?;
             let done = match change.action {
                 Action::Create => "created",

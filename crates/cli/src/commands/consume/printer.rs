@@ -142,7 +142,7 @@ impl<'a> Printer<'a> {
         match written {
             // The reader of standard output may have exited.
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-                Err(Failure::failed(format!("standard output: {error}")))
+                Err(Failure::failed(format!("cannot write to standard output: {error}")))
             }
             _ => Ok(()),
         }

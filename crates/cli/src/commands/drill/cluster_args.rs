@@ -55,7 +55,9 @@ impl ClusterArgs {
         }
         let program = program.map(|path| {
             let found = path.canonicalize();
-            found.map_err(|error| Failure::usage(format!("--old {}: {error}", path.display())))
+            found.map_err(|error| {
+                Failure::usage(format!("cannot access {}, given with --old: {error}", path.display()))
+            })
         });
         let program = program.transpose()?;
         let configure = |spec: &mut ClusterSpec| {

@@ -96,7 +96,7 @@ impl RunArgs {
                 && !self.cluster.temporary.ephemeral
                 && let Err(error) = cluster.delete_drill_topics(&earlier).await
             {
-                say!("the topics of the drill remain: {error}");
+                say!("cannot delete the drill's topics: {error}");
             }
             return Err(Failure::failed("the drill was interrupted and has no verdict"));
         };

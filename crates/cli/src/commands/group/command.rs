@@ -47,7 +47,7 @@ pub(crate) enum GroupCommand {
         #[command(flatten)]
         change: ConfigArgs,
     },
-    /// Reset the offsets of a group that has no members; shows the plan unless `--execute` is given
+    /// Reset the offsets of a group that has no members; without `--execute`, only show the plan
     Reset(ResetArgs),
     /// List dead letters, the records that a share group does not deliver again, or send them back
     #[command(subcommand)]
@@ -135,7 +135,8 @@ fn list_groups(connection: &ConnectionArgs) -> Call<Vec<GroupListEntry>> {
 }
 
 fn parse_target(text: &str) -> Result<ResetTo, String> {
-    let number = |text: &str| text.parse::<i64>().map_err(|error| format!("`{text}`: {error}"));
+    let number =
+        |text: &str| text.parse::<i64>().map_err(|error| format!("invalid number `{text}`: {error}"));
     match text.split_once('=') {
         None if matches!(text, "earliest" | "beginning" | "start") => Ok(ResetTo::Earliest),
         None if matches!(text, "latest" | "end") => Ok(ResetTo::Latest),
@@ -156,7 +157,8 @@ fn parse_topic(text: &str) -> Result<ResetTopic, String> {
     let Some((topic, partitions)) = text.split_once(':') else {
         return Ok(ResetTopic { topic: text.to_owned(), partitions: None });
     };
-    let partition = |text: &str| text.parse().map_err(|error| format!("partition `{text}`: {error}"));
+    let partition =
+        |text: &str| text.parse().map_err(|error| format!("invalid partition number `{text}`: {error}"));
     let partitions = partitions.split(',').map(partition).collect::<Result<_, String>>()?;
     Ok(ResetTopic { topic: topic.to_owned(), partitions: Some(partitions) })
 }

@@ -41,7 +41,7 @@ pub(crate) enum DeadCommand {
         /// ID of the dead letter, for example `0:17`
         id: String,
     },
-    /// Write the records to their topics again; shows the plan unless `--execute` is given
+    /// Write the records to their topics again; without `--execute`, only show the plan
     ///
     /// All groups of these topics receive the records.
     Redrive(RedriveArgs),

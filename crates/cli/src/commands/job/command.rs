@@ -93,7 +93,7 @@ pub(crate) enum JobCommand {
     Ack(AckArgs),
     /// Report a failed attempt; the jobs are retried later
     Fail(FailArgs),
-    /// Run dead jobs again; shows only the plan unless `--execute` is given
+    /// Retry dead jobs; without `--execute`, only show the plan
     #[command(visible_alias = "retry")]
     Redrive(RedriveArgs),
     /// Show a queue, change its settings, or create it with `--create`
@@ -288,7 +288,9 @@ impl JobCommand {
 impl AddArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let body = match (&self.body, &self.file) {
-            (_, Some(file)) => fs::read(file).map_err(|error| Failure::usage(format!("{file}: {error}")))?,
+            (_, Some(file)) => {
+                fs::read(file).map_err(|error| Failure::usage(format!("cannot read {file}: {error}")))?
+            }
             (Some(body), None) if body != "-" => body.clone().into_bytes(),
             _ => {
                 let mut body = Vec::new();

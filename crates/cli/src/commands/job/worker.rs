@@ -180,8 +180,8 @@ impl Worker<'_> {
         command.args(arguments).env(JOB_ID, &job.id).env(JOB_ATTEMPT, job.attempt.to_string());
         command.stdin(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let started = command.spawn();
-        let mut child =
-            started.map_err(|error| Failure::usage(format!("{}: {error}", program.to_string_lossy())))?;
+        let mut child = started
+            .map_err(|error| Failure::usage(format!("cannot run {}: {error}", program.to_string_lossy())))?;
         let (input, errors) = (child.stdin.take(), child.stderr.take());
         let last_line = Mutex::new(LastLine::default());
         let mut streams = pin!(async { tokio::join!(write_body(input, body), copy(errors, &last_line)) });

@@ -190,8 +190,8 @@ fn read_batch(file: &str) -> Result<BatchRequest, Failure> {
     } else {
         fs::read_to_string(file)
     };
-    let text = text.map_err(|error| Failure::usage(format!("{file}: {error}")))?;
-    serde_json::from_str(&text).map_err(|error| Failure::usage(format!("{file}: {error}")))
+    let text = text.map_err(|error| Failure::usage(format!("cannot read {file}: {error}")))?;
+    serde_json::from_str(&text).map_err(|error| Failure::usage(format!("invalid batch in {file}: {error}")))
 }
 
 #[cfg(test)]

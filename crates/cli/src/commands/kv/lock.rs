@@ -286,10 +286,10 @@ impl KeyHolder {
             command.process_group(0);
         }
         let started = command.spawn();
-        let mut child =
-            started.map_err(|error| Failure::usage(format!("{}: {error}", program.to_string_lossy())))?;
+        let mut child = started
+            .map_err(|error| Failure::usage(format!("cannot run {}: {error}", program.to_string_lossy())))?;
         let _watchdog = Watchdog::start(&child, leads_group).inspect_err(|error| {
-            say!("the command will continue if this process is killed: /bin/sh: {error}")
+            say!("cannot run /bin/sh, so the command will continue if this process is killed: {error}")
         });
         let mut lost = pin!(session.keep());
         let mut is_stopping = false;

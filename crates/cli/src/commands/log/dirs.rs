@@ -28,7 +28,7 @@ impl LogDirs {
     /// # Errors
     /// Returns an error if the directory cannot be read or contains no log.
     pub(super) fn find(dir: &Path) -> Result<Self, Failure> {
-        let failed = |error: io::Error| Failure::failed(format!("{}: {error}", dir.display()));
+        let failed = |error: io::Error| Failure::failed(format!("cannot read {}: {error}", dir.display()));
         warn_if_in_use(dir);
         if contains_log(dir).map_err(failed)? {
             return Ok(Self { dirs: vec![dir.to_owned()], is_data_dir: false });
@@ -42,7 +42,7 @@ impl LogDirs {
         }
         if dirs.is_empty() {
             return Err(Failure::usage(format!(
-                "{}: neither the directory of a partition nor a data directory with partitions",
+                "{} is neither a partition directory nor a data directory with partitions",
                 dir.display()
             )));
         }

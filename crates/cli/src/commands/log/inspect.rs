@@ -112,7 +112,7 @@ impl Render for InspectView<'_> {
                 knowledge(&partition.found.knowledge, out)?;
                 partition.batches.render(out)
             }
-            Err(error) => writeln!(out, "{name}: {error}"),
+            Err(error) => writeln!(out, "cannot read {name}: {error}"),
         })
     }
 }

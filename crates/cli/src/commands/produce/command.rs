@@ -161,7 +161,7 @@ impl ProduceCommand {
         while let Some(line) = lines.recv().await {
             number += 1;
             let parsed = line
-                .map_err(|error| format!("{name}: {error}"))
+                .map_err(|error| format!("cannot read {name}: {error}"))
                 .and_then(|line| options.parse(&line).map_err(|error| format!("line {number}: {error}")))
                 .map_err(Failure::failed)?;
             if let Some(rate) = self.rate {

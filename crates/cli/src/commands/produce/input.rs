@@ -146,7 +146,7 @@ fn bytes_of_field(json: &[u8], path: &str) -> Result<Option<Vec<u8>>, String> {
     };
     if let Some(value) = fields.get(path) {
         let value: JsonBytes = serde_json::from_str(value.get()).map_err(|error| error.to_string())?;
-        return value.decode().map_err(|error| format!("`{path}`: {error}"));
+        return value.decode().map_err(|error| format!("invalid key field `{path}`: {error}"));
     }
     match path.split_once('.').and_then(|(outer, inner)| Some((fields.get(outer)?, inner))) {
         Some((object, inner)) => bytes_of_field(object.get().as_bytes(), inner),
@@ -167,8 +167,8 @@ fn from_json(line: &[u8]) -> Result<ParsedRecord, String> {
     let value =
         record.value.ok_or("`value` is missing; for a record without a value, write \"value\": null")?;
     Ok(ParsedRecord {
-        key: bytes(record.key.as_ref()).map_err(|error| format!("`key`: {error}"))?,
-        value: value.decode().map_err(|error| format!("`value`: {error}"))?,
+        key: bytes(record.key.as_ref()).map_err(|error| format!("invalid `key`: {error}"))?,
+        value: value.decode().map_err(|error| format!("invalid `value`: {error}"))?,
         headers: record.headers.map(|JsonHeaders(headers)| headers).unwrap_or_default(),
         partition: record.partition,
         timestamp_ms: record.timestamp,

@@ -45,7 +45,7 @@ pub(crate) struct UpCommand {
         value_parser = clap::value_parser!(u16).range(0..=i64::from(PORT_OFFSET_MAX))
     )]
     pub(super) port_offset: Option<u16>,
-    /// Store all data in a temporary directory and delete it at the end
+    /// Store all data in a temporary directory and delete it on exit
     #[arg(long, conflicts_with = "data_dir")]
     pub(super) ephemeral: bool,
     /// Encrypt all connections and enforce permissions. Creates certificates and client
@@ -83,7 +83,7 @@ impl UpCommand {
                 let advice = "stop it with Ctrl-C and run this again; the data is kept";
                 self.advise_to_add(Failure::new(Exit::Refused, format!("{error}\n     {advice}")))
             }
-            _ => Failure::failed(format!("{}: {error}", plan.directory().display())),
+            _ => Failure::failed(format!("cannot use the directory {}: {error}", plan.directory().display())),
         })?;
         plan.check_security().await?;
         tokio::select! {

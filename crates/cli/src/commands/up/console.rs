@@ -50,7 +50,8 @@ impl LocalConsole {
             Err(BindError::InUse { .. }) if port.is_none() => runtime::http::bind(HOST, 0).await,
             result => result,
         };
-        let refused = |error: BindError| Failure::new(Exit::Refused, format!("console: {error}"));
+        let refused =
+            |error: BindError| Failure::new(Exit::Refused, format!("cannot start the console: {error}"));
         let listener = listener.map_err(refused)?;
         let port = listener.local_addr().map_err(Failure::failed)?.port();
         let tls = match config.security.mode {

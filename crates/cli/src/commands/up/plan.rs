@@ -85,8 +85,9 @@ impl ClusterPlan {
         for node in &mut config.metadata_nodes {
             if let Some(databases) = &databases {
                 let (name, value) = databases.variable(node.id);
-                node.database = DatabaseUrl::parse(&format!("${{{name}}}"))
-                    .map_err(|error| Failure::failed(format!("database of node {}: {error}", node.id)))?;
+                node.database = DatabaseUrl::parse(&format!("${{{name}}}")).map_err(|error| {
+                    Failure::failed(format!("invalid database URL for node {}: {error}", node.id))
+                })?;
                 secrets.push((name, value));
             }
             // Report a missing variable here rather than in a node's log.
@@ -94,7 +95,8 @@ impl ClusterPlan {
                 let own = secrets.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
                 own.or_else(|| std::env::var(name).ok())
             };
-            let invalid = |error: String| Failure::usage(format!("metadata node {}: {error}", node.id));
+            let invalid =
+                |error: String| Failure::usage(format!("cannot start metadata node {}: {error}", node.id));
             let database = node.database.expand(value_of).map_err(|error| invalid(error.to_string()))?;
             metadata_node::store::check_encryption(database.expose(), config.security.mode)
                 .map_err(|error| invalid(error.to_string()))?;
@@ -218,7 +220,8 @@ fn find_services_file(args: &UpCommand, connection: &ConnectionArgs) -> Result<O
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {
-    std::path::absolute(path).map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
+    std::path::absolute(path)
+        .map_err(|error| Failure::failed(format!("cannot resolve the path {}: {error}", path.display())))
 }
 
 /// Checks that the path can be used in `services.json`, including inside a database URL.
@@ -227,7 +230,7 @@ fn check_path(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let expected = "use a directory whose path is UTF-8 text without `?` and `${`";
-    Err(Failure::usage(format!("{}: {expected}", path.display())))
+    Err(Failure::usage(format!("the path {} is not supported; {expected}", path.display())))
 }
 
 /// Makes relative paths absolute, because the processes have different working directories.

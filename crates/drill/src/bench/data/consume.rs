@@ -58,7 +58,7 @@ pub fn consume<'a>(bootstrap: &'a Bootstrap, options: &'a ConsumeOptions) -> Mea
         topic.delete_if_temporary(&cluster).await;
         if left > 0 {
             report.problem =
-                Some(format!("there are {} of {} records", options.records - left, options.records));
+                Some(format!("only {} of {} records were received", options.records - left, options.records));
         }
         Ok(report)
     })

@@ -74,7 +74,7 @@ async fn wait_for_commits(
             let last = commits.iter().flatten().map(|(_, ended)| *ended).max();
             last.ok_or_else(|| DrillError::failed("the group has no members"))
         }
-        _ => Err(DrillError::failed(format!("not all members commit within {} s", DEADLINE.as_secs()))),
+        _ => Err(DrillError::failed(format!("not all members committed within {} s", DEADLINE.as_secs()))),
     }
 }
 

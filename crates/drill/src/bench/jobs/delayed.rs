@@ -272,7 +272,9 @@ impl DelayedWorker {
             409 => None,
             status => {
                 let text = String::from_utf8_lossy(response.body.get(..300).unwrap_or(response.body));
-                return Err(DrillError::failed(format!("{path}: status {status}: {text}")));
+                return Err(DrillError::failed(format!(
+                    "request to {path} failed with HTTP status {status}: {text}"
+                )));
             }
         };
         self.client = Some(client);

@@ -39,7 +39,7 @@ async fn commit_one(writer: &mut SmallWriter) -> Result<(), DrillError> {
     while writer.write_transaction(1).await?.is_none() {
         if begun.elapsed() > DEADLINE {
             let seconds = DEADLINE.as_secs();
-            return Err(DrillError::failed(format!("no transaction commits within {seconds} s")));
+            return Err(DrillError::failed(format!("no transaction committed within {seconds} s")));
         }
     }
     Ok(())
