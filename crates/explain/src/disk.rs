@@ -45,7 +45,7 @@ mod tests {
         assert!(full.ok && full.degraded);
         assert_eq!(
             full.detail,
-            "the disk is almost full: 4.0 kB of 100 GB are free, and at least 5.0 GB should be"
+            "the disk is almost full: 4.0 kB of 100 GB are free, and at least 5.0 GB should be free"
         );
         assert!(!check(5 * GB, 100 * GB, 5 * GB).degraded);
         assert_eq!(check(10 * GB, 4_000 * GB, 10 * GB).detail, "10 GB of 4.0 TB are free");
