@@ -79,6 +79,12 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
 
     /// Whether a request changes nothing, and can be served while the partition accepts no records.
     fn is_read_only(request: &Self::Request) -> bool;
+
+    /// Whether a stale reply would be harmful. If another broker may be the leader, the host
+    /// commits a [barrier](crate::host::BARRIER_KEY) before it replies to such a request.
+    fn needs_current_state(_request: &Self::Request) -> bool {
+        false
+    }
 }
 
 /// The result of a call that can change the state. An error means that a record cannot be encoded.

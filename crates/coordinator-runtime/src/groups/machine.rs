@@ -87,6 +87,11 @@ impl StateMachine for GroupMachine {
         }
     }
 
+    /// A consumer that resumes at a stale offset processes records twice.
+    fn needs_current_state(request: &Request) -> bool {
+        matches!(request, Request::OffsetFetch(_))
+    }
+
     fn is_read_only(request: &Request) -> bool {
         match request {
             Request::Heartbeat(_)

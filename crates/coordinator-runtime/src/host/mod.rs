@@ -37,6 +37,10 @@ use crate::{
     topic::CoordinatorTopic,
 };
 
+/// The key of a barrier: a tombstone without an effect, whose commit proves that this broker still
+/// leads the partition. The key is an unused record type, which other readers of the topic skip.
+pub(crate) const BARRIER_KEY: &[u8] = &i16::MAX.to_be_bytes();
+
 /// The reason why a coordinator cannot respond now. Clients retry, on this broker or another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum CoordinatorError {

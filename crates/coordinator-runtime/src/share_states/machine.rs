@@ -122,6 +122,11 @@ impl StateMachine for ShareStateMachine {
         (!self.unknown_topics.is_empty()).then_some(self.unknown_until_ms)
     }
 
+    /// A stale state contains records that have been acknowledged since.
+    fn needs_current_state(request: &StateRequest) -> bool {
+        matches!(request, StateRequest::Read(_) | StateRequest::Summarize(_))
+    }
+
     fn is_read_only(request: &StateRequest) -> bool {
         match request {
             StateRequest::Summarize(_) | StateRequest::ListWithDeadLetters => true,

@@ -71,6 +71,11 @@ impl StateMachine for TransactionMachine {
         self.transactions.next_deadline()
     }
 
+    /// A batch that is verified after the end of its transaction would open one that never ends.
+    fn needs_current_state(request: &Request) -> bool {
+        matches!(request, Request::VerifyPartitions(_))
+    }
+
     fn is_read_only(request: &Request) -> bool {
         match request {
             Request::VerifyPartitions(_)

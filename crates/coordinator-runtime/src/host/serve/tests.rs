@@ -230,3 +230,53 @@ async fn changed_topics_wait_while_the_partition_accepts_no_records() {
     bench.turn().await;
     assert!(bench.owner.context.has_changed().unwrap());
 }
+
+fn fetch_all() -> api::OffsetFetch {
+    api::OffsetFetch {
+        group_id: "g".into(),
+        member_id: None,
+        member_epoch: -1,
+        topics: None,
+        require_stable: false,
+    }
+}
+
+fn start_session(partition: &Partition) {
+    partition.services().set_session(Some(tokio::time::Instant::now() + Duration::from_secs(3_600)));
+}
+
+/// A replaced coordinator returned offsets that were older than a commit at its successor.
+#[tokio::test]
+async fn without_a_session_offsets_are_read_after_a_barrier() {
+    let settings = [("flush.policy".to_owned(), "os".to_owned())].into();
+    let partition = partition(&SimDisk::default(), &settings, &[], &[ME], &[ME]);
+    partition.services().set_session(None);
+    let Bench { mut owner, requests, topics: _topics, _settings } = Bench::new(Arc::clone(&partition));
+    let new_machine = || GroupMachine::new(CoordinatorConfig::default(), CoordinatorMemory::default());
+    let epoch = owner.epoch;
+    let serving = &mut Serving::new(&mut owner, new_machine());
+    assert!(reply_to(serving, ask(&requests, api::ListGroups::default(), None)).await.is_ok());
+    assert_eq!(partition.high_watermark(), Some(Offset(0)), "a list may be stale");
+    assert!(reply_to(serving, ask(&requests, fetch_all(), None)).await.is_ok());
+    assert_eq!(partition.high_watermark(), Some(Offset(1)));
+    start_session(&partition);
+    assert!(reply_to(serving, ask(&requests, fetch_all(), None)).await.is_ok());
+    assert_eq!(partition.high_watermark(), Some(Offset(1)), "a session excludes another leader");
+    let (_, records) = crate::host::load::load(&partition, epoch, new_machine()).await.unwrap();
+    assert_eq!(records, 0, "barriers are not replayed");
+}
+
+/// The only in-sync replica has no silent followers, so it does not notice that it is cut off.
+#[tokio::test]
+async fn a_suspended_owner_returns_offsets_only_during_a_session() {
+    let settings = [("min.insync.replicas".to_owned(), "2".to_owned())].into();
+    let partition = partition(&SimDisk::default(), &settings, &[], &[ME, common::BrokerId(2)], &[ME]);
+    partition.services().set_session(None);
+    let Bench { mut owner, requests, topics: _topics, _settings } = Bench::new(Arc::clone(&partition));
+    let machine = GroupMachine::new(CoordinatorConfig::default(), CoordinatorMemory::default());
+    let serving = &mut Serving::new(&mut owner, machine);
+    let refused = reply_to(serving, ask(&requests, fetch_all(), None)).await;
+    assert!(matches!(refused, Err(CoordinatorError::NotAvailable)), "{refused:?}");
+    start_session(&partition);
+    assert!(reply_to(serving, ask(&requests, fetch_all(), None)).await.is_ok());
+}
