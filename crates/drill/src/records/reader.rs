@@ -6,7 +6,7 @@ use common::{Offset, PartitionId};
 use kafka_client::{
     Cluster, Consumer, ConsumerOptions, FetchedRecords, OffsetSpec, Record, StartAt, TopicPartition,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{
     history::{ConsumedRecord, RecordId, StoredRecord},
@@ -17,6 +17,9 @@ use crate::{error::DrillError, progress::progress, topics::log_ends};
 /// How long a broker may delay a fetch response. The value is short because the consumer asks the
 /// new leader of a partition only after the old leader has responded.
 const FETCH_MAX_WAIT: Duration = Duration::from_millis(50);
+
+/// The pause before the end offsets are requested again.
+const STALE_END_PAUSE: Duration = Duration::from_millis(100);
 
 /// The value of a record: its id and when it was sent.
 pub(super) fn encode(id: RecordId, since_start: Duration) -> String {
@@ -64,16 +67,40 @@ pub(super) async fn read_continuously(state: Arc<WorkloadState>) {
     }
 }
 
-/// Reads the current content of all partitions.
-pub(super) async fn read_all(
+/// Returns the end offsets, and the client that has received them.
+///
+/// A replaced leader can report a stale end until it learns of the election. If an acknowledged
+/// record is beyond an end, the ends are therefore requested again, for at most `patience`. After
+/// that, the checks report the record as lost.
+async fn current_ends(
     state: &WorkloadState,
-    deadline: Duration,
-) -> Result<BTreeMap<PartitionId, Vec<StoredRecord>>, DrillError> {
-    let reading = async {
+    acknowledged: &[(PartitionId, Offset, Instant)],
+    patience: Duration,
+) -> Result<(Cluster, BTreeMap<PartitionId, Offset>), DrillError> {
+    let deadline = Instant::now() + patience;
+    loop {
         let cluster = state.connect();
         let ends = log_ends(&cluster, &state.topic, &state.partitions).await?.into_iter();
         let ends: BTreeMap<PartitionId, Offset> =
             ends.map(|(partition, end)| (partition.partition, end)).collect();
+        let is_stale = acknowledged
+            .iter()
+            .any(|(partition, offset, _)| ends.get(partition).is_some_and(|end| end <= offset));
+        if !is_stale || Instant::now() >= deadline {
+            return Ok((cluster, ends));
+        }
+        sleep(STALE_END_PAUSE).await;
+    }
+}
+
+/// Reads the current content of all partitions.
+pub(super) async fn read_all(
+    state: &WorkloadState,
+    acknowledged: &[(PartitionId, Offset, Instant)],
+    deadline: Duration,
+) -> Result<BTreeMap<PartitionId, Vec<StoredRecord>>, DrillError> {
+    let reading = async {
+        let (cluster, ends) = current_ends(state, acknowledged, deadline / 4).await?;
         let mut stored: BTreeMap<PartitionId, Vec<StoredRecord>> =
             ends.keys().map(|partition| (*partition, Vec::new())).collect();
         let mut reader = TopicReader::start(cluster, &state.topic, ends).await?;

@@ -279,7 +279,7 @@ impl RecordWorkload {
             let seconds = (DELIVERY_TIMEOUT + deadline).as_secs();
             return Err(DrillError::failed(format!("a producer has pending records after {seconds} s")));
         }
-        reader::read_all(&self.state, deadline).await
+        reader::read_all(&self.state, &self.acknowledgements(), deadline).await
     }
 
     /// Waits until the consumer has read all records. The error describes each partition in which
