@@ -32,7 +32,7 @@ mkdir -p "$out"
 
 python=$PWD/target/bench-venv/bin/python
 if ! "$python" -c "import confluent_kafka" 2>/dev/null; then
-    python3 -m venv target/bench-venv
+    python3 -m venv --clear target/bench-venv
     target/bench-venv/bin/pip install --quiet --disable-pip-version-check confluent-kafka==2.16.1
 fi
 [ -n "${DMQ:-}" ] || cargo build --quiet --release

@@ -21,7 +21,7 @@ url=${2:-}
 
 venv=target/fuzz-venv
 if ! "$venv/bin/python" -c "import schemathesis" 2>/dev/null; then
-    python3 -m venv "$venv"
+    python3 -m venv --clear "$venv"
     "$venv/bin/pip" install --quiet --disable-pip-version-check "schemathesis==$SCHEMATHESIS"
 fi
 

@@ -67,7 +67,7 @@ venv() {
     local dir=$build/$1
     shift
     [ -e "$dir/complete" ] && return
-    python3 -m venv "$dir"
+    python3 -m venv --clear "$dir"
     "$dir/bin/pip" install --quiet --disable-pip-version-check "$@"
     touch "$dir/complete"
 }
