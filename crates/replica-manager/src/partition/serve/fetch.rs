@@ -170,6 +170,10 @@ impl Partition {
             let epoch = leader.leader_epoch();
             return self.plan_tier_read(&tier, epoch, isolation, from, max_bytes, offsets);
         }
+        if from > positions.log_end() && !self.services.has_session() {
+            // A newer leader may have this offset. OFFSET_OUT_OF_RANGE would reset the consumer.
+            return Err(PartitionError::NotLeader);
+        }
         let limit = positions.readable(isolation);
         let plan = log.plan_read(from, limit, max_bytes)?;
         let aborted = aborted_in(log, &plan, isolation, from);
@@ -362,6 +366,25 @@ mod tests {
 
     use super::*;
     use crate::partition::testing::leader;
+
+    /// A replaced leader reset a consumer that had already read from its successor.
+    #[test]
+    fn only_a_leader_with_a_session_reports_an_offset_beyond_its_end() {
+        let partition = leader(&SimDisk::new(), &[]);
+        let read = |offset| {
+            let reader = Reader::Consumer {
+                isolation: Isolation::ReadUncommitted,
+                leader_epoch: None,
+                last_fetched_epoch: None,
+                from_follower: false,
+            };
+            partition.plan_read(reader, Offset(offset), 1024).map(drop)
+        };
+        assert!(matches!(read(5), Err(PartitionError::OffsetOutOfRange { .. })));
+        partition.services().set_session(None);
+        assert!(matches!(read(5), Err(PartitionError::NotLeader)));
+        assert!(read(0).is_ok());
+    }
 
     /// The latest batches are in memory, and large ones are in two pieces.
     #[test]
