@@ -174,9 +174,14 @@ impl Reader {
     /// Waits until `dmq up` reports that the cluster is ready, like a reader.
     fn wait_until_ready(&mut self) {
         let begun = Instant::now();
-        while !self.terminals.last().unwrap().last_lines().contains(" is ready: ") {
+        let output = self.terminals.last().unwrap().output.clone();
+        loop {
+            let printed = fs::read_to_string(&output).unwrap_or_default();
+            if printed.contains(" is ready: ") {
+                return;
+            }
             self.check_terminals();
-            assert!(begun.elapsed() < DEADLINE, "the cluster is not ready");
+            assert!(begun.elapsed() < DEADLINE, "the cluster is not ready:\n{printed}");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
