@@ -68,9 +68,10 @@ pub(crate) async fn post(
     let (bytes, _memory) = context.jobs.bodies.read(body, LIST_BYTES_MAX).await?;
     let mut jobs = parse(&parts.headers, &bytes)?;
     drop(bytes);
+    let mut ids = GeneratedIds::new();
     for job in &mut jobs {
         // All attempts of this request must use the same ids, or a job could be enqueued twice.
-        let id = job.id.get_or_insert_with(|| Uuid::new_v4().to_string());
+        let id = job.id.get_or_insert_with(|| ids.generate().to_string());
         check_id("id", id)?;
     }
     prepare(&context, &permissions, &queue, query.create).await?;
@@ -81,6 +82,28 @@ pub(crate) async fn post(
         Ok(Json(outcomes).into_response())
     };
     Ok(forwarded.run(local).await?)
+}
+
+/// The ids for the jobs of one request that have none.
+///
+/// The first id is random, and the others count up in its first 32 bits. Jobs that are enqueued
+/// together usually run together. With adjacent ids, they share the nodes of the queue's indexes,
+/// which avoids most cache misses in a large queue. The other 90 random bits keep the ids of
+/// different requests apart.
+struct GeneratedIds {
+    next: u128,
+}
+
+impl GeneratedIds {
+    fn new() -> Self {
+        Self { next: Uuid::new_v4().as_u128() }
+    }
+
+    fn generate(&mut self) -> Uuid {
+        let id = Uuid::from_u128(self.next);
+        self.next = self.next.wrapping_add(1 << 96);
+        id
+    }
 }
 
 fn parse(headers: &HeaderMap, bytes: &[u8]) -> Result<Vec<NewJob>, Problem> {
@@ -229,4 +252,18 @@ pub(crate) async fn put(
         Ok((code, Json(job_status(&status))).into_response())
     };
     Ok(forwarded.run(local).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_ids_are_adjacent_and_keep_their_random_part() {
+        let mut ids = GeneratedIds { next: 0xffff_fffe_0123_4567_89ab_cdef_0123_4567 };
+        for start in ["fffffffe", "ffffffff", "00000000", "00000001"] {
+            assert_eq!(ids.generate().to_string(), format!("{start}-0123-4567-89ab-cdef01234567"));
+        }
+        assert_ne!(GeneratedIds::new().generate(), GeneratedIds::new().generate());
+    }
 }
