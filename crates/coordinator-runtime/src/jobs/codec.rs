@@ -197,18 +197,20 @@ fn value(object: &impl Serialize, body: &[u8]) -> Vec<u8> {
     [VALUE_VERSION.to_be_bytes().as_slice(), length.to_be_bytes().as_slice(), &json, body].concat()
 }
 
-/// Decodes a record.
+/// Decodes a record. `last_queue` caches the queue of the previous job, so that its name is not
+/// validated and allocated again for each record.
 ///
 /// # Errors
 /// Returns [`ReplayError`].
-pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, ReplayError> {
+pub(super) fn decode(
+    key: &[u8],
+    value: Option<&[u8]>,
+    last_queue: &mut Option<TopicName>,
+) -> Result<JobRecord, ReplayError> {
     let malformed = || ReplayError::Malformed("the record key is malformed".to_owned());
     let (number, text) = key.split_first_chunk::<2>().ok_or_else(malformed)?;
     let text = std::str::from_utf8(text).map_err(|_| malformed())?;
-    let job_key = || {
-        let (queue, id) = text.split_once('/')?;
-        Some(JobKey { queue: TopicName::new(queue).ok()?, id: JobId::from(id) })
-    };
+    let mut job_key = || decode_job_key(text, last_queue);
     match u16::from_be_bytes(*number) {
         QUEUE => {
             let queue = TopicName::new(text).map_err(|_| malformed())?;
@@ -244,6 +246,18 @@ pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, Repl
         }
         number => Err(ReplayError::FromNewerBroker(format!("record type {number} is unknown"))),
     }
+}
+
+fn decode_job_key(text: &str, last_queue: &mut Option<TopicName>) -> Option<JobKey> {
+    if let Some(queue) = last_queue.as_ref()
+        && let Some(id) = text.strip_prefix(queue.as_str()).and_then(|rest| rest.strip_prefix('/'))
+    {
+        return Some(JobKey { queue: queue.clone(), id: JobId::from(id) });
+    }
+    let (queue, id) = text.split_once('/')?;
+    let queue = TopicName::new(queue).ok()?;
+    *last_queue = Some(queue.clone());
+    Some(JobKey { queue, id: JobId::from(id) })
 }
 
 /// Splits a job's value into the JSON object and the body. Where possible, this bypasses the
@@ -460,6 +474,10 @@ mod tests {
         TopicName::new("mail").unwrap()
     }
 
+    fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, ReplayError> {
+        super::decode(key, value, &mut None)
+    }
+
     fn samples() -> Vec<JobRecord> {
         let key = JobKey { queue: queue(), id: "a/b ü".into() };
         let upload = Uuid::from_u128(7);
@@ -530,6 +548,18 @@ mod tests {
             let (mut object, body) = parse::<BTreeMap<String, serde_json::Value>>(&encoded).unwrap();
             object.insert("addedLater".to_owned(), true.into());
             assert_eq!(decode(&key, Some(&value(&object, body))).unwrap(), record);
+        }
+    }
+
+    #[test]
+    fn the_previous_queue_is_reused_only_for_the_same_name() {
+        let mut last_queue = None;
+        for name in ["mail", "mail", "mail2", "mai", "mail"] {
+            let job = JobKey { queue: TopicName::new(name).unwrap(), id: "a/b".into() };
+            let record = JobRecord::Job(job, None);
+            let (key, _) = encode(record.clone());
+            assert_eq!(super::decode(&key, None, &mut last_queue).unwrap(), record);
+            assert_eq!(last_queue.as_ref().map(TopicName::as_str), Some(name));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use common::LeaderEpoch;
+use common::{LeaderEpoch, TopicName};
 use coordinator::{
     MemoryBudget, Now, ProducerId, Token,
     jobs::{Jobs, JobsDecision, Reply, Request},
@@ -13,7 +13,11 @@ use crate::state_machine::{Decided, ReplayError, StateMachine, Transition};
 
 /// The queues of one partition of `__jobs`.
 #[derive(Debug)]
-pub(crate) struct JobMachine(Jobs);
+pub(crate) struct JobMachine {
+    jobs: Jobs,
+    /// The queue of the last replayed job.
+    last_queue: Option<TopicName>,
+}
 
 impl StateMachine for JobMachine {
     type Request = Request;
@@ -25,7 +29,7 @@ impl StateMachine for JobMachine {
     type Budget = MemoryBudget;
 
     fn new(memory_bytes_max: usize, budget: MemoryBudget) -> Self {
-        Self(Jobs::new(memory_bytes_max, &budget))
+        Self { jobs: Jobs::new(memory_bytes_max, &budget), last_queue: None }
     }
 
     fn replay(
@@ -34,7 +38,7 @@ impl StateMachine for JobMachine {
         value: Option<&[u8]>,
         _transaction: Option<ProducerId>,
     ) -> Result<(), ReplayError> {
-        self.0.replay(codec::decode(key, value)?);
+        self.jobs.replay(codec::decode(key, value, &mut self.last_queue)?);
         Ok(())
     }
 
@@ -42,15 +46,15 @@ impl StateMachine for JobMachine {
     fn end_transaction(&mut self, _producer: ProducerId, _is_committed: bool) {}
 
     fn activate(&mut self, (): (), _epoch: LeaderEpoch, now: Now) -> Decided<Self> {
-        Ok(encode(self.0.activate(now)))
+        Ok(encode(self.jobs.activate(now)))
     }
 
     fn handle(&mut self, token: Token, request: Request, now: Now) -> Decided<Self> {
-        Ok(encode(self.0.handle(token, request, now)))
+        Ok(encode(self.jobs.handle(token, request, now)))
     }
 
     fn set_config(&mut self, memory_bytes_max: usize) {
-        self.0.set_memory_bytes_max(memory_bytes_max);
+        self.jobs.set_memory_bytes_max(memory_bytes_max);
     }
 
     fn set_context(&mut self, (): (), _now: Now) -> Decided<Self> {
@@ -58,11 +62,11 @@ impl StateMachine for JobMachine {
     }
 
     fn tick(&mut self, now: Now) -> Decided<Self> {
-        Ok(encode(self.0.tick(now)))
+        Ok(encode(self.jobs.tick(now)))
     }
 
     fn next_deadline(&self) -> Option<i64> {
-        self.0.next_deadline()
+        self.jobs.next_deadline()
     }
 
     fn is_read_only(request: &Request) -> bool {
