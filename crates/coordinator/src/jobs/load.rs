@@ -9,7 +9,7 @@ use super::{
     BodyChunk, ChunkState, JobBody, JobKey, JobPhase, JobProgress, JobRecord, Jobs, JobsDecision, Schedule,
     SourcePartition, StoredJob,
     job::Job,
-    queue::{Queue, queue_memory_bytes},
+    queue::{IndexEntries, Queue, queue_memory_bytes},
     schedule::schedule_memory_bytes,
 };
 use crate::{JobId, Now};
@@ -37,7 +37,8 @@ pub(super) struct Loading {
 #[derive(Debug)]
 struct ReplayedJob {
     stored: StoredJob,
-    progress: Option<JobProgress>,
+    /// Boxed because most jobs have none.
+    progress: Option<Box<JobProgress>>,
 }
 
 /// The id of a job, with a copy of its first bytes. It sorts like the id.
@@ -111,7 +112,7 @@ impl Loading {
     fn replay_progress(&mut self, key: JobKey, progress: Option<JobProgress>) {
         let id = PrefixedId::new(key.id);
         if let Some(job) = self.jobs.get_mut(&key.queue).and_then(|jobs| jobs.get_mut(&id)) {
-            job.progress = progress;
+            job.progress = progress.map(Box::new);
         }
     }
 
@@ -172,15 +173,16 @@ impl Jobs {
         }
         let bytes = self.queues.keys().map(queue_memory_bytes).sum();
         self.context.memory.replace(0, bytes);
+        let mut entries = IndexEntries::default();
         for (name, jobs) in std::mem::take(&mut self.loading.jobs) {
             for (PrefixedId { id, .. }, job) in jobs {
-                let ReplayedJob { stored, progress } = *job;
-                if let StoredJob::Active(content) = &stored {
-                    self.loading.use_body(&content.body);
-                }
-                self.restore(&JobKey { queue: name.clone(), id }, stored, progress);
+                self.restore(&name, id, *job, &mut entries);
+            }
+            if let Some(queue) = self.queues.get_mut(&name) {
+                queue.build_indexes(&mut entries);
             }
         }
+        self.context.timers.jobs = entries.timers.into_iter().collect();
         for (key, schedule) in std::mem::take(&mut self.loading.schedules) {
             match self.queues.get_mut(&key.queue) {
                 Some(queue) if queue.number < schedule.number => {
@@ -201,26 +203,32 @@ impl Jobs {
     }
 
     /// Adds a replayed job to its queue. Jobs of deleted queues are removed from the log.
-    fn restore(&mut self, key: &JobKey, stored: StoredJob, progress: Option<JobProgress>) {
-        let queue = self.queues.get_mut(&key.queue).filter(|queue| queue.number < stored.number());
+    fn restore(&mut self, name: &TopicName, id: JobId, replayed: ReplayedJob, entries: &mut IndexEntries) {
+        let ReplayedJob { stored, progress } = replayed;
+        if let StoredJob::Active(content) = &stored {
+            self.loading.use_body(&content.body);
+        }
+        let queue = self.queues.get_mut(name).filter(|queue| queue.number < stored.number());
         match (queue, stored) {
             (Some(queue), StoredJob::Finished(finished)) => {
-                queue.remember(&mut self.context, &key.id, finished);
+                queue.remember(&mut self.context, &id, finished);
             }
             (Some(queue), StoredJob::Active(content)) => {
                 let mut job = Job::new(content);
                 if let Some(progress) = progress {
-                    (job.progress, job.has_progress_record) = (progress, true);
+                    (job.progress, job.has_progress_record) = (*progress, true);
                 }
                 if let JobPhase::Taken { ends_ms } = &mut job.progress.phase {
                     let end_min_ms = self.context.now.unix_ms.saturating_add(LEASE_AFTER_FAILOVER_MS);
                     *ends_ms = end_min_ms.max(*ends_ms);
                 }
-                queue.insert(&mut self.context, &key.id, job);
+                queue.restore(&mut self.context, entries, id, job);
             }
-            (None, StoredJob::Finished(_)) => self.garbage.push_back(JobRecord::Job(key.clone(), None)),
+            (None, StoredJob::Finished(_)) => {
+                self.garbage.push_back(JobRecord::Job(JobKey { queue: name.clone(), id }, None));
+            }
             (None, StoredJob::Active(content)) => {
-                self.discard(key.clone(), &content.body, progress.is_some());
+                self.discard(JobKey { queue: name.clone(), id }, &content.body, progress.is_some());
             }
         }
     }

@@ -1,9 +1,12 @@
 //! A queue with its jobs and their indexes.
 //!
-//! [`Queue::insert`] and [`Queue::remove`] are the only functions that change the indexes. Every
-//! change to a job removes and reinserts it. A job therefore always has exactly one state.
+//! After a load, only [`Queue::insert`] and [`Queue::remove`] change the indexes. Every change to a
+//! job removes and reinserts it. A job therefore always has exactly one state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::take,
+};
 
 use common::{Offset, TopicName};
 
@@ -59,13 +62,24 @@ pub(super) struct IndexedJob {
     pub(super) timer: Option<JobTimer>,
 }
 
+/// The index entries of replayed jobs, in any order.
+#[derive(Debug, Default)]
+pub(super) struct IndexEntries {
+    jobs: Vec<(JobId, Box<IndexedJob>)>,
+    order: Vec<(JobPlace, JobId)>,
+    ready_since: Vec<(i64, u64)>,
+    /// The timers on the wall clock.
+    pub(super) timers: Vec<((i64, u64), JobKey)>,
+}
+
 /// A queue.
 #[derive(Debug)]
 pub(super) struct Queue {
     pub(super) name: TopicName,
     pub(super) number: u64,
     pub(super) settings: QueueSettings,
-    pub(super) jobs: BTreeMap<JobId, IndexedJob>,
+    /// The jobs are boxed because B-tree nodes move their values, and are often half empty.
+    pub(super) jobs: BTreeMap<JobId, Box<IndexedJob>>,
     /// Jobs that have ended and whose ids are still remembered.
     pub(super) finished: BTreeMap<JobId, FinishedJob>,
     /// All jobs in listing order. Workers take the first ready ones.
@@ -114,14 +128,53 @@ impl Queue {
 
     /// Adds a job that is not in the queue yet, and returns its state.
     pub(super) fn insert(&mut self, context: &mut QueueContext, id: &JobId, job: Job) -> JobState {
-        let (place, timer) = (job.place(&self.settings, context.now), job.timer(context.now));
-        match timer {
-            Some(JobTimer::Wall(ms)) => context.timers.jobs.insert((ms, place.number), self.key(id)),
-            Some(JobTimer::Lease(ms)) => context.timers.leases.insert((ms, place.number), self.key(id)),
-            None => None,
-        };
+        let indexed = self.register(context, id, job);
+        let place = indexed.place;
+        if let Some(JobTimer::Wall(ms)) = indexed.timer {
+            context.timers.jobs.insert((ms, place.number), self.key(id));
+        }
         if place.state == JobState::Ready {
-            self.ready_since.insert((job.progress.run_at_ms, place.number));
+            self.ready_since.insert((indexed.job.progress.run_at_ms, place.number));
+        }
+        self.order.insert(place, id.clone());
+        self.jobs.insert(id.clone(), indexed);
+        place.state
+    }
+
+    /// Like [`insert`](Self::insert), but only collects the entries of the large indexes. Building
+    /// a tree from all its entries is several times faster than inserting them one by one.
+    pub(super) fn restore(
+        &mut self,
+        context: &mut QueueContext,
+        entries: &mut IndexEntries,
+        id: JobId,
+        job: Job,
+    ) {
+        let indexed = self.register(context, &id, job);
+        let place = indexed.place;
+        if let Some(JobTimer::Wall(ms)) = indexed.timer {
+            entries.timers.push(((ms, place.number), self.key(&id)));
+        }
+        if place.state == JobState::Ready {
+            entries.ready_since.push((indexed.job.progress.run_at_ms, place.number));
+        }
+        entries.order.push((place, id.clone()));
+        entries.jobs.push((id, indexed));
+    }
+
+    /// Builds the indexes of a queue from the entries of all its jobs. The timers stay in
+    /// `entries`, because all queues share their index.
+    pub(super) fn build_indexes(&mut self, entries: &mut IndexEntries) {
+        self.jobs = take(&mut entries.jobs).into_iter().collect();
+        self.order = take(&mut entries.order).into_iter().collect();
+        self.ready_since = take(&mut entries.ready_since).into_iter().collect();
+    }
+
+    /// Counts a job and its memory, and adds it to the indexes of leases.
+    fn register(&mut self, context: &mut QueueContext, id: &JobId, job: Job) -> Box<IndexedJob> {
+        let (place, timer) = (job.place(&self.settings, context.now), job.timer(context.now));
+        if let Some(JobTimer::Lease(ms)) = timer {
+            context.timers.leases.insert((ms, place.number), self.key(id));
         }
         if let Some(count) = self.counts.of(place.state) {
             *count += 1;
@@ -130,14 +183,12 @@ impl Queue {
             self.leases.entry(lease).or_default().insert(id.clone());
         }
         context.memory.replace(0, job.memory_bytes(id));
-        self.order.insert(place, id.clone());
-        self.jobs.insert(id.clone(), IndexedJob { job, place, timer });
-        place.state
+        Box::new(IndexedJob { job, place, timer })
     }
 
     /// Removes a job from the queue, but not from the log.
     pub(super) fn remove(&mut self, context: &mut QueueContext, id: &JobId) -> Option<Job> {
-        let IndexedJob { job, place, timer } = self.jobs.remove(id)?;
+        let IndexedJob { job, place, timer } = *self.jobs.remove(id)?;
         match timer {
             Some(JobTimer::Wall(ms)) => context.timers.jobs.remove(&(ms, place.number)),
             Some(JobTimer::Lease(ms)) => context.timers.leases.remove(&(ms, place.number)),

@@ -2,6 +2,7 @@
 
 mod histories;
 mod leases;
+mod loading;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
