@@ -7,6 +7,8 @@ use coordinator::{
     MemoryBudget, Now, ProducerId, Token,
     jobs::{Jobs, JobsDecision, Reply, Request},
 };
+use runtime::blocking;
+use tokio::runtime::Handle;
 
 use super::codec;
 use crate::state_machine::{Decided, ReplayError, StateMachine, Transition};
@@ -17,6 +19,17 @@ pub(crate) struct JobMachine {
     jobs: Jobs,
     /// The queue of the last replayed job.
     last_queue: Option<TopicName>,
+}
+
+impl Drop for JobMachine {
+    /// Frees the jobs on a blocking thread. A million jobs would occupy an async worker for a long
+    /// time, just when the next owner needs this broker as a follower.
+    fn drop(&mut self) {
+        if blocking::has_threads() && Handle::try_current().is_ok() {
+            let jobs = std::mem::replace(&mut self.jobs, Jobs::new(0, &MemoryBudget::default()));
+            drop(blocking::run(move || drop(jobs)));
+        }
+    }
 }
 
 impl StateMachine for JobMachine {
@@ -98,4 +111,33 @@ impl StateMachine for JobMachine {
 fn encode(decision: JobsDecision) -> Transition<JobMachine> {
     let JobsDecision { records, replies } = decision;
     Transition { records: records.into_iter().map(codec::encode).collect(), replies, actions: Vec::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use coordinator::jobs::{PutQueue, QueueChanges};
+    use tokio::{runtime::Builder, sync::oneshot};
+
+    use super::*;
+
+    #[test]
+    fn jobs_are_freed_on_a_blocking_thread() {
+        let executor = Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+        executor.block_on(async {
+            let budget = MemoryBudget::default();
+            let mut machine = JobMachine::new(1 << 20, budget.clone());
+            let queue = TopicName::new("mail").unwrap();
+            let put = PutQueue { queue, changes: QueueChanges::default(), deliver_to: None };
+            let now = Now { monotonic_ms: 0, unix_ms: 0, is_confirmed: true };
+            machine.handle(Token(1), put.into(), now).unwrap();
+
+            let (release, released) = oneshot::channel::<()>();
+            let occupied = blocking::run(move || released.blocking_recv());
+            drop(machine);
+            assert!(budget.used() > 0, "the only blocking thread is occupied");
+            release.send(()).unwrap();
+            occupied.await.unwrap();
+            assert_eq!(blocking::run(move || budget.used()).await, 0);
+        });
+    }
 }
