@@ -67,27 +67,34 @@ pub(super) async fn read_continuously(state: Arc<WorkloadState>) {
     }
 }
 
-/// Returns the end offsets, and the client that has received them.
+/// Returns the end offsets, and the new client that has received them.
+async fn request_ends(state: &WorkloadState) -> Result<(Cluster, BTreeMap<PartitionId, Offset>), DrillError> {
+    let cluster = state.connect();
+    let ends = log_ends(&cluster, &state.topic, &state.partitions).await?.into_iter();
+    Ok((cluster, ends.map(|(partition, end)| (partition.partition, end)).collect()))
+}
+
+/// Returns the first result of `request` whose end offsets are not stale.
 ///
 /// A replaced leader can report a stale end until it learns of the election. If an acknowledged
 /// record is beyond an end, the ends are therefore requested again, for at most `patience`. After
 /// that, the checks report the record as lost.
-async fn current_ends(
-    state: &WorkloadState,
+async fn current_ends<C, F>(
+    mut request: impl FnMut() -> F,
     acknowledged: &[(PartitionId, Offset, Instant)],
     patience: Duration,
-) -> Result<(Cluster, BTreeMap<PartitionId, Offset>), DrillError> {
+) -> Result<(C, BTreeMap<PartitionId, Offset>), DrillError>
+where
+    F: Future<Output = Result<(C, BTreeMap<PartitionId, Offset>), DrillError>>,
+{
     let deadline = Instant::now() + patience;
     loop {
-        let cluster = state.connect();
-        let ends = log_ends(&cluster, &state.topic, &state.partitions).await?.into_iter();
-        let ends: BTreeMap<PartitionId, Offset> =
-            ends.map(|(partition, end)| (partition.partition, end)).collect();
+        let (client, ends) = request().await?;
         let is_stale = acknowledged
             .iter()
             .any(|(partition, offset, _)| ends.get(partition).is_some_and(|end| end <= offset));
         if !is_stale || Instant::now() >= deadline {
-            return Ok((cluster, ends));
+            return Ok((client, ends));
         }
         sleep(STALE_END_PAUSE).await;
     }
@@ -100,7 +107,7 @@ pub(super) async fn read_all(
     deadline: Duration,
 ) -> Result<BTreeMap<PartitionId, Vec<StoredRecord>>, DrillError> {
     let reading = async {
-        let (cluster, ends) = current_ends(state, acknowledged, deadline / 4).await?;
+        let (cluster, ends) = current_ends(|| request_ends(state), acknowledged, deadline / 4).await?;
         let mut stored: BTreeMap<PartitionId, Vec<StoredRecord>> =
             ends.keys().map(|partition| (*partition, Vec::new())).collect();
         let mut reader = TopicReader::start(cluster, &state.topic, ends).await?;
@@ -177,6 +184,29 @@ fn for_each_record(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns the number of requests and the accepted end, if offset 7 was acknowledged and the
+    /// leaders report these ends one after the other. The last one remains.
+    async fn find_end(reported: &[i64]) -> (usize, i64) {
+        let (partition, mut requests) = (PartitionId(0), 0_usize);
+        let request = || {
+            let end = Offset(reported[requests.min(reported.len() - 1)]);
+            requests += 1;
+            std::future::ready(Ok::<_, DrillError>(((), BTreeMap::from([(partition, end)]))))
+        };
+        let acknowledged = [(partition, Offset(7), Instant::now())];
+        let ((), ends) = current_ends(request, &acknowledged, 10 * STALE_END_PAUSE).await.unwrap();
+        (requests, ends[&partition].0)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stale_ends_are_requested_again_for_a_limited_time() {
+        assert_eq!(find_end(&[8]).await, (1, 8));
+        assert_eq!(find_end(&[5, 7, 8, 9]).await, (3, 8));
+        let (requests, end) = find_end(&[7]).await;
+        assert_eq!(end, 7, "the record is lost");
+        assert!((10..=11).contains(&requests), "{requests}");
+    }
 
     #[test]
     fn values_contain_the_id_and_the_time() {
