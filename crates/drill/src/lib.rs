@@ -24,7 +24,7 @@
 //! | [`report`] | verdict, timings and violations |
 //! | [`bench`] | benchmarks |
 //!
-//! Simulations use the workloads of `records`, `groups` and `copies`, too.
+//! Simulations use the workloads of `records`, `groups`, `copies` and `keys`, too.
 //!
 //! This crate returns reports. The crate `cli` parses arguments and prints tables.
 
@@ -57,4 +57,5 @@ pub use copies::workload::CopyWorkload;
 pub use drills::{rebalance_storm::StormOptions, soak::SoakOptions, upgrade::UpgradeOptions};
 pub use error::DrillError;
 pub use groups::workload::{GroupWorkload, ShareGroupWorkload};
+pub use keys::simulation::KeyStoreWorkload;
 pub use records::workload::{RecordLoad, RecordWorkload};

@@ -18,6 +18,7 @@ mod groups;
 mod host;
 mod intruder;
 mod invariants;
+mod keys;
 mod logs;
 mod machine;
 mod mutants;

@@ -31,6 +31,9 @@ pub(crate) struct Plan {
     pub(crate) groups: bool,
     /// Whether a share group reads the records over REST. Requires brokers.
     pub(crate) share_group: bool,
+    /// Whether clients use the key-value store.
+    #[serde(default)]
+    pub(crate) keys: bool,
     /// Whether a client sends requests that impersonate servers.
     pub(crate) intruder: bool,
     /// The number of clients that write.
@@ -261,6 +264,13 @@ impl Plan {
         faults.any(|planned| matches!(planned.fault, Fault::PowerCut { .. }))
     }
 
+    /// Whether the wall clock of a server can jump.
+    pub(crate) fn has_wrong_clocks(&self) -> bool {
+        let planned = self.faults.iter().map(|planned| planned.fault);
+        let triggered = self.triggered_faults.iter().map(|triggered| triggered.fault);
+        planned.chain(triggered).any(|fault| matches!(fault, Fault::MoveClock { .. }))
+    }
+
     /// Expands a seed into a plan.
     pub(crate) fn from_seed(seed: u64) -> Self {
         let random = &mut stream(seed, 1);
@@ -280,6 +290,8 @@ impl Plan {
             rest: brokers > 0 && random.u8(0..3) == 0,
             groups: brokers > 0 && random.u8(0..3) == 0,
             share_group: brokers > 0 && random.u8(0..4) == 0,
+            // A separate sequence leaves the rest of each plan as it is.
+            keys: stream(seed, 5).u8(0..3) == 0,
             intruder: random.u8(0..4) == 0,
             writers: random.u16(1..=if brokers > 0 { 2 } else { 6 }),
             readers: random.u16(1..=if brokers > 0 { 1 } else { 3 }),
@@ -403,6 +415,8 @@ pub(crate) fn stream(seed: u64, number: u64) -> Rng {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -415,6 +429,13 @@ mod tests {
             let json = serde_json::to_string(&plan).unwrap();
             assert_eq!(serde_json::from_str::<Plan>(&json).unwrap(), plan);
         }
+    }
+
+    #[test]
+    fn keys_are_used_with_and_without_brokers_and_wrong_clocks() {
+        let plans = (0..500).map(Plan::from_seed).filter(|plan| plan.keys);
+        let kinds: BTreeSet<_> = plans.map(|plan| (plan.brokers, plan.has_wrong_clocks())).collect();
+        assert_eq!(kinds.len(), 4, "{kinds:?}");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::{
     host::Host,
     intruder,
     invariants::Invariants,
-    logs,
+    keys, logs,
     machine::Machine,
     network::Network,
     panics,
@@ -182,6 +182,7 @@ impl<'a> Simulation<'a> {
         let record_pause = Duration::from_millis(self.plan.record_pause_ms);
         let (rest_writers, has_share_group) = (u32::from(self.plan.rest), self.plan.share_group);
         let (cluster_id, synced) = (cluster::config(self.plan).cluster_id, self.synced.clone());
+        let (has_keys, has_wrong_clocks) = (self.plan.keys, self.plan.has_wrong_clocks());
         let started = self.clients.start(async move {
             let mut clients = JoinSet::new();
             // Each client has its own connections.
@@ -203,6 +204,14 @@ impl<'a> Simulation<'a> {
             }
             if has_intruder {
                 clients.spawn(intruder::attack(cluster_id, nodes, brokers.clone()));
+            }
+            if has_keys {
+                clients.spawn(keys::read_and_write(
+                    nodes,
+                    brokers.clone(),
+                    history.clone(),
+                    has_wrong_clocks,
+                ));
             }
             if has_share_group {
                 clients.spawn(groups::share(metadata(), brokers.clone(), history.clone()));
@@ -332,7 +341,7 @@ impl<'a> Simulation<'a> {
         })?;
         // With brokers, there is one additional client, which creates topics.
         let groups = usize::from(self.plan.share_group) + if self.plan.groups { GROUPS } else { 0 };
-        let clients = usize::from(has_brokers) + groups;
+        let clients = usize::from(has_brokers) + groups + usize::from(self.plan.keys);
         self.wait("the other clients did not finish", |simulation| {
             simulation.history.progress().finished_clients == clients
         })

@@ -10,8 +10,13 @@
 
 use std::{
     collections::{BTreeMap, HashSet},
-    time::{Duration, Instant},
+    time::Duration,
 };
+
+use tokio::time::Instant;
+
+/// The description of a violation contains the operations of this period before it.
+const DESCRIBED_PERIOD: Duration = Duration::from_secs(2);
 
 /// Additions to one counter.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -105,6 +110,25 @@ impl RegisterHistories {
         violated.map(|(name, _)| name.as_str()).collect()
     }
 
+    /// Describes the first register whose history is not linearizable, with the operations around
+    /// the violation.
+    pub(crate) fn describe_violation(&self) -> Option<String> {
+        self.0.iter().find_map(|(name, operations)| {
+            let at = find_violation(operations)?;
+            let start = operations.iter().map(|operation| operation.begun).min()?;
+            let ms = |time: Instant| time.duration_since(start).as_millis().to_string();
+            let recent = operations.iter().filter(|operation| {
+                operation.begun <= at && operation.ended.is_none_or(|ended| ended + DESCRIBED_PERIOD >= at)
+            });
+            let lines = recent.map(|Operation { action, begun, ended }| {
+                let ended = ended.map_or_else(|| "?".to_owned(), ms);
+                format!("  {} to {ended} ms: {action:?}", ms(*begun))
+            });
+            let lines: Vec<String> = lines.collect();
+            Some(format!("{name} is not linearizable at {} ms:\n{}", ms(at), lines.join("\n")))
+        })
+    }
+
     /// The number of operations.
     pub(crate) fn len(&self) -> usize {
         self.0.values().map(Vec::len).sum()
@@ -159,15 +183,24 @@ fn first_end<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option<Inst
 
 /// Whether the operations on one register are linearizable. The register initially has no value.
 fn is_linearizable(operations: &[Operation]) -> bool {
+    find_violation(operations).is_none()
+}
+
+/// Returns the end of the first operation that no order can include, or `None` if the operations
+/// are linearizable.
+fn find_violation(operations: &[Operation]) -> Option<Instant> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.begun);
     let start = SearchState { first: 0, others: Vec::new(), value: None };
     let (mut left, mut known) = (vec![start], HashSet::new());
+    let mut furthest: Option<Instant> = None;
     while let Some(state) = left.pop() {
         let pending =
             || operations.iter().enumerate().skip(state.first).filter(|(at, _)| !state.contains(*at));
         // An operation that begins after another one has ended cannot come before it.
-        let Some(limit) = first_end(pending().map(|(_, operation)| operation)) else { return true };
+        // If only unknown results remain, the order is complete.
+        let limit = first_end(pending().map(|(_, operation)| operation))?;
+        furthest = furthest.max(Some(limit));
         let candidates = pending().take_while(|(_, operation)| operation.begun <= limit);
         let next = candidates
             .filter_map(|(at, operation)| Some(state.after(at, operation.action.apply(state.value)?)));
@@ -175,7 +208,7 @@ fn is_linearizable(operations: &[Operation]) -> bool {
         let next: Vec<SearchState> = next.filter(|next| known.insert(next.clone())).collect();
         left.extend(next.into_iter().rev());
     }
-    false
+    furthest
 }
 
 #[cfg(test)]
@@ -219,6 +252,24 @@ mod tests {
         assert!(!check(&[(Write(1), 1, 2), (replace(1, 2, true), 3, 9), (replace(1, 3, true), 4, 8)]));
         assert!(!check(&[(Read(Some(7)), 1, 2)]), "no client wrote this value");
         assert!(!check(&[(Write(1), 5, 0), (Read(Some(1)), 1, 2)]), "the read ended before the write began");
+    }
+
+    #[test]
+    fn a_violation_is_described_with_the_operations_before_it() {
+        let origin = Instant::now();
+        let operation = |(action, ms): (Action, u64)| {
+            let begun = origin + Duration::from_millis(ms);
+            Operation { action, begun, ended: Some(begun + Duration::from_millis(5)) }
+        };
+        let stale = Action::Read(Some(1));
+        let actions = [(Action::Write(1), 0), (Action::Write(2), 9_000), (stale, 9_010), (stale, 9_020)];
+        let registers = RegisterHistories([("a".to_owned(), actions.map(operation).to_vec())].into());
+        let expected = [
+            "a is not linearizable at 9015 ms:",
+            "  9000 to 9005 ms: Write(2)",
+            "  9010 to 9015 ms: Read(Some(1))",
+        ];
+        assert_eq!(registers.describe_violation(), Some(expected.join("\n")));
     }
 
     #[test]

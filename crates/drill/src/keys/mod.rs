@@ -3,4 +3,5 @@
 //! with the store.
 
 pub(crate) mod history;
+pub(crate) mod simulation;
 pub(crate) mod workload;

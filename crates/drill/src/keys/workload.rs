@@ -10,39 +10,52 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use futures_util::FutureExt as _;
 use http_api::{
-    ErrorCode, Retry,
+    ErrorCode,
     kv::{BatchCondition, BatchOperation, BatchRequest, KeyQuery, PutKeyRequest, PutOperation},
     query::Consistency,
 };
 use metadata_client::{Call, CallError, HttpClient, api};
 use serde::de::DeserializeOwned;
 use serde_json::value::{RawValue, to_raw_value};
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::Instant};
 
 use super::history::{Action, CounterHistory, Operation, PlainReads, RegisterHistories};
 use crate::error::DrillError;
 
-/// The number of clients that increment the counter. The same number read the counter, and the same
-/// number use registers.
-const CLIENTS: usize = 4;
-
 /// Timeout of one attempt. Another process may respond faster than a paused one.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// Pause between two attempts.
-const RETRY_PAUSE: Duration = Duration::from_millis(5);
-
-/// Default pause between two requests of a client. A drill measures outages, not throughput.
-const REQUEST_PAUSE: Duration = Duration::from_millis(20);
 
 /// The number of operations per register. It is limited because long histories take longer to
 /// check.
 const OPERATIONS_PER_REGISTER: u64 = 400;
+
+/// The number of clients, and the frequency of their requests.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KeyLoad {
+    /// The number of clients that increment the counter. The same number read it.
+    pub(crate) counter_clients: usize,
+    /// The number of clients that use registers. With more than 10, their values are not unique.
+    pub(crate) register_clients: u64,
+    /// Pause between two requests of a client.
+    pub(crate) pause: Duration,
+    /// Pause between two attempts.
+    pub(crate) retry_pause: Duration,
+}
+
+impl KeyLoad {
+    /// The default load of a drill, which measures outages, not throughput.
+    pub(crate) const DRILL: Self = Self {
+        counter_clients: 4,
+        register_clients: 4,
+        pause: Duration::from_millis(20),
+        retry_pause: Duration::from_millis(5),
+    };
+}
 
 /// A running workload. Dropping it stops the clients.
 pub(crate) struct KeyWorkload {
@@ -68,8 +81,7 @@ struct WorkloadState {
     processes: Vec<String>,
     /// Makes the keys unique to this workload.
     tag: String,
-    /// Pause between two requests of a client.
-    pause: Duration,
+    load: KeyLoad,
     stop: AtomicBool,
     /// The number of register operations so far. It determines which register is used next.
     operations: AtomicU64,
@@ -85,14 +97,13 @@ struct Results {
 }
 
 impl KeyWorkload {
-    /// Starts the clients of these processes. `pause` replaces the default pause between two
-    /// requests of a client.
-    pub(crate) fn start(processes: Vec<String>, pause: Option<Duration>) -> Self {
+    /// Starts the clients of these processes.
+    pub(crate) fn start(processes: Vec<String>, load: KeyLoad) -> Self {
         let state = Arc::new(WorkloadState {
             http: HttpClient::default(),
             processes,
             tag: uuid::Uuid::new_v4().simple().to_string(),
-            pause: pause.unwrap_or(REQUEST_PAUSE),
+            load,
             stop: AtomicBool::new(false),
             operations: AtomicU64::new(0),
             results: Mutex::new(Results {
@@ -104,12 +115,20 @@ impl KeyWorkload {
             }),
         });
         let mut clients = JoinSet::new();
-        for client in 0..CLIENTS {
+        for _ in 0..load.counter_clients {
             clients.spawn(count(Arc::clone(&state)).boxed());
             clients.spawn(read_counter(Arc::clone(&state)).boxed());
-            clients.spawn(use_registers(Arc::clone(&state), client as u64).boxed());
+        }
+        for client in 0..load.register_clients {
+            clients.spawn(use_registers(Arc::clone(&state), client).boxed());
         }
         Self { state, clients }
+    }
+
+    /// Returns the numbers of acknowledged additions and of operations on registers.
+    pub(super) fn count_results(&self) -> (i64, usize) {
+        let results = self.state.results();
+        (results.counter.acknowledged, results.registers.len())
     }
 
     /// Stops the clients, and reads the final value of the counter.
@@ -139,7 +158,7 @@ impl KeyWorkload {
 
 /// Why a request has no result.
 enum NoResult {
-    /// The cluster refused the request. It had no effect.
+    /// The key does not exist, or a condition does not hold. The request had no effect.
     Refused(ErrorCode),
     /// The workload ended before the result was known.
     Stopped,
@@ -165,11 +184,15 @@ impl WorkloadState {
             let Some(process) = fastrand::choice(&self.processes) else { return Err(NoResult::Stopped) };
             match call.send(&self.http, process).await {
                 Ok(response) => return Ok(response),
-                Err(CallError::Problem(problem)) if problem.code.retry() == Retry::Never => {
+                // Other errors do not prove that an earlier attempt had no effect. For example, a
+                // node with an empty database reports that the feature level is too low.
+                Err(CallError::Problem(problem))
+                    if matches!(problem.code, ErrorCode::UnknownKey | ErrorCode::RevisionMismatch) =>
+                {
                     return Err(NoResult::Refused(problem.code));
                 }
                 Err(_) if self.is_stopped() => return Err(NoResult::Stopped),
-                Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
+                Err(_) => tokio::time::sleep(self.load.retry_pause).await,
             }
         }
     }
@@ -220,7 +243,7 @@ fn json(number: u64) -> Box<RawValue> {
 async fn count(state: Arc<WorkloadState>) {
     let key = state.counter();
     while !state.is_stopped() {
-        tokio::time::sleep(state.pause).await;
+        tokio::time::sleep(state.load.pause).await;
         let added = state.call(api::kv::add(&key, 1)).await;
         let mut results = state.results();
         match added {
@@ -244,7 +267,7 @@ async fn count(state: Arc<WorkloadState>) {
 async fn read_counter(state: Arc<WorkloadState>) {
     let key = state.counter();
     while !state.is_stopped() {
-        tokio::time::sleep(state.pause).await;
+        tokio::time::sleep(state.load.pause).await;
         let begun = Instant::now();
         let read = state.call(api::kv::get(&key, &KeyQuery::default())).await;
         let Ok(info) = read else { continue };
@@ -262,7 +285,7 @@ async fn use_registers(state: Arc<WorkloadState>, client: u64) {
         if state.is_stopped() {
             return;
         }
-        tokio::time::sleep(state.pause).await;
+        tokio::time::sleep(state.load.pause).await;
         let register = state.operations.fetch_add(1, Ordering::Relaxed) / OPERATIONS_PER_REGISTER;
         let (key, value) = (format!("drill/{}/register-{register}", state.tag), number * 10 + client);
         let begun = Instant::now();

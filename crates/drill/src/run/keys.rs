@@ -7,7 +7,12 @@ use local_cluster::{Observer, wait_for};
 use metadata_client::{CallError, api};
 
 use super::{DEADLINE, Observations};
-use crate::{cluster::DrillCluster, error::DrillError, keys::workload::KeyWorkload, progress::progress};
+use crate::{
+    cluster::DrillCluster,
+    error::DrillError,
+    keys::workload::{KeyLoad, KeyWorkload},
+    progress::progress,
+};
 
 /// The name of a timing: the longest time between two acknowledged additions.
 pub(crate) const COUNTER_PAUSE: &str = "longest pause of a counter";
@@ -44,7 +49,8 @@ pub(super) async fn start(
         return Ok(None);
     }
     let processes = cluster.members()?.into_iter().map(|member| member.url).collect();
-    Ok(Some(KeyWorkload::start(processes, pause)))
+    let load = KeyLoad { pause: pause.unwrap_or(KeyLoad::DRILL.pause), ..KeyLoad::DRILL };
+    Ok(Some(KeyWorkload::start(processes, load)))
 }
 
 /// Ends the workload and checks its histories.

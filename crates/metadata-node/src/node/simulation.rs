@@ -33,7 +33,7 @@ pub struct NodeState {
     pub is_leader: bool,
     /// The index of the last applied log entry.
     pub applied: u64,
-    /// The digest of the applied metadata. It depends only on the applied entries.
+    /// The digest of the applied metadata and keys. It depends only on the applied entries.
     pub digest: u64,
     /// The brokers that are ONLINE in the applied metadata.
     pub online_brokers: Vec<BrokerId>,

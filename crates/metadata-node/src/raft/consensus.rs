@@ -236,7 +236,7 @@ impl Consensus {
     pub(crate) fn state_digest(&self) -> (u64, u64) {
         self.inner
             .applied
-            .read(|applied| (applied.last_applied.map_or(0, |last| last.index), applied.state.digest()))
+            .read(|applied| (applied.last_applied.map_or(0, |last| last.index), applied.digest()))
     }
 
     /// The reason why this node is currently not operational, if any.

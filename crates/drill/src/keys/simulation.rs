@@ -1,0 +1,85 @@
+//! The key-value store in simulations: [`KeyStoreWorkload`].
+
+use std::time::Duration;
+
+use super::workload::{KeyHistory, KeyLoad, KeyWorkload};
+use crate::retry::retry;
+
+/// About 20 requests per second. The time of a simulation depends on the number of requests.
+const LOAD: KeyLoad = KeyLoad {
+    counter_clients: 1,
+    register_clients: 3,
+    pause: Duration::from_millis(200),
+    retry_pause: Duration::from_millis(50),
+};
+
+/// A few clients of a counter and of registers. Dropping it stops them.
+pub struct KeyStoreWorkload(KeyWorkload);
+
+impl KeyStoreWorkload {
+    /// Starts the clients. `servers` contains the base URLs of metadata nodes and brokers, which do
+    /// not have to be ready.
+    pub fn start(servers: Vec<String>) -> Self {
+        Self(KeyWorkload::start(servers, LOAD))
+    }
+
+    /// Waits until further requests succeed, then stops the clients and checks their histories.
+    ///
+    /// If a wall clock has jumped, set `has_wrong_clocks`. The store may then have forgotten
+    /// idempotency keys and applied a write twice, so only lost additions and stale reads of the
+    /// counter are violations.
+    ///
+    /// # Errors
+    /// Returns an error if the clients make no progress for `patience`, or if a guarantee was
+    /// violated.
+    pub async fn finish(self, patience: Duration, has_wrong_clocks: bool) -> Result<(), String> {
+        let Self(keys) = self;
+        let failed = |problem: &str| format!("key-value store: {problem}");
+        let before = keys.count_results();
+        let has_resumed = || {
+            let now = keys.count_results();
+            let has_more = now.0 > before.0 && now.1 > before.1;
+            std::future::ready(has_more.then_some(()).ok_or(()))
+        };
+        retry(patience, has_resumed).await.map_err(|()| failed("the clients make no progress"))?;
+        let history = keys.finish().await.map_err(|error| failed(&error.to_string()))?;
+        find_violation(&history, has_wrong_clocks).map_or(Ok(()), |violation| Err(failed(&violation)))
+    }
+}
+
+fn find_violation(history: &KeyHistory, has_wrong_clocks: bool) -> Option<String> {
+    let (counter, value) = (history.counter, history.value);
+    let is_valid = if has_wrong_clocks { value >= counter.acknowledged } else { counter.allows(value) };
+    if !is_valid {
+        let (acknowledged, unknown) = (counter.acknowledged, counter.unknown);
+        return Some(format!(
+            "the counter is {value} after {acknowledged} acknowledged and {unknown} unknown additions"
+        ));
+    }
+    if let Some(read) = history.reads.outdated.first() {
+        return Some(format!("a plain read of the counter returned {read}"));
+    }
+    if has_wrong_clocks { None } else { history.registers.describe_violation() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::history::{CounterHistory, PlainReads, RegisterHistories};
+
+    #[test]
+    fn wrong_clocks_explain_repeated_additions_but_not_lost_ones() {
+        let is_valid = |value: i64, has_wrong_clocks: bool| {
+            let history = KeyHistory {
+                counter: CounterHistory { acknowledged: 5, unknown: 0 },
+                value,
+                reads: PlainReads::default(),
+                registers: RegisterHistories::default(),
+                longest_pause: Duration::ZERO,
+            };
+            find_violation(&history, has_wrong_clocks).is_none()
+        };
+        assert_eq!([4, 5, 6].map(|value| is_valid(value, false)), [false, true, false]);
+        assert_eq!([4, 5, 6].map(|value| is_valid(value, true)), [false, true, true]);
+    }
+}

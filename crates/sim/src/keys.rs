@@ -1,0 +1,22 @@
+//! Clients of the key-value store. The drills use the same clients and checks.
+
+use std::time::Duration;
+
+use drill::KeyStoreWorkload;
+
+use crate::{
+    cluster::url,
+    workload::{History, Phase},
+};
+
+/// The time limit for requests to succeed again. It is shorter than the limit of the simulation,
+/// whose message has no details.
+const TIME_LIMIT: Duration = Duration::from_secs(25);
+
+/// Reads and changes keys through all metadata nodes and brokers until the last phase.
+pub(crate) async fn read_and_write(nodes: u16, brokers: Vec<u16>, history: History, has_wrong_clocks: bool) {
+    let urls: Vec<String> = (1..=nodes).chain(brokers).map(url).collect();
+    let keys = KeyStoreWorkload::start(urls);
+    history.wait_for(Phase::Last).await;
+    history.client_finished(keys.finish(TIME_LIMIT, has_wrong_clocks).await);
+}
