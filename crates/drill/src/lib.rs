@@ -24,7 +24,7 @@
 //! | [`report`] | verdict, timings and violations |
 //! | [`bench`] | benchmarks |
 //!
-//! Simulations use the workloads of `records`, `groups`, `copies` and `keys`, too.
+//! Simulations use the workloads of `records`, `groups`, `copies`, `keys` and `jobs`, too.
 //!
 //! This crate returns reports. The crate `cli` parses arguments and prints tables.
 
@@ -57,5 +57,6 @@ pub use copies::workload::CopyWorkload;
 pub use drills::{rebalance_storm::StormOptions, soak::SoakOptions, upgrade::UpgradeOptions};
 pub use error::DrillError;
 pub use groups::workload::{GroupWorkload, ShareGroupWorkload};
+pub use jobs::simulation::JobQueueWorkload;
 pub use keys::simulation::KeyStoreWorkload;
 pub use records::workload::{RecordLoad, RecordWorkload};

@@ -18,6 +18,7 @@ mod groups;
 mod host;
 mod intruder;
 mod invariants;
+mod jobs;
 mod keys;
 mod logs;
 mod machine;
@@ -49,7 +50,7 @@ struct Args {
     /// The seed at which a search begins [default: a random one]
     #[arg(long, value_name = "SEED")]
     first_seed: Option<u64>,
-    /// Skip the seeds whose plans have many requests
+    /// Skip the seeds whose plans have groups, jobs or many requests
     #[arg(long)]
     small: bool,
     /// Continue a search after a failure, and print a line for each run

@@ -34,6 +34,9 @@ pub(crate) struct Plan {
     /// Whether clients use the key-value store.
     #[serde(default)]
     pub(crate) keys: bool,
+    /// Whether clients use a job queue. Requires brokers.
+    #[serde(default)]
+    pub(crate) jobs: bool,
     /// Whether a client sends requests that impersonate servers.
     pub(crate) intruder: bool,
     /// The number of clients that write.
@@ -83,7 +86,7 @@ impl fmt::Display for PlanKind {
         f.write_str(match self {
             Self::Metadata => "no brokers",
             Self::Records => "brokers without groups",
-            Self::Groups => "brokers with groups",
+            Self::Groups => "brokers with groups or jobs",
         })
     }
 }
@@ -222,7 +225,7 @@ impl Plan {
     pub(crate) fn kind(&self) -> PlanKind {
         match self {
             Self { brokers: 0, .. } => PlanKind::Metadata,
-            Self { groups: false, share_group: false, .. } => PlanKind::Records,
+            Self { groups: false, share_group: false, jobs: false, .. } => PlanKind::Records,
             _ => PlanKind::Groups,
         }
     }
@@ -290,8 +293,9 @@ impl Plan {
             rest: brokers > 0 && random.u8(0..3) == 0,
             groups: brokers > 0 && random.u8(0..3) == 0,
             share_group: brokers > 0 && random.u8(0..4) == 0,
-            // A separate sequence leaves the rest of each plan as it is.
+            // Separate sequences leave the rest of each plan as it is.
             keys: stream(seed, 5).u8(0..3) == 0,
+            jobs: brokers > 0 && stream(seed, 6).u8(0..4) == 0,
             intruder: random.u8(0..4) == 0,
             writers: random.u16(1..=if brokers > 0 { 2 } else { 6 }),
             readers: random.u16(1..=if brokers > 0 { 1 } else { 3 }),
@@ -436,6 +440,13 @@ mod tests {
         let plans = (0..500).map(Plan::from_seed).filter(|plan| plan.keys);
         let kinds: BTreeSet<_> = plans.map(|plan| (plan.brokers, plan.has_wrong_clocks())).collect();
         assert_eq!(kinds.len(), 4, "{kinds:?}");
+    }
+
+    #[test]
+    fn plans_with_jobs_have_brokers_and_are_not_small() {
+        let plans: Vec<Plan> = (0..500).map(Plan::from_seed).filter(|plan| plan.jobs).collect();
+        assert!(plans.iter().any(|plan| !plan.has_wrong_clocks()));
+        assert!(plans.iter().all(|plan| plan.brokers > 0 && !plan.is_small()));
     }
 
     #[test]

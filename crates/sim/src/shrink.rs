@@ -39,16 +39,17 @@ pub(crate) fn shrink(plan: Plan, failure: &Failure, run: impl Fn(&Plan) -> Repor
         candidate.triggered_faults.remove(position);
         replace(candidate, &mut smallest);
     }
-    let changes: [fn(&mut Plan); 10] = [
+    let changes: [fn(&mut Plan); 11] = [
         |plan| plan.fault_points.clear(),
         |plan| plan.intruder = false,
         |plan| plan.keys = false,
+        |plan| plan.jobs = false,
         |plan| plan.rest = false,
         |plan| plan.groups = false,
         |plan| plan.share_group = false,
         |plan| {
             plan.brokers = 0;
-            (plan.rest, plan.groups, plan.share_group) = (false, false, false);
+            (plan.rest, plan.groups, plan.share_group, plan.jobs) = (false, false, false, false);
         },
         |plan| plan.writers = 1,
         |plan| plan.readers = 1,
@@ -74,7 +75,7 @@ mod tests {
     #[test]
     fn only_the_necessary_faults_remain() {
         let plan = (0..).map(Plan::from_seed).find(|plan| plan.faults.len() >= 10).unwrap();
-        let plan = Plan { keys: true, ..plan };
+        let plan = Plan { keys: true, jobs: true, ..plan };
         let necessary = [plan.faults[2], plan.faults[7]];
         let run = |plan: &Plan| {
             let fails = necessary.iter().all(|fault| plan.faults.contains(fault)) && plan.writers > 0;
@@ -84,7 +85,7 @@ mod tests {
         let smallest = shrink(plan, &failed(last_ms), run);
         assert_eq!(smallest.faults, necessary);
         assert_eq!(smallest.triggered_faults, []);
-        assert!(!smallest.keys);
+        assert!(!smallest.keys && !smallest.jobs);
         assert_eq!((smallest.writers, smallest.readers, smallest.nodes), (1, 1, 3));
         assert_eq!(smallest.duration_ms, last_ms + 1);
     }

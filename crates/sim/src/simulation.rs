@@ -15,7 +15,7 @@ use crate::{
     host::Host,
     intruder,
     invariants::Invariants,
-    keys, logs,
+    jobs, keys, logs,
     machine::Machine,
     network::Network,
     panics,
@@ -183,6 +183,7 @@ impl<'a> Simulation<'a> {
         let (rest_writers, has_share_group) = (u32::from(self.plan.rest), self.plan.share_group);
         let (cluster_id, synced) = (cluster::config(self.plan).cluster_id, self.synced.clone());
         let (has_keys, has_wrong_clocks) = (self.plan.keys, self.plan.has_wrong_clocks());
+        let has_jobs = self.plan.jobs;
         let started = self.clients.start(async move {
             let mut clients = JoinSet::new();
             // Each client has its own connections.
@@ -212,6 +213,9 @@ impl<'a> Simulation<'a> {
                     history.clone(),
                     has_wrong_clocks,
                 ));
+            }
+            if has_jobs {
+                clients.spawn(jobs::enqueue_and_work(brokers.clone(), history.clone(), has_wrong_clocks));
             }
             if has_share_group {
                 clients.spawn(groups::share(metadata(), brokers.clone(), history.clone()));
@@ -341,7 +345,8 @@ impl<'a> Simulation<'a> {
         })?;
         // With brokers, there is one additional client, which creates topics.
         let groups = usize::from(self.plan.share_group) + if self.plan.groups { GROUPS } else { 0 };
-        let clients = usize::from(has_brokers) + groups + usize::from(self.plan.keys);
+        let clients =
+            usize::from(has_brokers) + groups + usize::from(self.plan.keys) + usize::from(self.plan.jobs);
         self.wait("the other clients did not finish", |simulation| {
             simulation.history.progress().finished_clients == clients
         })

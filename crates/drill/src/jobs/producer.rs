@@ -17,9 +17,6 @@ use super::{
     workload::WorkloadState,
 };
 
-/// Pause between two requests.
-const REQUEST_PAUSE: Duration = Duration::from_millis(50);
-
 /// The number of jobs in a request.
 const JOBS_PER_REQUEST: usize = 5;
 
@@ -39,12 +36,12 @@ struct PlannedJob {
     request: Value,
 }
 
-/// Enqueues jobs until the workload ends.
-pub(super) async fn produce(state: Arc<WorkloadState>, number: usize) {
+/// Enqueues jobs until the workload ends, with `pause` between two requests.
+pub(super) async fn produce(state: Arc<WorkloadState>, number: usize, pause: Duration) {
     let client = format!("producer {number}");
     let mut random = fastrand::Rng::new();
     for round in 1_u64.. {
-        sleep(REQUEST_PAUSE).await;
+        sleep(pause).await;
         if state.is_draining() {
             return;
         }

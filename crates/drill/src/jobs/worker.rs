@@ -15,7 +15,6 @@ use super::{
     history::{FAILING_PREFIX, JobAction, JobEvent},
     workload::WorkloadState,
 };
-use crate::rest_client::RestFailure;
 
 /// Maximum number of jobs that a worker takes at a time.
 const JOBS_MAX: usize = 10;
@@ -180,22 +179,22 @@ impl Worker {
             return;
         }
         let (begun, request) = (Instant::now(), acknowledgement(lease, release));
-        match self.state.rest.call(api::queues::ack(&self.state.target, &request)).await {
-            Ok(response) => {
-                for job in lease.jobs.iter().filter(|job| !response.lost.contains(&job.id)) {
-                    self.add(&job.id, begun, JobAction::Acknowledge { attempt: job.attempt });
-                }
-            }
-            // The lease has expired, so the jobs go to other workers.
-            Err(error) if error.is(ErrorCode::LeaseExpired) => {}
-            Err(error) => {
-                if let RestFailure::Unknown(_) = error {
-                    for job in &lease.jobs {
-                        self.add(&job.id, begun, JobAction::AcknowledgeWithoutResponse);
-                    }
-                }
-                self.state.report(&self.name(), &error);
-            }
+        let result = self.state.rest.call(api::queues::ack(&self.state.target, &request)).await;
+        for job in &lease.jobs {
+            let action = match &result {
+                Ok(response) if response.lost.contains(&job.id) => JobAction::AcknowledgeTooLate,
+                Ok(_) => JobAction::Acknowledge { attempt: job.attempt },
+                Err(error) if error.is(ErrorCode::LeaseExpired) => JobAction::AcknowledgeTooLate,
+                // Other errors do not prove that an earlier attempt had no effect. For example, a
+                // broker with old metadata reports that the queue does not exist.
+                Err(_) => JobAction::AcknowledgeWithoutResponse,
+            };
+            self.add(&job.id, begun, action);
+        }
+        if let Err(error) = result
+            && !error.is(ErrorCode::LeaseExpired)
+        {
+            self.state.report(&self.name(), &error);
         }
     }
 }

@@ -22,15 +22,12 @@ use crate::{
     run::DEADLINE,
 };
 
-/// The number of producers and of workers.
-const PRODUCERS: usize = 2;
-const WORKERS: usize = 4;
+/// The highest attempt limit that a queue allows. Only jobs with their own attempt limit can be
+/// dead at the end.
+pub(crate) const ATTEMPTS_MAX: u32 = 1_000;
 
 /// Timeout for one attempt. Brokers retry requests for up to 5 s while a queue has no owner.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Interval between job listings.
-const LIST_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of jobs per listing.
 const LIST_JOBS: usize = 1_000;
@@ -38,9 +35,30 @@ const LIST_JOBS: usize = 1_000;
 /// The state that all clients share. The target is the name of the queue.
 pub(super) type WorkloadState = ClientState<String, JobHistory>;
 
+/// The number of clients, and the frequency of their requests.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct JobLoad {
+    pub(super) producers: usize,
+    pub(super) workers: usize,
+    /// Pause between two requests of a producer.
+    pub(super) enqueue_pause: Duration,
+    /// Pause between two job listings.
+    pub(super) list_pause: Duration,
+}
+
+impl JobLoad {
+    /// The load of a drill.
+    pub(crate) const DRILL: Self = Self {
+        producers: 2,
+        workers: 4,
+        enqueue_pause: Duration::from_millis(50),
+        list_pause: Duration::from_millis(200),
+    };
+}
+
 /// A running workload. Dropping it stops all clients.
 pub(crate) struct JobWorkload {
-    state: Arc<WorkloadState>,
+    pub(super) state: Arc<WorkloadState>,
     producers: JoinSet<()>,
     workers: JoinSet<()>,
 }
@@ -56,16 +74,16 @@ pub(crate) struct FinishedJobs {
 
 impl JobWorkload {
     /// Starts the clients of a queue. `brokers` contains the base URLs of the brokers.
-    pub(crate) fn start(brokers: Vec<String>, queue: String) -> Self {
+    pub(crate) fn start(brokers: Vec<String>, queue: String, load: JobLoad) -> Self {
         let state = Arc::new(WorkloadState::new(RestClient::new(brokers, ATTEMPT_TIMEOUT), queue));
         let (mut producers, mut workers) = (JoinSet::new(), JoinSet::new());
-        for number in 1..=PRODUCERS {
-            producers.spawn(produce(Arc::clone(&state), number));
+        for number in 1..=load.producers {
+            producers.spawn(produce(Arc::clone(&state), number, load.enqueue_pause));
         }
-        for number in 1..=WORKERS {
+        for number in 1..=load.workers {
             workers.spawn(Worker::new(Arc::clone(&state), number).run());
         }
-        workers.spawn(list_continuously(Arc::clone(&state)));
+        workers.spawn(list_continuously(Arc::clone(&state), load.list_pause));
         Self { state, producers, workers }
     }
 
@@ -121,7 +139,8 @@ impl JobWorkload {
         self.describe().await.map(|queue| queue.ready + queue.scheduled + queue.taken)
     }
 
-    async fn list_all(&self) -> Result<Vec<JobInfo>, RestFailure> {
+    /// Returns all jobs that are in the queue.
+    pub(super) async fn list_all(&self) -> Result<Vec<JobInfo>, RestFailure> {
         let (mut all, mut after) = (Vec::new(), None);
         loop {
             let query = JobsQuery { state: None, limit: Some(LIST_JOBS), after };
@@ -137,13 +156,13 @@ impl JobWorkload {
 
 /// Repeatedly lists the first jobs in the queue until the workload ends. Each response is a
 /// point-in-time snapshot.
-async fn list_continuously(state: Arc<WorkloadState>) {
+async fn list_continuously(state: Arc<WorkloadState>, pause: Duration) {
     let query = JobsQuery { state: None, limit: Some(LIST_JOBS), after: None };
     while !state.has_ended() {
         match state.rest.call(api::queues::jobs(&state.target, &query)).await {
             Ok(page) => state.history().check_list(&page.jobs),
             Err(error) => state.report("list of jobs", &error),
         }
-        sleep(LIST_INTERVAL).await;
+        sleep(pause).await;
     }
 }

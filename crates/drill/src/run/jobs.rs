@@ -10,15 +10,11 @@ use crate::{
     error::DrillError,
     jobs::{
         history::JobMark,
-        workload::{FinishedJobs, JobWorkload},
+        workload::{ATTEMPTS_MAX, FinishedJobs, JobLoad, JobWorkload},
     },
     progress::progress,
     rest_client::RestClient,
 };
-
-/// The highest attempt limit that a queue allows. Only jobs with their own attempt limit can be
-/// dead at the end.
-const ATTEMPTS_MAX: u32 = 1_000;
 
 /// Maximum number of violations in the report. Each one includes the history of a job.
 const EXAMPLES: usize = 3;
@@ -44,7 +40,7 @@ impl DrillRun<'_> {
             });
             found.await.map_err(DrillError::failed)?;
         }
-        let jobs = JobWorkload::start(brokers, queue);
+        let jobs = JobWorkload::start(brokers, queue, JobLoad::DRILL);
         jobs.wait_until_resumed(&jobs.mark()).await.map_err(DrillError::failed)?;
         Ok(jobs)
     }

@@ -62,6 +62,24 @@ fn lost_jobs_are_found_with_their_history() {
 }
 
 #[test]
+fn wrong_clocks_explain_early_and_late_jobs_but_not_lost_ones() {
+    let count_lost = |built: &HistoryBuilder| {
+        let [(_, lost), (_, repeated)] = built.history.violations_with_wrong_clocks();
+        assert!(repeated.is_empty(), "{repeated:?}");
+        lost.len()
+    };
+    let mut built = HistoryBuilder::new();
+    built.take("a", 9);
+    built.history.set_remaining(&[job("a", "scheduled")]);
+    assert_eq!(count_lost(&built), 0);
+    built.history.set_remaining(&[]);
+    assert_eq!(count_lost(&built), 1);
+    built.add("a", 20, 30, JobAction::AcknowledgeTooLate);
+    assert_eq!(count_lost(&built), 0, "the queue may have forgotten an earlier attempt");
+    assert_eq!(built.violated(), ["no job is lost", "no job runs before its time"]);
+}
+
+#[test]
 fn jobs_that_run_after_their_acknowledgement_are_found() {
     let mut built = HistoryBuilder::new();
     built.take("a", 10).add("a", 20, 30, JobAction::Acknowledge { attempt: 1 });
