@@ -27,8 +27,8 @@ const LAYERS: &[&[&str]] = &[
     &["kafka-wire"],
     &["metadata-core"],
     &["settings", "access"],
-    // base2histogram (crates/openraft-histogram) is a dependency of openraft.
-    &["common", "local-files", "base2histogram"],
+    // base2histogram and chrono-tz (crates/openraft-*) are dependencies of openraft.
+    &["common", "local-files", "base2histogram", "chrono-tz"],
 ];
 
 /// Only tests may depend on these crates, which may depend on any crate.
