@@ -3,17 +3,19 @@
 use std::sync::Arc;
 
 use axum::{
-    Extension, Json, Router,
+    Extension, Router,
     extract::{Request, State},
     http::Uri,
     middleware::{self, Next},
-    response::{IntoResponse, Response},
-    routing::{any, get},
+    response::Response,
+    routing::any,
 };
 use http_api::{ErrorCode, Problem, ProcessRole, headers, paths, unknown_path_hint};
-use runtime::http::{JsonBytesMax, ProblemResponse, authorize, method_not_allowed, path_not_found};
+use runtime::{
+    http::{JsonBytesMax, ProblemResponse, RouteTable, authorize, method_not_allowed, path_not_found},
+    routes,
+};
 use utoipa::OpenApi;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     audit, compaction_pause, connections, context::Context, groups, health, jobs, kv, logs, marker_hold,
@@ -47,7 +49,7 @@ struct Description;
 
 /// Creates the router with all routes. `livez` contains the route from `runtime::http`.
 pub fn router(context: Arc<Context>, livez: Router) -> Router {
-    let (routes, description) = OpenApiRouter::with_openapi(Description::openapi())
+    let routes = RouteTable::<Arc<Context>>::default()
         .routes(routes!(push::push))
         .routes(routes!(audit::append))
         .routes(routes!(status::status))
@@ -76,13 +78,11 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
         .routes(routes!(groups::partitions))
         .routes(routes!(groups::list_dead))
         .routes(routes!(groups::redrive))
-        .split_for_parts();
+        .into_router(Description::openapi);
     let routes = KV_ROUTES.into_iter().fold(routes, |routes, path| routes.route(path, any(kv::forward)));
-    let description = Arc::new(description);
     let requests = context.gateway_metrics.requests.clone();
     let authorizer = Arc::clone(context.kafka.authorizer());
     routes
-        .route(paths::OPENAPI, get(move || async move { Json(Arc::clone(&description)).into_response() }))
         .with_state(Arc::clone(&context))
         .merge(livez)
         // Runs after the next layer, which identifies the user.

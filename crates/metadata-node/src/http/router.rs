@@ -10,24 +10,21 @@ use std::{
 
 use axum::{
     Extension, Router,
-    body::Bytes,
     extract::Request,
-    http::{Uri, header},
+    http::Uri,
     middleware::from_fn_with_state,
     response::{IntoResponse, Response},
-    routing::{MethodRouter, get},
 };
 use common::ClusterId;
 use futures_util::future::BoxFuture;
 use http_api::{ErrorCode, Livez, Problem, ProcessRole, headers, paths, unknown_path_hint};
-use runtime::http::{JsonBytesMax, authorize, method_not_allowed, path_not_found};
+use runtime::{
+    http::{JsonBytesMax, Resource, RouteTable, authorize, method_not_allowed, path_not_found},
+    routes,
+};
 use tokio::time::Instant;
 use tower::{Layer, Service};
-use utoipa::{
-    OpenApi,
-    openapi::{RefOr, path::Paths, schema::Schema},
-};
-use utoipa_axum::{router::OpenApiRouter, routes};
+use utoipa::OpenApi;
 
 use super::{
     acls,
@@ -45,9 +42,6 @@ use crate::metrics::{Metrics, RouteMetrics};
 /// The maximum size of JSON bodies from users and brokers. A full batch of ISR changes is about 2
 /// MB.
 pub(super) const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
-
-/// The result of [`routes!`] for one path.
-type Routes = (Vec<(String, RefOr<Schema>)>, Paths, MethodRouter<Arc<Api>>);
 
 /// The OpenAPI document without its paths.
 #[derive(OpenApi)]
@@ -98,11 +92,9 @@ async fn openapi() {}
 /// Creates the router of a metadata node, without `/livez`, which the runtime serves.
 pub(crate) fn router(api: Arc<Api>) -> Router {
     let cluster_id = api.consensus.read(|state| state.cluster_id().clone());
-    let (router, document) = table(&api.metrics, cluster_id).split_for_parts();
-    let document = Bytes::from(document.to_json().expect("the document can be serialized as JSON"));
+    let router = table(&api.metrics, cluster_id).into_router(Document::openapi);
     let between_nodes = raft_rpc::router(api.consensus.clone()).merge(raft_rpc::kv_router(api.kv.clone()));
     let large = LargeBodies::new(BODY_BYTES_MAX, None);
-    let openapi = get(move || async move { ([(header::CONTENT_TYPE, "application/json")], document) });
     let authorized = from_fn_with_state(Arc::clone(&api.authorizer), authorize);
     // Adding each layer separately would make axum allocate more per request.
     let layers = (
@@ -111,7 +103,6 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         Extension(JsonBytesMax(BODY_BYTES_MAX)),
     );
     router
-        .route(paths::OPENAPI, openapi)
         .with_state(api)
         .layer(layers)
         .merge(between_nodes.layer(authorized))
@@ -123,19 +114,19 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
 
 #[cfg(test)]
 pub(crate) fn document() -> utoipa::openapi::OpenApi {
-    table(&Metrics::default(), ClusterId(String::new())).into_openapi()
+    table(&Metrics::default(), ClusterId(String::new())).document(Document::openapi())
 }
 
 /// The table of all routes and their descriptions.
-fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
+fn table(metrics: &Metrics, cluster_id: ClusterId) -> RouteTable<Arc<Api>> {
     let cluster_id = Arc::new(cluster_id);
     // Adds the guard to all operations of a path. Their metrics are labeled with the path template.
-    let guarded = |(schemas, paths, router): Routes| {
-        let template = paths.paths.keys().next().map_or("", String::as_str);
-        let guard = RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics: metrics.route(template) };
-        (schemas, paths, router.layer(guard))
+    let guarded = |resource: Resource<Arc<Api>>| {
+        let metrics = metrics.route(resource.path());
+        let guard = RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics };
+        resource.map_handlers(|handlers| handlers.layer(guard))
     };
-    let mut router = OpenApiRouter::with_openapi(Document::openapi())
+    let table = RouteTable::default()
         .routes(guarded(routes!(controller::get)))
         .routes(guarded(routes!(cluster::get)))
         .routes(guarded(routes!(topics::create, topics::list)))
@@ -182,18 +173,18 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
         .routes(guarded(routes!(members::remove)))
         .routes(guarded(routes!(members::transfer)))
         .routes(routes!(health::readyz))
-        .routes(routes!(health::metrics));
-    router = with_keys(router, guarded);
-    let only_described: [Routes; 2] = [routes!(livez), routes!(openapi)];
-    for (_, described, _) in only_described {
-        router.get_openapi_mut().paths.paths.extend(described.paths);
-    }
-    router
+        .routes(routes!(health::metrics))
+        .describe(routes!(self::livez))
+        .describe(routes!(self::openapi));
+    with_keys(table, guarded)
 }
 
 /// Adds the routes of the key-value store.
-fn with_keys(router: OpenApiRouter<Arc<Api>>, guarded: impl Fn(Routes) -> Routes) -> OpenApiRouter<Arc<Api>> {
-    let router = router
+fn with_keys(
+    table: RouteTable<Arc<Api>>,
+    guarded: impl Fn(Resource<Arc<Api>>) -> Resource<Arc<Api>>,
+) -> RouteTable<Arc<Api>> {
+    table
         .routes(guarded(routes!(kv::list)))
         .routes(guarded(routes!(kv::batch)))
         .routes(guarded(routes!(kv::changes)))
@@ -202,15 +193,10 @@ fn with_keys(router: OpenApiRouter<Arc<Api>>, guarded: impl Fn(Routes) -> Routes
         .routes(guarded(routes!(kv::renew_session, kv::end_session)))
         .routes(guarded(routes!(kv::status)))
         .routes(guarded(routes!(kv::key_snapshot)))
-        .routes(guarded(routes!(kv::raise_revision)));
-    // The OpenAPI document writes the parameter as `{key}`, but the router needs a different
-    // pattern to match keys with slashes.
-    let (schemas, described, handlers) = guarded(routes!(kv::get, kv::put, kv::add, kv::delete));
-    let mut router = router.route(paths::KV_KEY_ROUTE, handlers);
-    let document = router.get_openapi_mut();
-    document.components.get_or_insert_default().schemas.extend(schemas);
-    document.paths.paths.extend(described.paths);
-    router
+        .routes(guarded(routes!(kv::raise_revision)))
+        // The OpenAPI document writes the parameter as `{key}`, but the router needs a different
+        // pattern to match keys with slashes.
+        .routes(guarded(routes!(kv::get, kv::put, kv::add, kv::delete)).matching(paths::KV_KEY_ROUTE))
 }
 
 /// Wraps every operation: it refuses requests that are meant for another cluster (KAFKA-13528) and

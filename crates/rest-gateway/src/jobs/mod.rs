@@ -35,8 +35,10 @@ mod target_partitions;
 use std::sync::Arc;
 
 use axum::Extension;
-use runtime::http::JsonBytesMax;
-use utoipa_axum::{router::OpenApiRouter, routes};
+use runtime::{
+    http::{JsonBytesMax, RouteTable},
+    routes,
+};
 
 pub use delay_topics::start_delay_topics;
 pub use gateway::JobGateway;
@@ -50,8 +52,8 @@ use crate::context::Context;
 const JSON_BYTES_MAX: usize = 512 << 10;
 
 /// Returns the routes of job queues.
-pub(super) fn routes() -> OpenApiRouter<Arc<Context>> {
-    OpenApiRouter::new()
+pub(super) fn routes() -> RouteTable<Arc<Context>> {
+    RouteTable::<Arc<Context>>::default()
         .routes(routes!(queues::list))
         .routes(routes!(queues::describe, queues::put, queues::delete))
         .routes(routes!(enqueue::post, inspect::list))
@@ -63,5 +65,5 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Context>> {
         .routes(routes!(redrive::redrive))
         .routes(routes!(schedules::list))
         .routes(routes!(schedules::put, schedules::delete))
-        .layer(Extension(JsonBytesMax(JSON_BYTES_MAX)))
+        .map_router(|router| router.layer(Extension(JsonBytesMax(JSON_BYTES_MAX))))
 }

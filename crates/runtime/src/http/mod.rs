@@ -2,6 +2,7 @@
 //!
 //! - [`bind`] and [`resolve`]: open a listener.
 //! - [`serve`]: accepts connections within [`HttpLimits`] and closes them gracefully at shutdown.
+//! - [`RouteTable`]: the routes of a server and its OpenAPI document.
 //! - [`authorize`]: identifies users and checks their permissions.
 //! - [`KnownHosts`]: rejects requests from web pages of other sites.
 //! - [`JsonBody`], [`PathParams`], [`QueryParams`], [`NoQueryParams`]: strict extractors. Their
@@ -23,6 +24,7 @@ mod params;
 mod peer_name;
 mod refusal;
 mod request_span;
+mod route_table;
 
 pub use authorize::authorize;
 pub use fallback::{method_not_allowed, path_not_found};
@@ -32,8 +34,11 @@ pub use limits::HttpLimits;
 pub use listener::{BindError, bind, resolve, serve};
 pub use livez::livez;
 pub use params::{NoQueryParams, PathParams, QueryParams, parse_query};
+#[doc(hidden)]
+pub use pastey::paste;
 pub use peer_name::PeerName;
 pub use refusal::ProblemResponse;
+pub use route_table::{Resource, RouteTable};
 pub use transport::Listener;
 
 #[cfg(test)]
