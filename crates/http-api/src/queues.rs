@@ -525,6 +525,7 @@ pub struct JobList {
 /// `POST /api/v1/queues/{queue}/redrive`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schema(as = RedriveJobsRequest)]
 pub struct RedriveRequest {
     /// Redrive only these jobs. Default: all dead jobs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -548,6 +549,7 @@ pub struct RedriveRequest {
 /// The dead jobs that were redriven, or would be in a dry run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = RedriveJobsResponse)]
 pub struct RedriveResponse {
     /// Ids of the jobs, at most 1,000.
     pub jobs: Vec<String>,

@@ -236,4 +236,11 @@ async fn the_openapi_document_contains_every_route() {
     ];
     assert_eq!(documented, routes);
     assert!(document["components"]["schemas"]["MetadataPush"].is_object());
+    // The types of both responses have the same name in Rust.
+    for (path, field) in [(paths::GROUP_REDRIVE, "deadLetters"), (paths::REDRIVE_JOBS, "jobs")] {
+        let content = &document["paths"][path]["post"]["responses"]["200"]["content"];
+        let reference = content["application/json"]["schema"]["$ref"].as_str().unwrap();
+        let schema = document.pointer(reference.trim_start_matches('#')).unwrap();
+        assert!(schema["properties"][field].is_object(), "{path}: {schema}");
+    }
 }
