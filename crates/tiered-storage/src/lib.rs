@@ -18,6 +18,7 @@ mod purge;
 mod reader;
 mod records;
 mod recovery;
+mod upload;
 mod writer;
 
 pub use error::TierError;

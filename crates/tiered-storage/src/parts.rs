@@ -2,7 +2,10 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
 use commit_log::tier::{IndexEntry, LogObjectFooter, TRAILER_BYTES, Trailer};
+use object_storage::ObjectStorage;
+use runtime::blocking;
 
 use crate::{TierError, manifest::TierObject};
 
@@ -41,6 +44,13 @@ impl ObjectPart {
     pub fn size_bytes(&self) -> usize {
         let range = self.range();
         usize::try_from(range.end.saturating_sub(range.start)).unwrap_or(usize::MAX)
+    }
+
+    /// Reads the batches from the object `name`, and [checks](Self::check) them on another thread.
+    pub(crate) async fn download(&self, storage: &ObjectStorage, name: &str) -> Result<Bytes, TierError> {
+        let batches = storage.get_range(name, self.range()).await?;
+        let (part, name) = (self.clone(), name.to_owned());
+        blocking::run(move || part.check(&name, &batches).map(|()| batches)).await
     }
 
     /// Checks that `bytes` are the batches that were written.

@@ -233,8 +233,7 @@ impl TierReader {
         // If no memory is available, the reader tries again later.
         let Some(reservation) = cache.reserve(part.size_bytes()).await else { return Ok(true) };
         let name = partition.log_object(object);
-        let batches = self.shared.storage.get_range(&name, part.range()).await?;
-        part.check(&name, &batches)?;
+        let batches = part.download(&self.shared.storage, &name).await?;
         let (mut start, mut end) = (offset, offset);
         for batch in Batch::all(&batches) {
             let batch = batch.map_err(|error| TierError::damaged(&name, error))?;
@@ -329,8 +328,7 @@ impl TierReader {
                     continue;
                 }
                 let Some(part) = ObjectPart::at(&footer, index, 0) else { continue };
-                let batches = self.shared.storage.get_range(&name, part.range()).await?;
-                part.check(&name, &batches)?;
+                let batches = part.download(&self.shared.storage, &name).await?;
                 let searched = range.clone();
                 let found = blocking::run(move || find_in(&batches, &searched, timestamp_ms)).await;
                 let found = found.map_err(|error| TierError::damaged(&name, error))?;

@@ -15,7 +15,6 @@ use commit_log::{
 };
 use common::{LeaderEpoch, Offset, TierPointer, TopicName};
 use object_storage::{ObjectStorage, StorageError};
-use record_batch::Batch;
 use uuid::Uuid;
 
 use crate::{
@@ -23,6 +22,7 @@ use crate::{
     manifest::{TierManifest, TierObject},
     names::{leader_epoch_of, topic_marker},
     parts::{ObjectPart, parse_footer},
+    upload::{ObjectUpload, finish},
 };
 
 /// The size at which an object is complete.
@@ -291,23 +291,18 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         start: Offset,
         limit: Offset,
     ) -> Result<Option<(LogObjectFooter, u64)>, TierError> {
-        let mut builder = LogObjectBuilder::new(start, &[]);
-        let mut writer = self.storage().writer(name);
+        let (builder, writer) = (LogObjectBuilder::new(start, &[]), self.storage().writer(name));
+        let mut upload = ObjectUpload { builder, writer };
         let mut next = start;
-        while next < limit && builder.data_bytes() < OBJECT_BYTES {
+        while next < limit && upload.builder.data_bytes() < OBJECT_BYTES {
             let pieces = self.log.read(next, limit).await?;
-            for piece in &pieces {
-                for batch in Batch::all(piece) {
-                    let batch = batch.map_err(|error| TierError::Log(error.to_string()))?;
-                    builder.push(&batch).map_err(|error| TierError::Log(error.to_string()))?;
-                }
-                writer.write(piece).await?;
-            }
-            if builder.end_offset() <= next {
+            upload = upload.append(pieces).await?;
+            if upload.builder.end_offset() <= next {
                 break;
             }
-            next = builder.end_offset();
+            next = upload.builder.end_offset();
         }
+        let ObjectUpload { builder, writer } = upload;
         if builder.data_bytes() == 0 {
             return Ok(None);
         }
@@ -322,9 +317,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         };
         footer.aborted = aborted.into_iter().map(transaction).collect();
         let encoded = footer.encode();
-        writer.write(&encoded).await?;
-        writer.finish().await?;
         let bytes = footer.data_bytes + encoded.len() as u64;
+        finish(writer, encoded.into()).await?;
         Ok(Some((footer, bytes)))
     }
 
@@ -344,8 +338,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         }
         let mut index = 0;
         while let Some(part) = ObjectPart::at(footer, index, CHECKED_BYTES) {
-            let batches = self.storage().get_range(name, part.range()).await?;
-            part.check(name, &batches)?;
+            part.download(self.storage(), name).await?;
             index += part.entry_count();
         }
         Ok(())
