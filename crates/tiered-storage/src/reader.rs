@@ -13,7 +13,10 @@ use common::{LeaderEpoch, Offset, TierPointer};
 use object_storage::ObjectStorage;
 use record_batch::{Batch, BatchError, ProducerId};
 use runtime::{TaskKind, Tasks, blocking, lock::abort_if_poisoned};
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout},
+};
 use uuid::Uuid;
 
 use crate::{
@@ -33,6 +36,14 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(2);
 /// The maximum number of objects whose deletion is retried. The partition's next leader deletes any
 /// others.
 const LEFTOVERS_MAX: usize = 10_000;
+
+/// The maximum number of concurrent loads. Each one holds a manifest and a footer, which do not
+/// count towards the size of the cache.
+const LOADS_MAX: usize = 32;
+
+/// How long a load waits for its turn. Without a limit, loads for clients that have left would
+/// delay all others.
+const LOAD_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The maximum number of concurrent searches by timestamp.
 const SEARCHES_MAX: usize = 4;
@@ -65,6 +76,7 @@ struct Shared {
     tasks: Tasks,
     cache: Arc<Cache>,
     loads: Mutex<Loads>,
+    load_permits: Semaphore,
     searches: Semaphore,
     /// The names of objects that no manifest lists, but that could not be deleted.
     leftovers: Mutex<BTreeSet<String>>,
@@ -111,6 +123,7 @@ impl TierReader {
             tasks: tasks.clone(),
             cache: Arc::new(Cache::new(cache_bytes)),
             loads: Mutex::default(),
+            load_permits: Semaphore::new(LOADS_MAX),
             searches: Semaphore::new(SEARCHES_MAX),
             leftovers: Mutex::default(),
         };
@@ -202,6 +215,10 @@ impl TierReader {
     /// Loads the batches at a position into the cache.
     async fn load(&self, position: &TierPosition) -> Result<(), TierError> {
         let TierPosition { partition, pointer, leader_epoch, mut offset } = *position;
+        let Ok(_permit) = timeout(LOAD_WAIT_MAX, self.shared.load_permits.acquire()).await else {
+            // The reader tries again.
+            return Ok(());
+        };
         let manifest = self.manifest(partition, &pointer).await?;
         loop {
             let object = *manifest.object_at(offset).ok_or(TierError::NoObject(offset))?;

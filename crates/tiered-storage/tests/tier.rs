@@ -6,6 +6,7 @@
 use std::{
     ops::Range,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use tiered_storage::{
     LocalLog, PointerStore, PublishError, TierError, TierPartition, TierPosition, TierReader, TierRetention,
     TierWriter, purge_topic, stored_topics,
 };
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::sleep};
 use uuid::Uuid;
 
 const TOPIC: TopicId = TopicId(Uuid::from_u128(7));
@@ -345,6 +346,45 @@ async fn records_are_downloaded_once() {
     }
     // The manifest, and the footer and the batches of each object.
     assert_eq!(fixture.storage.requests() - before, 5);
+}
+
+/// KAFKA-19763: one fetch requests records of 500 partitions, none of which are in memory.
+#[tokio::test(start_paused = true)]
+async fn reads_of_many_partitions_use_limited_memory() {
+    const CACHED_MAX: usize = 20;
+    let fixture = Fixture::new();
+    let mut unread = Vec::new();
+    for index in 0..500 {
+        fixture.quorum.0.lock().unwrap().1 = None;
+        let mut writer = fixture.elect();
+        writer.partition.partition = PartitionId(index);
+        writer.copy(Offset(0), Offset(10), 5_000).await.unwrap();
+        unread.push(TierPosition { partition: writer.partition, ..position(fixture.pointer().unwrap(), 0) });
+    }
+    let written: Vec<u8> = (0..10).flat_map(batch).collect();
+    let reader = TierReader::new(fixture.storage.clone().into(), &fixture.tasks, CACHED_MAX * written.len());
+    // Returns the number of partitions with records in the response.
+    let fetch = |unread: &mut Vec<TierPosition>| {
+        let requested = unread.len();
+        unread.retain(|position| {
+            let Some(records) = reader.read(position, || {}).unwrap() else { return true };
+            assert_eq!(records.copy(Offset(0), written.len()).batches, written);
+            false
+        });
+        requested - unread.len()
+    };
+
+    fixture.storage.set_read_latency(Duration::from_secs(1));
+    let before = fixture.storage.requests();
+    assert_eq!(fetch(&mut unread), 0);
+    sleep(Duration::from_millis(1_500)).await;
+    assert_eq!(fixture.storage.requests() - before, 32, "the number of manifests in memory");
+    for _ in 0..200 {
+        sleep(Duration::from_secs(5)).await;
+        let cached = fetch(&mut unread);
+        assert!(cached <= CACHED_MAX, "the records of {cached} partitions are in memory");
+    }
+    assert_eq!(unread.len(), 0, "each partition gets its turn");
 }
 
 /// A log that has only these offsets, with one record per batch.
