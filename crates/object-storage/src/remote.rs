@@ -127,12 +127,12 @@ impl Upload {
     /// Uploads the next part. `object_store` retries on temporary errors.
     pub(crate) async fn put_part(&mut self, pieces: Vec<Bytes>) -> Result<(), StorageError> {
         let put = self.upload.put_part(PutPayload::from_iter(pieces)).await;
-        put.map_err(|error| from_error(&self.name, &error))
+        put.map_err(|error| from_upload_error(&self.name, &error))
     }
 
     pub(crate) async fn complete(mut self) -> Result<(), StorageError> {
         let completed = self.upload.complete().await;
-        completed.map(drop).map_err(|error| from_error(&self.name, &error))
+        completed.map(drop).map_err(|error| from_upload_error(&self.name, &error))
     }
 
     /// Aborts the upload and deletes its parts. If this fails, the store's lifecycle rules delete
@@ -149,6 +149,17 @@ fn directory(address: &str) -> Option<&FilePath> {
         Some(("file", path)) => Some(FilePath::new(path)),
         Some(_) => None,
         None => Some(FilePath::new(address)),
+    }
+}
+
+/// Converts the error of a started upload. Status 404 (`NoSuchUpload`) means that the store has
+/// lost or aborted the upload, not that an object is missing. A new upload can succeed.
+fn from_upload_error(name: &str, error: &Error) -> StorageError {
+    match from_error(name, error) {
+        StorageError::NotFound { name } => {
+            StorageError::Unavailable { name, reason: format!("the upload no longer exists: {error}") }
+        }
+        other => other,
     }
 }
 

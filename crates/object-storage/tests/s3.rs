@@ -13,13 +13,13 @@ use axum::{
     Router,
     body::{Body, Bytes, to_bytes},
     extract::{Request, State},
-    http::{Method, StatusCode, header},
+    http::{Method, StatusCode, header, request::Parts},
     response::Response,
 };
 use certificates::{CertificateAuthority, DAY};
 use common::{BrokerId, ClusterId, ClusterMember, NodeName};
 use futures_util::stream;
-use object_storage::{ObjectInfo, ObjectStorage, StorageError};
+use object_storage::{ObjectInfo, ObjectStorage, PART_BYTES, StorageError};
 use settings::services_json::SecurityMode;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _},
@@ -42,11 +42,15 @@ enum Fault {
     Silent,
     /// Responds with status 400.
     Refused,
+    /// Responds to a deletion with status 200, and with an error for the key.
+    NotDeleted,
 }
 
 #[derive(Debug, Default)]
 struct Server {
     objects: Mutex<BTreeMap<String, Bytes>>,
+    /// The parts of the current multipart upload, by their numbers.
+    upload: Mutex<Option<BTreeMap<u32, Bytes>>>,
     faults: Mutex<VecDeque<Fault>>,
     requests: Mutex<Vec<Method>>,
 }
@@ -65,15 +69,22 @@ impl Server {
 async fn respond(State(server): State<Arc<Server>>, request: Request) -> Response {
     server.requests.lock().unwrap().push(request.method().clone());
     let fault = server.faults.lock().unwrap().pop_front();
+    let (head, body) = request.into_parts();
+    let body = to_bytes(body, usize::MAX).await.unwrap();
     match fault {
         Some(Fault::Busy) => return response(StatusCode::SERVICE_UNAVAILABLE, "busy"),
         Some(Fault::Silent) => return std::future::pending().await,
         Some(Fault::Refused) => return response(StatusCode::BAD_REQUEST, "refused"),
+        Some(Fault::NotDeleted) => {
+            let error = "<Key>backups/one</Key><Code>InternalFailure</Code><Message>no</Message>";
+            return response(StatusCode::OK, format!("<DeleteResult><Error>{error}</Error></DeleteResult>"));
+        }
         Some(Fault::Truncated) | None => {}
     }
-    let (head, body) = request.into_parts();
     let key = head.uri.path().trim_start_matches("/bucket").trim_start_matches('/').to_owned();
-    let body = to_bytes(body, usize::MAX).await.unwrap();
+    if head.uri.query().is_some_and(|query| query.contains("upload")) {
+        return respond_to_upload(&server, &head, key, body);
+    }
     let mut objects = server.objects.lock().unwrap();
     match head.method {
         Method::PUT => {
@@ -93,6 +104,37 @@ async fn respond(State(server): State<Arc<Server>>, request: Request) -> Respons
             let Some(object) = objects.get(&key) else { return response(StatusCode::NOT_FOUND, "") };
             let range = head.headers.get(header::RANGE).map(|range| range.to_str().unwrap());
             if matches!(fault, Some(Fault::Truncated)) { truncated(object) } else { content(object, range) }
+        }
+    }
+}
+
+/// Responds to the requests of a multipart upload.
+fn respond_to_upload(server: &Server, head: &Parts, key: String, body: Bytes) -> Response {
+    let (query, mut upload) = (head.uri.query().unwrap(), server.upload.lock().unwrap());
+    if !query.contains("uploadId") {
+        *upload = Some(BTreeMap::new());
+        let result = "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>";
+        return response(StatusCode::OK, result);
+    }
+    let Some(parts) = upload.as_mut() else {
+        return response(StatusCode::NOT_FOUND, "<Error><Code>NoSuchUpload</Code></Error>");
+    };
+    match head.method {
+        Method::PUT => {
+            assert_eq!(head.headers.get("x-amz-content-sha256").unwrap().len(), 64, "a part has a checksum");
+            let number = query.split('&').find_map(|pair| pair.strip_prefix("partNumber=")).unwrap();
+            parts.insert(number.parse().unwrap(), body);
+            response(StatusCode::OK, "")
+        }
+        Method::POST => {
+            let parts: Vec<Bytes> = parts.values().cloned().collect();
+            server.objects.lock().unwrap().insert(key, parts.concat().into());
+            let result = "<CompleteMultipartUploadResult><ETag>1</ETag></CompleteMultipartUploadResult>";
+            response(StatusCode::OK, result)
+        }
+        _ => {
+            *upload = None;
+            response(StatusCode::NO_CONTENT, "")
         }
     }
 }
@@ -201,6 +243,68 @@ async fn requests_without_a_response_time_out() {
         server.fail(Fault::Silent);
         assert_eq!(storage.get("one").await.unwrap(), "first");
         assert!(server.requests().len() >= 2, "{:?}", server.requests());
+    })
+    .await;
+}
+
+/// AutoMQ#3416: the caller reuses its buffer for each part.
+#[tokio::test]
+async fn a_repeated_part_has_the_same_content() {
+    with_server("30s", async |server: &Server, storage: ObjectStorage| {
+        let (mut writer, mut buffer) = (storage.writer("large"), vec![1_u8; PART_BYTES]);
+        writer.write(&buffer).await.unwrap();
+        buffer.fill(2);
+        server.fail(Fault::Busy);
+        writer.write(&buffer).await.unwrap();
+        assert_eq!(server.requests(), [Method::PUT, Method::PUT]);
+        buffer.fill(3);
+        writer.write(buffer.first_chunk::<5>().unwrap()).await.unwrap();
+        buffer.fill(4);
+        server.fail(Fault::Busy);
+        writer.finish().await.unwrap();
+        assert_eq!(server.requests(), [Method::PUT, Method::PUT, Method::POST]);
+        let written = [vec![1_u8; PART_BYTES], vec![2; PART_BYTES], vec![3; 5]].concat();
+        let is_equal = storage.get("large").await.unwrap() == written;
+        assert!(is_equal, "the object differs from what was written");
+    })
+    .await;
+}
+
+/// AutoMQ#3418: the response to the next part, or to the completion, is `NoSuchUpload`.
+#[tokio::test]
+async fn a_lost_upload_fails_at_once_and_can_start_again() {
+    with_server("30s", async |server: &Server, storage: ObjectStorage| {
+        let start = async || {
+            let mut writer = storage.writer("large");
+            writer.write_shared(vec![1_u8; PART_BYTES].into()).await.unwrap();
+            writer
+        };
+        for (rest, requests) in [("rest", vec![Method::PUT, Method::DELETE]), ("", vec![Method::POST])] {
+            let mut writer = start().await;
+            *server.upload.lock().unwrap() = None;
+            server.requests.lock().unwrap().clear();
+            writer.write(rest.as_bytes()).await.unwrap();
+            let error = writer.finish().await.unwrap_err();
+            assert!(error.is_temporary(), "{error}");
+            assert_eq!(server.requests(), requests);
+            assert!(server.objects.lock().unwrap().is_empty());
+        }
+        start().await.finish().await.unwrap();
+        assert_eq!(storage.get("large").await.unwrap().len(), PART_BYTES);
+    })
+    .await;
+}
+
+/// AutoMQ#3392: the status of the response does not show that a key was skipped.
+#[tokio::test]
+async fn the_result_of_each_deleted_key_is_checked() {
+    with_server("30s", async |server: &Server, storage: ObjectStorage| {
+        storage.put("one", Bytes::from_static(b"first")).await.unwrap();
+        server.fail(Fault::NotDeleted);
+        let error = storage.delete("one").await.unwrap_err();
+        assert!(error.to_string().contains("InternalFailure"), "{error}");
+        storage.delete("one").await.unwrap();
+        assert!(server.objects.lock().unwrap().is_empty());
     })
     .await;
 }

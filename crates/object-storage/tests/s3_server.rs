@@ -4,7 +4,7 @@
 
 use std::process::ExitCode;
 
-use object_storage::{ObjectStorage, StorageError};
+use object_storage::{ObjectStorage, PART_BYTES, StorageError};
 use testkit::{
     S3Server, S3ServerError,
     skippable::{self, TestResult},
@@ -23,8 +23,26 @@ fn main() -> ExitCode {
         }
         let refused = runtime.block_on(open(&server, "", &[("AWS_SECRET_ACCESS_KEY", "wrong")]).get("a"));
         assert!(matches!(refused, Err(StorageError::Refused { .. })), "{refused:?}");
+        runtime.block_on(Box::pin(check_lost_upload(&server)));
         TestResult::Passed
     })
+}
+
+/// AutoMQ#3418: an upload that the server has lost fails, and a new one succeeds.
+async fn check_lost_upload(server: &S3Server) {
+    let storage = open(server, "uploads", &[]);
+    let start = async || {
+        let mut writer = storage.writer("large");
+        writer.write_shared(vec![1_u8; PART_BYTES].into()).await.unwrap();
+        writer
+    };
+    let lost = start().await;
+    assert!(server.lose_uploads().unwrap() > 0);
+    let error = lost.finish().await.unwrap_err();
+    assert!(error.is_temporary(), "{error}");
+    assert!(storage.list("").await.unwrap().is_empty());
+    start().await.finish().await.unwrap();
+    assert_eq!(storage.get("large").await.unwrap().len(), PART_BYTES);
 }
 
 /// Opens a directory in the bucket. `changes` replace variables of the server.

@@ -150,6 +150,20 @@ impl S3Server {
         variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
     }
 
+    /// Removes all unfinished multipart uploads, as a lifecycle rule of the bucket would. Returns
+    /// the number of objects that had such uploads.
+    ///
+    /// # Errors
+    /// Returns an error if their files cannot be removed.
+    pub fn lose_uploads(&self) -> io::Result<usize> {
+        let mut count = 0;
+        for entry in fs::read_dir(self.directory.join("data/.minio.sys/multipart"))? {
+            fs::remove_dir_all(entry?.path())?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
     /// Stops the server with SIGSTOP. Its port still accepts connections and data.
     ///
     /// # Errors
