@@ -348,6 +348,60 @@ async fn records_are_downloaded_once() {
     assert_eq!(fixture.storage.requests() - before, 5);
 }
 
+/// aiven#538: many consumers request the same records at the same time.
+#[tokio::test(start_paused = true)]
+async fn concurrent_readers_share_one_download() {
+    let fixture = Fixture::new();
+    fixture.elect().copy(Offset(0), Offset(END), 5_000).await.unwrap();
+    let (reader, before) = (fixture.reader(), fixture.storage.requests());
+    let read = |offset| reader.read(&position(fixture.pointer().unwrap(), offset), || {}).unwrap();
+    fixture.storage.set_read_latency(Duration::from_secs(1));
+    assert!((0..END).all(|offset| read(offset).is_none()));
+    sleep(Duration::from_secs(5)).await;
+    assert!((0..END).all(|offset| read(offset).is_some()));
+    assert_eq!(fixture.storage.requests() - before, 3, "the manifest, the footer and the batches");
+}
+
+/// KAFKA-15511: a damaged manifest, footer or batch does not stay in the cache.
+#[tokio::test(start_paused = true)]
+async fn damaged_downloads_are_repeated() {
+    let fixture = Fixture::new();
+    fixture.elect().copy(Offset(0), Offset(END), 5_000).await.unwrap();
+    for name in fixture.storage.names().iter().filter(|name| name.starts_with("tier/")) {
+        for is_first in [true, false] {
+            let flip = |bytes: &mut Vec<u8>| {
+                let position = if is_first { 0 } else { bytes.len() - 1 };
+                bytes[position] ^= 1;
+            };
+            let reader = fixture.reader();
+            assert!(fixture.storage.damage(name, flip));
+            assert!(fixture.read(&reader, 0).await.is_err(), "{name}");
+            assert!(fixture.storage.damage(name, flip));
+            // The pause after a failure.
+            sleep(Duration::from_secs(2)).await;
+            assert_eq!(fixture.read(&reader, 0).await.unwrap(), batch(0), "{name}");
+        }
+    }
+}
+
+/// KAFKA-15352: a read at the new start begins before the deletion, and ends after it.
+#[tokio::test(start_paused = true)]
+async fn a_read_during_a_deletion_continues_with_the_new_manifest() {
+    let fixture = Fixture::new();
+    let mut writer = fixture.elect();
+    for limit in [10, 20] {
+        writer.copy(Offset(0), Offset(limit), 5_000).await.unwrap();
+    }
+    let (reader, outdated) = (fixture.reader(), position(fixture.pointer().unwrap(), 10));
+    writer.delete_before(Offset(10)).await.unwrap();
+    let loaded = Arc::new(Notify::new());
+    let notify = Arc::clone(&loaded);
+    assert!(reader.read(&outdated, move || notify.notify_one()).unwrap().is_none());
+    loaded.notified().await;
+    assert!(reader.read(&outdated, || {}).is_err(), "its manifest is deleted");
+    assert_eq!(fixture.read(&reader, 10).await.unwrap(), batch(10));
+}
+
 /// KAFKA-19763: one fetch requests records of 500 partitions, none of which are in memory.
 #[tokio::test(start_paused = true)]
 async fn reads_of_many_partitions_use_limited_memory() {
@@ -564,6 +618,27 @@ async fn objects_of_deleted_topics_are_found_and_deleted() {
     assert_eq!(stored_topics(&storage, |id| id != TOPIC).await, Ok(Vec::new()));
     assert_eq!(purge_topic(&storage, TOPIC).await, Ok(2));
     assert_eq!(fixture.storage.names().len(), 1, "an upload may still be running");
+    assert_eq!(purge_topic(&storage, TOPIC).await, Ok(0));
+    assert_eq!(fixture.storage.names(), Vec::<String>::new());
+}
+
+/// redpanda#7547: the upload ends after the first objects of the topic were deleted.
+#[tokio::test(start_paused = true)]
+async fn an_upload_to_a_deleted_topic_leaves_no_objects() {
+    let fixture = Fixture::new();
+    let storage: ObjectStorage = fixture.storage.clone().into();
+    let mut writer = fixture.elect();
+    writer.copy(Offset(0), Offset(10), 5_000).await.unwrap();
+    // An upload begins by reading the manifest.
+    writer.copied_bytes().await.unwrap();
+    // The controllers accept no more pointers from this leader.
+    fixture.elect();
+    assert_eq!(purge_topic(&storage, TOPIC).await, Ok(2));
+    let late = writer.copy(Offset(0), Offset(20), 5_000).await;
+    assert!(matches!(late, Err(TierError::Refused(_))), "{late:?}");
+
+    assert_eq!(stored_topics(&storage, |_| true).await.unwrap().len(), 1);
+    assert_eq!(purge_topic(&storage, TOPIC).await, Ok(2));
     assert_eq!(purge_topic(&storage, TOPIC).await, Ok(0));
     assert_eq!(fixture.storage.names(), Vec::<String>::new());
 }

@@ -1,8 +1,8 @@
 //! Commands that exceed a limit.
 
 use common::{
-    BrokerEpoch, BrokerId, ClusterId, IncarnationId, LeaderEpoch, MetadataVersion, PartitionEpoch,
-    PartitionId, TopicId, TopicName,
+    BrokerEpoch, BrokerId, ClusterId, IncarnationId, LeaderEpoch, MetadataVersion, Offset, PartitionEpoch,
+    PartitionId, TierPointer, TopicId, TopicName,
     limits::{
         BROKERS_MAX, ELECTIONS_PER_COMMAND_MAX, GROUPS_WITH_CONFIGS_MAX, ISR_CHANGES_PER_COMMAND_MAX,
         REASSIGNMENTS_PER_COMMAND_MAX,
@@ -10,7 +10,7 @@ use common::{
 };
 use metadata_core::{
     Command, CommandOutcome, Proposal, Rejection, State,
-    command::{GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove},
+    command::{GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove, TIERED_STORAGE_LEVEL, TierChange},
 };
 use uuid::Uuid;
 
@@ -114,4 +114,43 @@ fn elements_of_one_command_are_limited() {
 
     let fence = Command::FenceBrokers { brokers: vec![(broker_id, broker_epoch); BROKERS_MAX + 1] };
     assert_eq!(value_and_limit(apply(&mut state, fence)), (1_001, 1_000));
+}
+
+/// AutoMQ#3477: the controllers store one pointer for a partition, however many objects it has.
+#[test]
+fn uploads_do_not_enlarge_the_metadata() {
+    const PARTITIONS: i32 = 100;
+    let mut state = State::new(ClusterId("tiered".to_owned()));
+    let level = TIERED_STORAGE_LEVEL;
+    apply(&mut state, Command::SetFeatureLevel { level, level_max: level }).unwrap();
+    apply(&mut state, register(1)).unwrap();
+    let (broker_id, broker_epoch) = (BrokerId(1), state.brokers().next().unwrap().broker_epoch);
+    let (topic_name, topic_id) = (TopicName::new("orders").unwrap(), TopicId(Uuid::from_u128(1)));
+    let create = Command::CreateTopic {
+        topic_name: topic_name.clone(),
+        topic_id,
+        num_partitions: PARTITIONS,
+        replication_factor: 1,
+        configs: [].into(),
+        assignments: None,
+        placement_seed: 0,
+        internal: false,
+    };
+    apply(&mut state, create).unwrap();
+
+    let (mut previous, mut sizes) = (None, Vec::new());
+    for upload in 1..=30_u8 {
+        let (manifest, end) = (Uuid::from_u128(upload.into()), Offset(1_000 + i64::from(upload)));
+        let next = TierPointer { manifest, end, ..TierPointer::empty(Offset(0)) };
+        for partition in (0..PARTITIONS).map(PartitionId) {
+            let (topic_name, leader_epoch) = (topic_name.clone(), LeaderEpoch(0));
+            let change = TierChange { topic_name, topic_id, partition, leader_epoch, previous, next };
+            apply(&mut state, Command::PublishTier { broker_id, broker_epoch, change }).unwrap();
+        }
+        previous = Some(next);
+        let snapshot = state.records().map(|record| serde_json::to_string(&record).unwrap().len());
+        sizes.push(snapshot.sum::<usize>());
+    }
+    // Only the epochs and the versions get more digits.
+    assert!(sizes.iter().all(|size| *size <= sizes[0] + sizes[0] / 20), "{sizes:?}");
 }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use commit_log::disk::sim::SimDisk;
 use common::{LeaderEpoch, Offset, TierPointer};
-use object_storage::SimulatedStorage;
+use object_storage::{Fault, SimulatedStorage};
 use record_batch::{Batch, BatchBuilder};
 use replica::{Acks, Isolation};
 use runtime::{Tasks, clock::unix_ms};
@@ -341,6 +341,47 @@ async fn check_records(partition: &Arc<Partition>) {
             assert_eq!(header.base_offset, next);
             next = header.next_offset();
         }
+    }
+}
+
+/// redpanda#26052: the outage lasts longer than `local.retention.ms`.
+#[tokio::test]
+async fn an_outage_of_the_object_storage_leaves_no_gap() {
+    let (partition, storage) = (leader_with_old_records(TIERED), SimulatedStorage::new());
+    let mut writer = tier_writer(&partition, storage.clone());
+    writer.copy(Offset(0), Offset(END / 2), 0).await.unwrap();
+    storage.fail_at(storage.requests(), Fault::FromHere);
+    assert!(writer.copy(Offset(0), Offset(END), 0).await.is_err());
+    while partition.apply_retention() {}
+    let local_start = offset(&partition, OffsetSpec::EarliestLocal);
+    assert!((1..=END / 2).contains(&local_start), "{local_start}");
+
+    storage.recover();
+    let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
+    assert!(plan.is_continued && plan.is_overdue);
+    while writer.copy(plan.log.start, plan.limit, plan.now_ms).await.unwrap() {}
+    while partition.apply_retention() {}
+    assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
+    check_records(&partition).await;
+}
+
+/// KAFKA-19795: a read returns as many batches as fit, but at least one.
+#[tokio::test]
+async fn reads_of_copied_records_respect_the_size_limit() {
+    let (partition, mut writer) = tiered_leader();
+    writer.copy(Offset(0), Offset(END), 0).await.unwrap();
+    while partition.apply_retention() {}
+    assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
+    let batch_bytes = read(&partition, END - 1).await.unwrap().len();
+    let reader = Reader::Consumer {
+        isolation: Isolation::ReadUncommitted,
+        leader_epoch: None,
+        last_fetched_epoch: None,
+        from_follower: false,
+    };
+    for (max_bytes, batches) in [(0, 1), (3 * batch_bytes - 1, 2), (3 * batch_bytes, 3)] {
+        let planned = partition.plan_loaded_read(reader, Offset(5), max_bytes).await.unwrap();
+        assert_eq!(planned.read().unwrap().size_bytes(), batches * batch_bytes, "limit {max_bytes}");
     }
 }
 
