@@ -292,7 +292,7 @@ mod tests {
     use std::ops::Range;
 
     use kafka_client::ClusterOptions;
-    use object_storage::{Fault, SimulatedStorage};
+    use object_storage::Fault;
     use record_batch::BatchBuilder;
 
     use super::*;
@@ -369,7 +369,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn interrupted_copies_change_no_earlier_backup() {
-        let simulated = SimulatedStorage::new();
+        let simulated = testkit::simulated_storage();
         let storage = ObjectStorage::from(simulated.clone());
         let first = add(&storage, &[], 0..3).await.unwrap();
         let before = simulated.requests();

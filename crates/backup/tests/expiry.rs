@@ -68,7 +68,7 @@ async fn store_with(storage: &ObjectStorage, day: u64, objects: &[&str], partial
 
 /// Three backups. The last two share an object.
 async fn stored() -> (SimulatedStorage, ObjectStorage) {
-    let simulated = SimulatedStorage::new();
+    let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
     store(&storage, 1, &["objects/a"]).await;
     store(&storage, 5, &["objects/b"]).await;

@@ -19,6 +19,6 @@ mod web;
 mod writer;
 
 pub use error::StorageError;
-pub use simulated::{Fault, SimulatedStorage};
+pub use simulated::{Fault, SimulatedStorage, StoredObjects};
 pub use storage::{ObjectInfo, ObjectStorage};
 pub use writer::{ObjectWriter, PART_BYTES};

@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod identity_provider;
 pub mod postgres;
 pub mod s3_server;
+mod simulated_storage;
 pub mod skippable;
 pub mod span_collector;
 pub mod sql;
@@ -18,4 +19,5 @@ pub use local_cluster::{
     BrokerTimings, ClusterSpec, Database, Fault, FaultProxy, Leadership, Observer, RaftTimings, SkewedClock,
 };
 pub use s3_server::{S3Server, S3ServerError};
+pub use simulated_storage::simulated_storage;
 pub use span_collector::SpanCollector;

@@ -84,7 +84,7 @@ type Writer = TierWriter<TestLog, Link>;
 
 impl Fixture {
     fn new() -> Self {
-        Self { storage: SimulatedStorage::new(), quorum: Quorum::default(), tasks: Tasks::new() }
+        Self { storage: testkit::simulated_storage(), quorum: Quorum::default(), tasks: Tasks::new() }
     }
 
     fn pointer(&self) -> Option<TierPointer> {

@@ -48,6 +48,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Run the tests of tiered storage and backups with an S3 server, including all crash points.
+    S3,
     /// Repeatedly simulate power loss on a real file system while a log is being written. Needs
     /// root.
     PowerCut {
@@ -82,6 +84,7 @@ fn main() -> ExitCode {
         Command::Hostile { args } => faketime::ensure_installed().and_then(|()| suite::hostile(&args)),
         Command::Fuzz { profile, args } => suite::run_random_test("fuzz", &profile, &args),
         Command::Sim { profile, args } => suite::run_random_test("sim", &profile, &args),
+        Command::S3 => suite::s3(),
         Command::Package => package::build_and_test(),
         Command::Tidy => run_tidy(),
         Command::KafkaMessages { check } => {

@@ -13,13 +13,18 @@ const PACKAGE: &str = "minio-server=2025.01.20.14.49.07";
 /// Programs that install packages from conda-forge. They all accept the same options.
 const INSTALLERS: [&str; 3] = ["micromamba", "mamba", "conda"];
 
+/// Whether tests can start the server.
+pub fn is_available() -> bool {
+    Path::new(DIRECTORY).join("bin/minio").is_file() || is_installed("minio", env::var_os("PATH").as_deref())
+}
+
 /// Installs the server in `target` if it is missing. If this is not possible, prints the reason:
 /// the tests that need the server then count as skipped.
 pub fn install() {
-    let path = env::var_os("PATH");
-    if Path::new(DIRECTORY).join("bin/minio").is_file() || is_installed("minio", path.as_deref()) {
+    if is_available() {
         return;
     }
+    let path = env::var_os("PATH");
     let Some(installer) = INSTALLERS.into_iter().find(|program| is_installed(program, path.as_deref()))
     else {
         eprintln!(

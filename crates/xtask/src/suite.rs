@@ -7,7 +7,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::programs;
+use crate::{minio, programs};
 
 /// Runs cargo. Returns an error if it fails.
 pub fn cargo(args: &[&str]) -> Result<(), String> {
@@ -81,6 +81,11 @@ pub fn test(extra: &[String]) -> Result<(), String> {
     cargo_test.args(["test", "--workspace", "--no-fail-fast"]).args(extra);
     let mut results = vec![run_counted(cargo_test, &mut totals)];
     if extra.is_empty() {
+        if minio::is_available() {
+            results.push(run_counted(test_on_s3(S3_SHORT), &mut totals));
+        } else {
+            totals.ignored += 1;
+        }
         results.push(run_counted(script("scripts/console/run.sh"), &mut totals));
         results.push(run_counted(script("scripts/clients/run.sh"), &mut totals));
         let mut suites = script("scripts/suites/run.sh");
@@ -90,6 +95,36 @@ pub fn test(extra: &[String]) -> Result<(), String> {
     println!("\ntotal: {} passed, {} failed, {} skipped", totals.passed, totals.failed, totals.ignored);
     results.into_iter().collect::<Result<Vec<()>, String>>()?;
     if totals.passed == 0 { Err("no test ran".to_owned()) } else { Ok(()) }
+}
+
+/// The tests of `testkit::simulated_storage` that send few requests and start no cluster.
+const S3_SHORT: &str = "--test tier --test expiry -- --skip crash_at_any_request \
+                        --skip no_unpublished_object --skip many_partitions --skip every_interruption";
+
+/// All tests of `testkit::simulated_storage`.
+const S3_LONG: [&str; 2] = [
+    "--test tier --test expiry",
+    "--lib --test scenarios -- partition::tier:: interrupted_copies_change backups::",
+];
+
+/// Runs the tests of tiered storage and backups with an S3 server instead of objects in memory.
+pub fn s3() -> Result<(), String> {
+    minio::install();
+    if !minio::is_available() {
+        return Err("the S3 server MinIO is not installed".to_owned());
+    }
+    let mut totals = Totals::default();
+    let results = S3_LONG.map(|tests| run_counted(test_on_s3(tests), &mut totals));
+    println!("\ntotal: {} passed, {} failed, {} skipped", totals.passed, totals.failed, totals.ignored);
+    results.into_iter().collect()
+}
+
+/// Returns the command for some tests. It selects the whole workspace, which reuses its test build.
+fn test_on_s3(tests: &str) -> Command {
+    let mut command = Command::new(cargo_path());
+    command.args(["test", "--workspace", "--no-fail-fast"]).args(tests.split_whitespace());
+    command.env("DMQ_TEST_STORAGE", "s3");
+    command
 }
 
 /// Compiles all tests, and meanwhile installs the programs that they need, a browser, and other

@@ -127,7 +127,7 @@ async fn a_backup_begins_again_if_compaction_was_not_paused() {
     create_state(&shell, "delete").await;
     let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
     let source = Source::find(controllers).await.unwrap();
-    let simulated = SimulatedStorage::new();
+    let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
     create(&source, &storage, &CreateOptions::default()).await.unwrap();
     let replace = async |old: &str| {
@@ -180,7 +180,7 @@ async fn backups_are_complete_despite_compaction_and_lost_objects() {
     let write = async |value: &str| write_state(&shell, value).await;
     let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
     let source = Source::find(controllers).await.unwrap();
-    let simulated = SimulatedStorage::new();
+    let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
     let options = |now_ms| CreateOptions { now_ms, ..CreateOptions::default() };
     create(&source, &storage, &options(1)).await.unwrap();
@@ -225,7 +225,7 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
     kafka(&cluster).set_committed_offsets(GROUP, &position("orders", 1)).await.unwrap();
     let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
     let source = Source::find(controllers).await.unwrap();
-    let simulated = SimulatedStorage::new();
+    let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
     let mut stop = 0;
     let manifest = loop {

@@ -65,7 +65,7 @@ fn leader_with_old_records(settings: &[(&str, &str)]) -> Arc<Partition> {
 /// Creates a leader with old records, and its access to object storage.
 fn tiered_leader() -> (Arc<Partition>, TierWriter<LeaderLog, Metadata>) {
     let partition = leader_with_old_records(TIERED);
-    let writer = tier_writer(&partition, SimulatedStorage::new());
+    let writer = tier_writer(&partition, testkit::simulated_storage());
     (partition, writer)
 }
 
@@ -312,7 +312,7 @@ async fn searches_by_timestamp_have_the_same_results_after_a_copy() {
         found
     };
     let before = search().await;
-    tier_writer(&partition, SimulatedStorage::new()).copy(Offset(0), Offset(END / 2), 0).await.unwrap();
+    tier_writer(&partition, testkit::simulated_storage()).copy(Offset(0), Offset(END / 2), 0).await.unwrap();
     while partition.apply_retention() {}
     let local_start = offset(&partition, OffsetSpec::EarliestLocal);
     assert!((1..END).contains(&local_start), "{local_start}");
@@ -321,7 +321,7 @@ async fn searches_by_timestamp_have_the_same_results_after_a_copy() {
 
 #[tokio::test(start_paused = true)]
 async fn searches_in_a_slow_object_storage_end() {
-    let (partition, storage) = (leader_with_old_records(TIERED), SimulatedStorage::new());
+    let (partition, storage) = (leader_with_old_records(TIERED), testkit::simulated_storage());
     tier_writer(&partition, storage.clone()).copy(Offset(0), Offset(END), 0).await.unwrap();
     while partition.apply_retention() {}
     storage.set_read_latency(Duration::from_secs(3_600));
@@ -347,7 +347,7 @@ async fn check_records(partition: &Arc<Partition>) {
 /// redpanda#26052: the outage lasts longer than `local.retention.ms`.
 #[tokio::test]
 async fn an_outage_of_the_object_storage_leaves_no_gap() {
-    let (partition, storage) = (leader_with_old_records(TIERED), SimulatedStorage::new());
+    let (partition, storage) = (leader_with_old_records(TIERED), testkit::simulated_storage());
     let mut writer = tier_writer(&partition, storage.clone());
     writer.copy(Offset(0), Offset(END / 2), 0).await.unwrap();
     storage.fail_at(storage.requests(), Fault::FromHere);
