@@ -16,9 +16,13 @@
 //! evict a less important session: followers are more important than consumers, and larger sessions
 //! than smaller ones. Followers can evict consumers immediately. All other evictions require that
 //! the session has existed for a while.
+//!
+//! A fetch does not read the idle partitions of a follower, see [`idle`].
 
 mod cache;
+mod idle;
 mod session;
 
 pub(super) use cache::FetchSessions;
-pub(super) use session::SessionOwner;
+pub(super) use idle::CaughtUpPartition;
+pub(super) use session::{FetchContext, SessionOwner};

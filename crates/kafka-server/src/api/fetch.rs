@@ -10,7 +10,8 @@
 //!   records. Since version 11, followers return committed records to consumers (KIP-392). For
 //!   everything else, they redirect consumers to the leader.
 //! - In a session (KIP-227), requests contain only changes, and responses only partitions that have
-//!   changed. See `fetch_sessions`. The handler processes all partitions of the session.
+//!   changed. See `fetch_sessions`. The handler processes all partitions of the session, except
+//!   for the idle partitions of a follower.
 //! - If a consumer's quota is exhausted, the response has no records, only the time after which the
 //!   consumer can fetch again (KIP-219).
 //! - Records in memory are sent without copying them. Records on disk are read into memory and
@@ -54,7 +55,11 @@ use super::shared::{
     topics::{Node, ROLE_WAIT, TopicRef, needs_new_leader},
 };
 use crate::{
-    errors, fetch_sessions::SessionOwner, limits::MemoryPermit, rights::NamedTopic, writer::PendingOutcome,
+    errors,
+    fetch_sessions::{CaughtUpPartition, FetchContext, SessionOwner},
+    limits::MemoryPermit,
+    rights::NamedTopic,
+    writer::PendingOutcome,
 };
 
 /// First version that identifies topics by id.
@@ -102,7 +107,8 @@ async fn fetch(context: RequestContext, mut request: FetchRequest) -> crate::wri
         return context.respond(session.empty_response(), Vec::new(), MemoryPermit::default());
     }
     let fetch = Fetch::new(context, &request, follower);
-    let result = fetch.read_until_enough(&request).await;
+    let result = fetch.read_until_enough(&mut request, &session).await;
+    session.set_idle(result.caught_up);
     if follower.is_none() {
         // As in Kafka, a response has either records or a throttle time.
         fetch.context.charge_silently(QuotaKey::ConsumerByteRate, result.bytes as f64);
@@ -185,6 +191,8 @@ struct FetchResult {
     urgent: bool,
     /// The memory reserved for records that were read from disk.
     memory: MemoryPermit,
+    /// The partitions in which a follower lacks nothing.
+    caught_up: Vec<CaughtUpPartition>,
 }
 
 /// The response for one partition.
@@ -222,21 +230,26 @@ impl Fetch {
         }
     }
 
-    /// Reads the partitions until there are enough bytes or the timeout expires.
-    async fn read_until_enough(&self, request: &FetchRequest) -> FetchResult {
+    /// Reads the partitions until there are enough bytes or the timeout expires. The result has the
+    /// partitions of `request`, to which idle partitions are added when they change.
+    async fn read_until_enough(&self, request: &mut FetchRequest, session: &FetchContext) -> FetchResult {
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
         let deadline = self.context.arrived + wait;
         let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0);
         let mut result = self.read_partitions(request).await;
-        if result.is_enough(bytes_min) || wait.is_zero() {
+        let has_no_partitions = result.partitions.is_empty() && !session.is_incremental();
+        if result.is_enough(bytes_min) || wait.is_zero() || has_no_partitions {
             return result;
         }
         let _span = spans::start_part("wait for records");
-        let news = Arc::new(Notify::new());
-        let _watches = self.watch(request, &news);
+        let news = session.news();
+        let mut _watches = self.watch(request, &news);
         let stop = &self.context.client.stop;
         let mut must_release_memory = false;
         loop {
+            if session.add_changed_partitions(request, Instant::now()) {
+                _watches = self.watch(request, &news);
+            }
             // The watch started before this read, so no change is missed.
             result = self.read_partitions(request).await;
             let is_over = must_release_memory || stop.is_requested() || Instant::now() >= deadline;
@@ -296,8 +309,6 @@ impl Fetch {
                 result.partitions.push(fetched.unwrap_or_else(|failed| failed));
             }
         }
-        // A request without partitions does not wait.
-        result.urgent |= result.partitions.is_empty();
         result
     }
 
@@ -353,7 +364,8 @@ impl Fetch {
         let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or(0).min(bytes_left);
         let from = Offset(requested.fetch_offset);
         let preferred = self.preferred_replica(partition, from);
-        let planned = partition.plan_read(self.reader(requested, readable), from, bytes_max)?;
+        let mut planned = partition.plan_read(self.reader(requested, readable), from, bytes_max)?;
+        let caught_up = planned.caught_up.take().map(|revision| CaughtUpPartition::new(partition, revision));
         let offsets = planned.offsets.clone();
         result.urgent |= offsets.diverged.is_some() || offsets.has_new_high_watermark || preferred.is_some();
         let is_first = result.bytes == 0;
@@ -367,6 +379,7 @@ impl Fetch {
             result.urgent |= !is_ready && !read.pieces.is_empty();
         }
         result.bytes += read.size_bytes();
+        result.caught_up.extend(caught_up);
         let aborted = read.aborted.map(|aborted| {
             let transaction = |it: commit_log::AbortedTransaction| AbortedTransaction {
                 producer_id: it.producer.0,

@@ -71,7 +71,8 @@ impl FetchSessions {
         Self { slots, eviction, table: Mutex::default(), metrics: SessionMetrics::default() }
     }
 
-    /// Applies `request` to its session and adds all partitions of the session to the request.
+    /// Applies `request` to its session and adds the partitions of the session to the request,
+    /// except for the idle ones.
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH and FETCH_SESSION_TOPIC_ID_ERROR
@@ -105,10 +106,11 @@ impl FetchSessions {
             cached.last_used = now;
             Arc::clone(&cached.session)
         };
-        let epoch = session.apply_request(by_id, request)?;
+        let epoch = session.apply_request(by_id, request, now)?;
+        let len = session.len();
         let mut table = self.lock();
-        table.resize(id, session.len());
-        let context = if request.topics.is_empty() {
+        table.resize(id, len);
+        let context = if len == 0 {
             // The session has no partitions left.
             table.remove(id);
             Ok(FetchContext::Sessionless)

@@ -14,10 +14,13 @@ use kafka_wire::{
     },
 };
 use runtime::lock::abort_if_poisoned;
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 use uuid::Uuid;
 
-use super::FetchSessions;
+use super::{
+    FetchSessions,
+    idle::{self, CaughtUpPartition, IdlePartition},
+};
 
 /// A partition, identified by either topic name or topic id. The unused one is empty.
 type PartitionKey = (Arc<str>, Uuid, i32);
@@ -35,6 +38,8 @@ pub(super) struct Session {
     /// Whether requests identify topics by id (since version 13).
     by_id: bool,
     state: Mutex<SessionState>,
+    /// Notified when an idle partition changes.
+    news: Arc<Notify>,
 }
 
 #[derive(Debug, Default)]
@@ -55,6 +60,8 @@ struct SessionPartition {
     /// High watermark, last stable offset and log start offset in the last response. `None` if the
     /// next response must contain them regardless of changes.
     last_sent: Option<[i64; 3]>,
+    /// Set while fetches skip the partition.
+    idle: Option<IdlePartition>,
 }
 
 /// The client that can continue and end a session. Ownership is checked because a follower's
@@ -109,12 +116,17 @@ impl Session {
                 state.record_response(&(Arc::clone(&name), topic.topic_id, data.partition_index), data);
             }
         }
-        Self { id, by_id, state: Mutex::new(state) }
+        Self { id, by_id, state: Mutex::new(state), news: Arc::default() }
     }
 
-    /// Applies the changes in `request` and adds all partitions of the session to it. Returns the
-    /// new epoch.
-    pub(super) fn apply_request(&self, by_id: bool, request: &mut FetchRequest) -> Result<i32, ErrorCode> {
+    /// Applies the changes in `request` and adds all partitions to it that are not idle. Returns
+    /// the new epoch.
+    pub(super) fn apply_request(
+        &self,
+        by_id: bool,
+        request: &mut FetchRequest,
+        now: Instant,
+    ) -> Result<i32, ErrorCode> {
         let mut state = self.lock();
         if request.session_epoch != state.epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
@@ -130,6 +142,7 @@ impl Session {
             }
         }
         state.epoch = next_epoch(state.epoch);
+        state.activate_changed(request.max_wait_ms, now);
         request.topics = state.topics();
         Ok(state.epoch)
     }
@@ -155,11 +168,16 @@ impl SessionState {
                     Some(entry) => {
                         // The client may not have processed the last response.
                         entry.last_sent = None;
+                        entry.idle = None;
                         entry.request.clone_from(request);
                     }
                     None => {
-                        let entry =
-                            SessionPartition { key: key.clone(), request: request.clone(), last_sent: None };
+                        let entry = SessionPartition {
+                            key: key.clone(),
+                            request: request.clone(),
+                            last_sent: None,
+                            idle: None,
+                        };
                         self.positions.insert(key, self.next_position);
                         self.partitions.insert(self.next_position, entry);
                         self.next_position += 1;
@@ -175,10 +193,21 @@ impl SessionState {
         }
     }
 
-    /// Returns all partitions in order, grouped by topic.
+    /// Ends the idle state of partitions that must be read again. Returns whether there are any.
+    fn activate_changed(&mut self, max_wait_ms: i32, now: Instant) -> bool {
+        let expiry = idle::expiry(max_wait_ms, now);
+        let mut is_any = false;
+        for entry in self.partitions.values_mut() {
+            is_any |= entry.idle.take_if(|idle| idle.must_be_read(expiry)).is_some();
+        }
+        is_any
+    }
+
+    /// Returns the partitions that are not idle, in order and grouped by topic.
     fn topics(&self) -> Vec<FetchTopic> {
         let mut topics: Vec<FetchTopic> = Vec::new();
-        for SessionPartition { key: (name, topic_id, _), request, .. } in self.partitions.values() {
+        let active = self.partitions.values().filter(|entry| entry.idle.is_none());
+        for SessionPartition { key: (name, topic_id, _), request, .. } in active {
             match topics.last_mut().filter(|it| it.topic_id == *topic_id && *it.topic == **name) {
                 Some(topic) => topic.partitions.push(request.clone()),
                 None => topics.push(FetchTopic {
@@ -220,6 +249,58 @@ impl SessionState {
 }
 
 impl FetchContext {
+    /// Whether the request continues a session. The session then has partitions, even if all of
+    /// them are idle and the request has none.
+    pub(crate) fn is_incremental(&self) -> bool {
+        matches!(self, Self::Incremental(_))
+    }
+
+    /// Returns the notification that a long poll waits for. Idle partitions already notify it.
+    pub(crate) fn news(&self) -> Arc<Notify> {
+        match self {
+            Self::Incremental(ActiveSession { session, .. })
+                if session.lock().partitions.values().any(|entry| entry.idle.is_some()) =>
+            {
+                Arc::clone(&session.news)
+            }
+            _ => Arc::default(),
+        }
+    }
+
+    /// Adds the idle partitions that must be read again to `request`. Returns whether there are
+    /// any. They no longer notify [`news`](Self::news), so a long poll must watch them itself.
+    pub(crate) fn add_changed_partitions(&self, request: &mut FetchRequest, now: Instant) -> bool {
+        let Self::Incremental(ActiveSession { session, epoch }) = self else { return false };
+        let mut state = session.lock();
+        let is_any = state.epoch == *epoch && state.activate_changed(request.max_wait_ms, now);
+        if is_any {
+            request.topics = state.topics();
+        }
+        is_any
+    }
+
+    /// Lets later fetches skip these partitions. They must come from the read that is sent as the
+    /// response, so that the follower has their offsets.
+    pub(crate) fn set_idle(&self, caught_up: Vec<CaughtUpPartition>) {
+        let Self::Incremental(ActiveSession { session, epoch }) = self else { return };
+        if caught_up.is_empty() || !session.by_id {
+            return;
+        }
+        let no_name: Arc<str> = "".into();
+        let mut state = session.lock();
+        if state.epoch != *epoch {
+            return;
+        }
+        let SessionState { partitions, positions, .. } = &mut *state;
+        for read in caught_up {
+            let name = read.partition.name();
+            let key = (Arc::clone(&no_name), name.topic_id.0, name.partition.0);
+            if let Some(entry) = positions.get(&key).and_then(|position| partitions.get_mut(position)) {
+                entry.idle = Some(IdlePartition::new(read, &session.news));
+            }
+        }
+    }
+
     /// Returns a response without partitions. It does not change the session.
     pub(crate) fn empty_response(&self) -> FetchResponse {
         let session_id = match self {

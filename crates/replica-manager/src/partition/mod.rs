@@ -19,6 +19,7 @@
 //! - [`durability`] syncs the logs and moves their recovery points.
 //! - [`maintenance`] has the periodic work and the handling of damaged logs and failed disks.
 //! - [`tier`] copies old records to object storage, and reads them there.
+//! - [`revision`] detects without the lock that a replica has not changed.
 //! - [`history`] has the latest events of all replicas.
 //! - [`services`] holds what all replicas share, [`options`] derives log options from topic
 //!   settings.
@@ -36,6 +37,7 @@ mod options;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 mod partition;
 mod reconciler;
+mod revision;
 mod serve;
 mod services;
 mod state;
@@ -52,6 +54,7 @@ pub use maintenance::{compaction_pauses::CompactionPauses, metrics::IntegrityMet
 pub use metrics::PartitionCollector;
 pub use partition::{Partition, PartitionEvent, PartitionName};
 pub use reconciler::PartitionReconciler;
+pub use revision::Revision;
 pub use serve::{
     acks::{AckResult, PendingAck},
     confirmations::ReplicationTimes,

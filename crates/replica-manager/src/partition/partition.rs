@@ -16,6 +16,7 @@ use super::{
     durability::clean_mark::CleanMark,
     maintenance::full_or_failed_disk::ReopenSchedule,
     options::{log_options, retention, unsynced_records_max},
+    revision::{Revision, RevisionCounter},
     serve::{
         acks::{AckCondition, AckQueue},
         prepare::RequiredWork,
@@ -52,6 +53,7 @@ pub struct Partition {
     name: PartitionName,
     pub(super) services: Arc<Services>,
     state: Mutex<PartitionState>,
+    revisions: RevisionCounter,
     pub(super) work: RequiredWork,
     /// The decompression threads that batches of this partition may use, so that one partition
     /// cannot occupy all of them.
@@ -98,6 +100,7 @@ impl Partition {
             name,
             services,
             state: Mutex::new(state),
+            revisions: RevisionCounter::default(),
             work,
             decompressing,
             clean_mark: CleanMark::default(),
@@ -124,6 +127,11 @@ impl Partition {
             PartitionEvent::Committed => self.committed.add(notify),
             PartitionEvent::Appended => self.appended.add(notify),
         }
+    }
+
+    /// Returns the current revision, which is outdated as soon as the partition may have changed.
+    pub fn revision(&self) -> Revision {
+        self.revisions.current()
     }
 
     /// Opens the log in `dir` and assumes the role that the desired state specifies.
@@ -304,7 +312,7 @@ impl Partition {
 
     /// Returns the latest leader epoch that this broker knows, and whether this broker leads in it.
     pub fn leader_epoch(&self) -> Option<(LeaderEpoch, bool)> {
-        let mut state = self.lock();
+        let mut state = self.lock_in_same_revision();
         let running = state.running().ok()?;
         Some((running.replica.leader_epoch(), matches!(running.replica, Replica::Leader(_))))
     }
@@ -372,6 +380,7 @@ impl Partition {
     }
 
     pub(super) fn wake_readers(&self) {
+        self.revisions.advance();
         self.committed.wake();
         self.appended.wake();
     }
@@ -399,6 +408,15 @@ impl Partition {
     /// Locks the state. If a thread panicked while it changed the state, the partition is closed
     /// first, see [`after_panic`](super::maintenance::after_panic).
     pub(super) fn lock(&self) -> MutexGuard<'_, PartitionState> {
+        let state = self.lock_in_same_revision();
+        self.revisions.advance();
+        state
+    }
+
+    /// Like [`lock`](Self::lock), but does not start a new [`Revision`]. Replication uses it, or
+    /// its own visits would keep partitions from becoming idle. If the caller changes anything that
+    /// other replicas must learn, it calls [`wake_readers`](Self::wake_readers).
+    pub(super) fn lock_in_same_revision(&self) -> MutexGuard<'_, PartitionState> {
         self.state.lock().unwrap_or_else(|poisoned| {
             self.state.clear_poison();
             self.close_after_panic(poisoned.into_inner())
@@ -408,7 +426,7 @@ impl Partition {
     /// Like [`lock`](Self::lock), but returns `None` if a thread holds the lock or has panicked.
     /// Threads can hold it while a disk hangs.
     pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, PartitionState>> {
-        self.state.try_lock().ok()
+        self.state.try_lock().ok().inspect(|_| self.revisions.advance())
     }
 
     fn log_recovery(&self, log: &Log, recovered: &commit_log::RecoveryReport) {

@@ -68,6 +68,7 @@ impl Partition {
             "a follower has committed records that this leader lacks: the leader steps down",
         );
         self.services.isr_proposals.add(self);
+        self.wake_readers();
     }
 
     /// Whether the cluster's feature level lets this replica withdraw from the ISR. At an older

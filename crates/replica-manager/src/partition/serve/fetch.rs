@@ -11,7 +11,7 @@ use tiered_storage::TierRecords;
 use tokio::time::Instant;
 
 use crate::partition::{
-    Partition, PartitionError,
+    Partition, PartitionError, Revision,
     state::{LogView, PartitionState, Running},
     tier::range::TierRange,
 };
@@ -54,6 +54,10 @@ pub struct PlannedRead {
     pub(in crate::partition) throttled: bool,
     /// The offsets for the response.
     pub offsets: PartitionOffsets,
+    /// Set if the reader is a member of the ISR that has all records and knows the high watermark.
+    /// While this revision is current, the same fetch has the same result. It then only shows that
+    /// the follower is still alive.
+    pub caught_up: Option<Revision>,
 }
 
 /// The offsets of a partition in a fetch response.
@@ -227,7 +231,7 @@ impl Partition {
         max_bytes: usize,
     ) -> Result<PlannedRead, PartitionError> {
         let now_ms = self.services.monotonic_ms();
-        let mut state = self.lock();
+        let mut state = self.lock_in_same_revision();
         self.step_down_if_behind(&mut state, fetch);
         let Running { log, replica: Replica::Leader(leader), is_older_copy: false, .. } = state.running()?
         else {
@@ -262,7 +266,9 @@ impl Partition {
             // The follower receives the offsets only, and fetches again.
             None => None,
         };
-        Ok(PlannedRead { plan, throttled, ..PlannedRead::without_records(self, from, offsets) })
+        let is_caught_up = !is_behind && from == log.log_end() && !offsets.has_new_high_watermark;
+        let caught_up = is_caught_up.then(|| self.revision());
+        Ok(PlannedRead { plan, throttled, caught_up, ..PlannedRead::without_records(self, from, offsets) })
     }
 }
 
@@ -304,6 +310,7 @@ impl PlannedRead {
             aborted: None,
             throttled: false,
             offsets,
+            caught_up: None,
         }
     }
 
