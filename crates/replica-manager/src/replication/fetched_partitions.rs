@@ -13,7 +13,7 @@ use runtime::lock::abort_if_poisoned;
 use tokio::{sync::Notify, time::Instant};
 
 use super::{ReplicationOptions, messages::RequestedPartition};
-use crate::partition::{NextFetch, Partition, PartitionEvent, Quota, Watch};
+use crate::partition::{NextFetch, Partition, PartitionEvent, Quota, Revision, Watch};
 
 /// The back-off before a partition is fetched again after an unusable response
 /// (`replica.fetch.backoff.ms`). A new leader or leader epoch ends the back-off.
@@ -58,6 +58,9 @@ struct Entry {
     since: Instant,
     failures: u32,
     retry_at: Option<Instant>,
+    /// The revision whose position the latest round has. `None` unless that round has the replica
+    /// as a member of the ISR, and its response was usable.
+    in_round: Option<Revision>,
     _watch: Watch,
 }
 
@@ -66,6 +69,9 @@ struct Entry {
 pub(super) struct FetchRound {
     /// The partitions, those in the ISR first.
     pub(super) requested: Vec<RequestedPartition>,
+    /// Whether `requested` has only the partitions that may have changed since the previous fetch.
+    /// The fetch session repeats the other `partitions`.
+    pub(super) is_update: bool,
     pub(super) partitions: RequestedPositions,
     /// Whether some partitions are waiting for a sync. They are fetched together with the others,
     /// so that none has to wait for a fetch that started without it.
@@ -89,6 +95,7 @@ impl FetchedPartitions {
             since: Instant::now(),
             failures: 0,
             retry_at: None,
+            in_round: None,
             _watch: watch,
         };
         self.lock().insert(key(partition), entry);
@@ -109,7 +116,7 @@ impl FetchedPartitions {
     }
 
     /// Waits until `leader` has a partition to fetch that is not in `requested`, or is in it with
-    /// another leader epoch.
+    /// another leader epoch. `requested` must belong to the latest round.
     pub(super) async fn new_partition(&self, leader: BrokerId, requested: &RequestedPositions) {
         let is_new = |(key, entry): (&Key, &Entry)| match entry.partition.next_fetch() {
             NextFetch::Fetch { position, .. } if position.leader == leader && entry.retry_at.is_none() => {
@@ -117,7 +124,7 @@ impl FetchedPartitions {
             }
             _ => false,
         };
-        while !self.lock().iter().any(is_new) {
+        while !self.lock().iter().filter(|(_, entry)| !entry.is_unchanged()).any(is_new) {
             self.wait_for_change().await;
         }
     }
@@ -134,14 +141,17 @@ impl FetchedPartitions {
     ) -> FetchRound {
         let mut round = FetchRound { wait: options.fetch_wait_max, ..FetchRound::default() };
         let (mut catching_up, mut throttled_partitions) = (Vec::new(), Vec::new());
-        let entries = self.lock();
-        for (key, entry) in rotated(&entries, turn) {
+        let mut entries = self.lock();
+        for (key, entry) in rotated(&mut entries, turn) {
+            entry.in_round = None;
             if entry.retry_at.is_some_and(|at| at > now) {
                 round.delay_until(entry.retry_at);
                 continue;
             }
+            let revision = entry.partition.revision();
             match entry.partition.next_fetch() {
                 NextFetch::Fetch { position, in_isr, throttled } if position.leader == leader => {
+                    entry.in_round = in_isr.then_some(revision);
                     round.expects_more |= now.saturating_duration_since(entry.since) < EXPECTS_MORE_FOR;
                     let name = entry.partition.name().clone();
                     let requested =
@@ -178,6 +188,53 @@ impl FetchedPartitions {
         round
     }
 
+    /// Turns the latest round, which the leader's session has, into the next one. Unlike
+    /// [`round`](Self::round), this does not lock or copy partitions that have not changed.
+    ///
+    /// Returns `None` unless both rounds have all partitions as members of the ISR.
+    pub(super) fn update(
+        &self,
+        leader: BrokerId,
+        options: &ReplicationOptions,
+        mut round: FetchRound,
+    ) -> Option<FetchRound> {
+        let mut entries = self.lock();
+        if round.expects_more || entries.len() != round.partitions.len() || entries.len() > PARTITIONS_MAX {
+            return None;
+        }
+        round.requested.clear();
+        (round.is_update, round.awaits_flush, round.due_at) = (true, false, None);
+        let mut changed = Vec::new();
+        for (key, entry) in entries.iter_mut() {
+            if entry.in_round.as_ref()?.is_current() {
+                continue;
+            }
+            let revision = entry.partition.revision();
+            match entry.partition.next_fetch() {
+                NextFetch::Fetch { position, in_isr: true, throttled } if position.leader == leader => {
+                    changed.push((key, entry, revision, position, throttled));
+                }
+                NextFetch::AwaitFlush => round.awaits_flush = true,
+                NextFetch::Fetch { .. } | NextFetch::Idle => return None,
+            }
+        }
+        if round.awaits_flush {
+            // This round is not sent, so the next call must find the same changes.
+            return Some(round);
+        }
+        for (key, entry, revision, position, throttled) in changed {
+            entry.in_round = Some(revision);
+            let name = entry.partition.name().clone();
+            round.requested.push(RequestedPartition {
+                name,
+                position,
+                bytes_max: options.partition_bytes_max,
+            });
+            round.partitions.insert(*key, (Arc::clone(&entry.partition), position, throttled));
+        }
+        Some(round)
+    }
+
     /// Records that the response for this partition was applied.
     pub(super) fn record_progress(&self, key: &Key) {
         if let Some(entry) = self.lock().get_mut(key) {
@@ -191,6 +248,7 @@ impl FetchedPartitions {
         let mut entries = self.lock();
         let Some(entry) = entries.get_mut(key) else { return false };
         let back_off = if error.is_some_and(is_temporary) { NEW_LEADER_BACK_OFF } else { BACK_OFF };
+        entry.in_round = None;
         entry.failures = entry.failures.saturating_add(1);
         entry.retry_at = Some(now + back_off.pause(entry.failures));
         entry.failures == 1
@@ -198,6 +256,13 @@ impl FetchedPartitions {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Entry>> {
         abort_if_poisoned(self.partitions.lock())
+    }
+}
+
+impl Entry {
+    /// Whether the latest round has the current position of the replica.
+    fn is_unchanged(&self) -> bool {
+        self.in_round.as_ref().is_some_and(Revision::is_current)
     }
 }
 
@@ -223,9 +288,11 @@ impl FetchRound {
 }
 
 /// Returns all entries, starting with a different one each turn.
-fn rotated(entries: &BTreeMap<Key, Entry>, turn: usize) -> impl Iterator<Item = (&Key, &Entry)> {
+fn rotated(entries: &mut BTreeMap<Key, Entry>, turn: usize) -> Vec<(&Key, &mut Entry)> {
     let first = turn.checked_rem(entries.len()).unwrap_or_default();
-    entries.iter().skip(first).chain(entries.iter().take(first))
+    let mut rotated: Vec<_> = entries.iter_mut().collect();
+    rotated.rotate_left(first);
+    rotated
 }
 
 /// Whether the error disappears once the leader has the current metadata.
@@ -243,8 +310,79 @@ fn key(partition: &Partition) -> Key {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use common::Offset;
+    use futures_util::FutureExt as _;
+    use record_batch::BatchBuilder;
+    use replica::LeaderResponse;
+    use settings::Configs;
+
     use super::*;
-    use crate::replication::messages;
+    use crate::{
+        partition::testing::{self, ME},
+        replication::messages,
+    };
+
+    const LEADER: BrokerId = BrokerId(2);
+
+    fn options() -> ReplicationOptions {
+        ReplicationOptions::new(ME, Duration::from_secs(3))
+    }
+
+    /// Returns a follower, the partitions of its fetcher, and their first round.
+    fn first_round(isr: &[BrokerId]) -> (Arc<Partition>, FetchedPartitions, FetchRound) {
+        let follower = testing::partition(&SimDisk::new(), &Configs::default(), &[], &[LEADER, ME], isr);
+        let partitions = FetchedPartitions::default();
+        partitions.add(&follower);
+        assert!(partitions.wait_for_change().now_or_never().is_some());
+        let quota = &follower.services().throttles().follower;
+        let round = partitions.round(LEADER, &options(), quota, 0, Instant::now() + EXPECTS_MORE_FOR);
+        assert_eq!((round.requested.len(), round.is_update), (1, false));
+        (follower, partitions, round)
+    }
+
+    #[test]
+    fn an_update_has_only_new_positions_that_are_durable() {
+        let (follower, partitions, round) = first_round(&[LEADER, ME]);
+        let position = round.requested[0].position;
+        let update = |round| partitions.update(LEADER, &options(), round).unwrap();
+        let round = update(round);
+        assert!(round.is_update && round.requested.is_empty() && !round.awaits_flush);
+
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let response = LeaderResponse::Records { high_watermark: Offset(0), log_start: Offset(0) };
+        follower.apply_fetch(&position, &response, &batch).unwrap();
+        assert!(partitions.wait_for_change().now_or_never().is_some());
+        let round = update(update(round));
+        assert!(round.awaits_flush);
+
+        testing::flush(&follower);
+        assert!(partitions.wait_for_change().now_or_never().is_some());
+        let round = update(round);
+        assert!(!round.awaits_flush);
+        assert_eq!(round.requested[0].position.fetch_offset, Offset(1));
+        assert_eq!(round.partitions[&key(&follower)].1, round.requested[0].position);
+        assert!(update(round).requested.is_empty());
+    }
+
+    /// The session would repeat the old position, which confirms records.
+    #[test]
+    fn a_round_is_not_updated_if_a_partition_must_leave_the_session() {
+        let is_updated_after = |isr: &[BrokerId], event: &dyn Fn(&Arc<Partition>, &FetchedPartitions)| {
+            let (follower, partitions, round) = first_round(isr);
+            event(&follower, &partitions);
+            partitions.update(LEADER, &options(), round).is_some()
+        };
+        let isr = [LEADER, ME];
+        assert!(is_updated_after(&isr, &|_, _| {}));
+        assert!(!is_updated_after(&[LEADER], &|_, _| {}), "the replica may be throttled");
+        assert!(!is_updated_after(&isr, &|follower, partitions| partitions.remove(follower)));
+        assert!(!is_updated_after(&isr, &|follower, partitions| partitions.add(follower)));
+        assert!(!is_updated_after(&isr, &|follower, _| testing::close(follower)));
+        assert!(!is_updated_after(&isr, &|follower, partitions| {
+            partitions.record_failure(&key(follower), None, Instant::now());
+        }));
+    }
 
     /// Returns how many partitions are fetched from the leader after the bandwidth of throttled
     /// replicas is used up.

@@ -85,12 +85,17 @@ impl Fetcher {
     pub(super) async fn run(self, stop: StopSignal) {
         let mut leader = LeaderConnection::default();
         let (mut failures, mut turn) = (0, 0_usize);
+        // The round whose partitions are in the leader's session.
+        let mut previous: Option<FetchRound> = None;
         while !stop.is_requested() {
             turn = turn.wrapping_add(1);
             let now = Instant::now();
             let quota = &self.context.services.throttles().follower;
-            let round = self.partitions.round(self.leader, &self.context.options, quota, turn, now);
-            if round.awaits_flush || round.requested.is_empty() {
+            let options = &self.context.options;
+            let updated = previous.take().and_then(|sent| self.partitions.update(self.leader, options, sent));
+            let round =
+                updated.unwrap_or_else(|| self.partitions.round(self.leader, options, quota, turn, now));
+            if round.awaits_flush || (round.requested.is_empty() && !round.is_update) {
                 let due = async {
                     match round.due_at {
                         Some(at) => tokio::time::sleep_until(at).await,
@@ -102,11 +107,15 @@ impl Fetcher {
                     () = self.partitions.wait_for_change() => {}
                     () = due => {}
                 }
+                previous = round.is_update.then_some(round);
                 continue;
             }
             let Some(fetched) = stop.or(self.fetch(&mut leader, &round)).await else { return };
             match fetched {
-                Ok(()) => failures = 0,
+                Ok(()) => {
+                    failures = 0;
+                    previous = leader.session.is_incremental().then_some(round);
+                }
                 // On the first failure, retry immediately with a full fetch. A second identical
                 // response means that the leader refuses the fetch.
                 Err(FetchError::SessionOver(code)) if failures == 0 => {
@@ -142,7 +151,11 @@ impl Fetcher {
         let wait = due_in.map_or(round.wait, |due| due.min(round.wait).max(Duration::from_millis(1)));
         let identity = (broker_epoch, self.proof.clone());
         let mut request = messages::request(&self.context.options, identity, &round.requested, wait);
-        session.apply_to(&mut request);
+        if round.is_update {
+            session.apply_to_changes(&mut request);
+        } else {
+            session.apply_to(&mut request);
+        }
         let pending = open.start::<FetchRequest>(&request, i16::MAX, wait).await?;
         let response = tokio::select! {
             response = pending.response() => response?,

@@ -63,7 +63,7 @@ impl Partition {
     /// Returns the next request to the leader.
     pub fn next_fetch(&self) -> NextFetch {
         let me = self.services.settings.broker_id;
-        let mut state = self.lock();
+        let mut state = self.lock_in_same_revision();
         let in_isr = state.desired.metadata.partition.isr.contains(&me);
         let is_listed = state.desired.config.follower_throttled_replicas.contains(self.name().partition, me);
         let is_moving_here = !in_isr && state.desired.metadata.partition.reassignment.is_some();
