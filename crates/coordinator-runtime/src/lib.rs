@@ -26,7 +26,7 @@ pub use groups::{GroupCollector, GroupSurvey, Groups, PendingReply};
 pub use host::CoordinatorError;
 pub use jobs::{BODY_BYTES_MAX, INLINE_BYTES_MAX, JobQueues};
 pub use memory::{CoordinatorMemory, MemoryUsage};
-pub use share_states::{ShareGroupStates, ShareStateClient};
+pub use share_states::{PendingStateWrite, ShareGroupStates, ShareStateClient};
 pub use topic::{CoordinatorTopic, CoordinatorTopicError, TopicOptions};
 pub use transactions::{
     MarkerSender, PendingAction, TransactionCheck, TransactionCollector, TransactionVerifier, Transactions,

@@ -10,14 +10,17 @@ use common::Offset;
 use kafka_wire::{
     ErrorCode,
     messages::{
-        AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DescribeShareGroupOffsetsRequest,
-        ShareAcknowledgeRequest, ShareFetchRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest,
+        AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DescribeShareGroupOffsetsRequest, FetchRequest,
+        ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest, ShareFetchRequest,
+        ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, WriteShareGroupStateRequest,
         alter_share_group_offsets::{
             AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
         },
         describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup,
+        read_share_group_state_summary,
         share_acknowledge::{AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch},
         share_fetch::{FetchPartition, FetchTopic, PartitionData},
+        write_share_group_state,
     },
 };
 use record_batch::BatchBuilder;
@@ -29,7 +32,7 @@ use uuid::Uuid;
 use crate::support::{
     BrokerFixture, Quorum, eventually,
     groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
-    kafka::{Client, batch, produce_request},
+    kafka::{Client, batch, fetch_request, produce_request},
 };
 
 const ACCEPT: i8 = 1;
@@ -141,6 +144,41 @@ async fn released_records_go_to_another_member_and_accepted_ones_do_not() {
     // The end of the connection releases the last record at once.
     drop(one);
     assert_eq!(other.acquire().await, [3]);
+    broker.stop().await.unwrap();
+}
+
+/// A broker sends the states of all its share partitions over one connection.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_state_write_does_not_wait_for_earlier_requests_of_its_connection() {
+    let (quorum, dir) = (Quorum::start(1).await, TempDir::new().unwrap());
+    let broker = start(&quorum, &dir).await;
+    start_at(&broker, "earliest");
+    produce(&broker, &["a"]);
+    let mut member = Member::new(&broker, &quorum, "one");
+    assert_eq!(member.acquire().await, [0]);
+    let topic_id = member.topic_id;
+    let stored_state = || {
+        let partitions =
+            vec![read_share_group_state_summary::PartitionData { partition: 0, leader_epoch: -1 }];
+        let topics = vec![read_share_group_state_summary::ReadStateSummaryData { topic_id, partitions }];
+        let request = ReadShareGroupStateSummaryRequest { group_id: "g".into(), topics };
+        Client::new(&broker).call(0, &request).results[0].partitions[0].clone()
+    };
+    let partitions = vec![write_share_group_state::PartitionData {
+        state_epoch: stored_state().state_epoch,
+        leader_epoch: -1,
+        start_offset: 1,
+        ..Default::default()
+    }];
+    let topics = vec![write_share_group_state::WriteStateData { topic_id, partitions }];
+    let mut writer = Client::new(&broker);
+    writer.send(1, 12, &fetch_request(0, 1, 600_000));
+    writer.send(2, 0, &WriteShareGroupStateRequest { group_id: "g".into(), topics });
+    eventually("the state is stored", async || stored_state().start_offset == 1).await;
+    produce(&broker, &["b"]);
+    assert_eq!(writer.receive::<FetchRequest>(12).0, 1);
+    let (_, written) = writer.receive::<WriteShareGroupStateRequest>(0);
+    assert_eq!(written.results[0].partitions[0].error_code, ErrorCode::NONE);
     broker.stop().await.unwrap();
 }
 

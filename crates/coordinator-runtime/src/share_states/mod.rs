@@ -10,4 +10,7 @@ mod codec;
 mod machine;
 mod requests;
 
-pub use self::{client::ShareStateClient, requests::ShareGroupStates};
+pub use self::{
+    client::ShareStateClient,
+    requests::{PendingStateWrite, ShareGroupStates},
+};

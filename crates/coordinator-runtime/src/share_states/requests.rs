@@ -12,7 +12,7 @@ use share::{InitializeState, ReadState, ShareState, StateError, StateKey, StateS
 use super::machine::{ShareStateMachine, StateReply, StateRequest};
 use crate::{
     groups::topics_of,
-    host::{CoordinatorError, Host, Inputs},
+    host::{CoordinatorError, Host, Inputs, ReplyReceiver},
     topic::CoordinatorTopic,
 };
 
@@ -59,8 +59,17 @@ impl ShareGroupStates {
     /// # Errors
     /// Returns the same errors as [`initialize`](Self::initialize).
     pub async fn write(&self, request: WriteState) -> Result<Result<(), StateError>, CoordinatorError> {
-        let key = request.key.clone();
-        self.change(&key, StateRequest::Write(request)).await
+        self.submit_write(request).await?.result().await
+    }
+
+    /// Queues a change for the owner of the state, without waiting until it is stored.
+    ///
+    /// # Errors
+    /// Returns [`CoordinatorError`].
+    pub async fn submit_write(&self, request: WriteState) -> Result<PendingStateWrite, CoordinatorError> {
+        let partition = self.host.partition_of(&request.key.to_string())?;
+        let reply = self.host.submit(partition, StateRequest::Write(request), None).await?;
+        Ok(PendingStateWrite { reply })
     }
 
     /// Removes a state.
@@ -133,6 +142,26 @@ impl ShareGroupStates {
     /// Returns the partitions of `__share_group_state` that cannot be loaded, with the errors.
     pub fn load_errors(&self) -> BTreeMap<PartitionId, String> {
         self.host.load_errors()
+    }
+}
+
+/// A change that is in the queue of the state's owner, or is being stored.
+#[derive(Debug)]
+pub struct PendingStateWrite {
+    reply: ReplyReceiver<ShareStateMachine>,
+}
+
+impl PendingStateWrite {
+    /// Waits until the change is stored.
+    ///
+    /// # Errors
+    /// Returns [`CoordinatorError`], or the [`StateError`] of the owner.
+    pub async fn result(self) -> Result<Result<(), StateError>, CoordinatorError> {
+        // If the owner has stopped, it has dropped the reply sender.
+        match self.reply.await.map_err(|_| CoordinatorError::InDoubt)?? {
+            StateReply::Changed(result) => Ok(result),
+            _ => Err(CoordinatorError::NotCoordinator),
+        }
     }
 }
 

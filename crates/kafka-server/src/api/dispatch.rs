@@ -198,12 +198,12 @@ async fn start_handler(context: RequestContext, body: &Bytes) -> Result<PendingO
         ApiKey::DescribeTopicPartitions => run_in_turn(context, body, describe_topic_partitions::handle),
         ApiKey::ConsumerGroupHeartbeat => run_in_turn(context, body, consumer_group_heartbeat::handle),
         ApiKey::ConsumerGroupDescribe => run_in_turn(context, body, consumer_group_describe::handle),
-        _ => start_share_handler(context, body),
+        _ => Box::pin(start_share_handler(context, body)).await,
     }
 }
 
 /// Calls the handler for a share group API.
-fn start_share_handler(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
+async fn start_share_handler(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
     let (key, level) = (context.header.key, context.server.config.feature_level());
     if !features::is_supported(key, level) {
         return Err(format!("{} requires a feature level higher than {level}", key.name()));
@@ -218,7 +218,7 @@ fn start_share_handler(context: RequestContext, body: &Bytes) -> Result<PendingO
         ApiKey::DeleteShareGroupOffsets => run_in_turn(context, body, delete_share_group_offsets::handle),
         ApiKey::InitializeShareGroupState => run_in_turn(context, body, initialize_share_group_state::handle),
         ApiKey::ReadShareGroupState => run_in_turn(context, body, read_share_group_state::handle),
-        ApiKey::WriteShareGroupState => run_in_turn(context, body, write_share_group_state::handle),
+        ApiKey::WriteShareGroupState => write_share_group_state::start(context, body).await,
         ApiKey::DeleteShareGroupState => run_in_turn(context, body, delete_share_group_state::handle),
         ApiKey::ReadShareGroupStateSummary => {
             run_in_turn(context, body, read_share_group_state_summary::handle)

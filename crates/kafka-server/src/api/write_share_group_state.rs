@@ -1,14 +1,23 @@
 //! WriteShareGroupState (85), versions 0 and 1: stores the states of share partitions. Only brokers
 //! send it.
 //!
+//! A write enters the owner's queue as soon as it is read. All share partitions of a broker use one
+//! connection, so their writes would otherwise each wait for the replication of the previous one.
+//!
 //! `DeliveryCompleteCount` is ignored. The number of finished records is derived from the state.
 
-use std::sync::Arc;
-
+use bytes::Bytes;
 use common::{Offset, TopicId};
-use kafka_wire::messages::{
-    WriteShareGroupStateRequest, WriteShareGroupStateResponse,
-    write_share_group_state::{PartitionData, PartitionResult, StateBatch, WriteStateData, WriteStateResult},
+use coordinator_runtime::{CoordinatorError, PendingStateWrite};
+use futures_util::FutureExt;
+use kafka_wire::{
+    Message,
+    messages::{
+        WriteShareGroupStateRequest, WriteShareGroupStateResponse,
+        write_share_group_state::{
+            PartitionData, PartitionResult, StateBatch, WriteStateData, WriteStateResult,
+        },
+    },
 };
 use share::{DeliveryState, StateKey, WriteState};
 use uuid::Uuid;
@@ -16,28 +25,63 @@ use uuid::Uuid;
 use super::shared::{
     RequestContext,
     fields::known_epoch,
-    request_items::run_concurrently,
     share_states::{flatten, known_offset},
 };
+use crate::{
+    limits::MemoryPermit,
+    rights::{self, Verdict},
+    writer::PendingOutcome,
+};
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: WriteShareGroupStateRequest,
-) -> WriteShareGroupStateResponse {
+/// The id of a topic, and the queued write for each of its partitions.
+type SubmittedTopic = (Uuid, Vec<(i32, Result<PendingStateWrite, CoordinatorError>)>);
+
+pub(super) async fn start(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
+    let request =
+        WriteShareGroupStateRequest::from_body(body, context.version()).map_err(|error| error.to_string())?;
+    let (request, finish) = match rights::check(&context, request) {
+        Verdict::Allowed(request, finish) => (request, finish),
+        Verdict::Refused(response) => {
+            let outcome = context.respond(response, Vec::new(), MemoryPermit::default());
+            return Ok(std::future::ready(outcome).boxed());
+        }
+    };
+    let submitted = submit(&context, request).await;
+    let outcome = async move {
+        let mut response = wait_until_stored(submitted).await;
+        rights::finish(&context, finish, &mut response);
+        context.respond(response, Vec::new(), MemoryPermit::default())
+    };
+    Ok(outcome.boxed())
+}
+
+async fn submit(context: &RequestContext, request: WriteShareGroupStateRequest) -> Vec<SubmittedTopic> {
     let WriteShareGroupStateRequest { group_id, topics } = request;
-    let mut results = Vec::with_capacity(topics.len());
+    let mut submitted = Vec::with_capacity(topics.len());
     for WriteStateData { topic_id, partitions } in topics {
-        let write = |data: PartitionData| {
+        let mut writes = Vec::with_capacity(partitions.len());
+        for data in partitions {
             let partition = data.partition;
             let request = write_state(&group_id, topic_id, data);
-            let context = Arc::clone(&context);
-            async move {
-                let result = flatten(context.server.share_states.write(request).await);
-                let (error_code, error_message) = result.err().unwrap_or_default();
-                PartitionResult { partition, error_code, error_message }
-            }
-        };
-        let partitions = run_concurrently(partitions.into_iter().map(write).collect()).await;
+            writes.push((partition, context.server.share_states.submit_write(request).await));
+        }
+        submitted.push((topic_id, writes));
+    }
+    submitted
+}
+
+async fn wait_until_stored(submitted: Vec<SubmittedTopic>) -> WriteShareGroupStateResponse {
+    let mut results = Vec::with_capacity(submitted.len());
+    for (topic_id, writes) in submitted {
+        let mut partitions = Vec::with_capacity(writes.len());
+        for (partition, write) in writes {
+            let result = match write {
+                Ok(write) => write.result().await,
+                Err(error) => Err(error),
+            };
+            let (error_code, error_message) = flatten(result).err().unwrap_or_default();
+            partitions.push(PartitionResult { partition, error_code, error_message });
+        }
         results.push(WriteStateResult { topic_id, partitions });
     }
     WriteShareGroupStateResponse { results }
