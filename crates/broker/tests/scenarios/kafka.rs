@@ -28,8 +28,8 @@ use tempfile::TempDir;
 use crate::support::{
     BrokerFixture, Quorum, eventually,
     kafka::{
-        Client, RESPONSE_TIMEOUT, batch, fetch_partition, fetch_request, produce_batch, produce_request,
-        record_values, start,
+        Client, RESPONSE_TIMEOUT, batch, fetch_as_follower, fetch_partition, fetch_request, produce_batch,
+        produce_request, record_values, start,
     },
     send_push,
 };
@@ -443,6 +443,38 @@ async fn an_incremental_fetch_returns_only_partitions_with_new_records() {
     // The fetch offset did not change, so the same records are returned again.
     assert_eq!(record_values(&client.call(12, &next_fetch(3, 0)).responses[0].partitions[0]), ["news"]);
     assert_eq!(client.call(12, &next_fetch(3, 0)).error_code, ErrorCode::INVALID_FETCH_SESSION_EPOCH);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_whose_partitions_are_idle_waits_for_the_next_record() {
+    let (quorum, dir) = quorum_and_dir().await;
+    let broker = start(&quorum, &dir, &[]).await;
+    quorum.register_broker(102);
+    let topic_id = quorum.create_topic("idle", 1, &[101, 102]).0;
+    let (mut follower, mut producer) = (Client::new(&broker), Client::new(&broker));
+    eventually("the broker leads the partition", async || {
+        fetch_as_follower(&quorum, &mut follower, "idle", 0) == ErrorCode::NONE
+    })
+    .await;
+    let replica_epoch = quorum.state().metadata.broker(BrokerId(102)).unwrap().broker_epoch.0;
+    let replica_state = ReplicaState { replica_id: 102, replica_epoch, ..ReplicaState::default() };
+    let mut request = FetchRequest { replica_state, session_epoch: 0, ..fetch_request(0, 0, 0) };
+    request.topics[0].topic_id = topic_id;
+    request.topics[0].partitions[0].current_leader_epoch = 0;
+    let full = follower.call(17, &request);
+    assert_eq!(full.responses[0].partitions[0].error_code, ErrorCode::NONE);
+    request.topics.clear();
+    (request.session_id, request.session_epoch) = (full.session_id, 1);
+    let idle = follower.call(17, &request);
+    assert_eq!((idle.error_code, idle.responses.len()), (ErrorCode::NONE, 0));
+    // The client's timeout is shorter than this wait.
+    (request.session_epoch, request.max_wait_ms) = (2, 600_000);
+    follower.send(1, 17, &request);
+    let mut produce = produce_request(1, 0, batch(&["news"]));
+    produce.topic_data[0].name = "idle".into();
+    producer.call(9, &produce);
+    let (_, news) = follower.receive::<FetchRequest>(17);
+    assert_eq!(record_values(&news.responses[0].partitions[0]), ["news"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
