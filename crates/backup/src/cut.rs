@@ -27,7 +27,7 @@ use http_api::{
 };
 use kafka_client::{
     Address, Cluster, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, IsolationLevel, Leader,
-    OffsetSpec, TopicConfigs, TopicPartition,
+    OffsetSpec, TopicConfigs, TopicPartition, cluster::Metadata,
 };
 use metadata_client::{CallError, HttpClient, MetadataClient, api};
 use metadata_core::Record;
@@ -36,7 +36,10 @@ use settings::{Configs, TopicConfig, broker_config, topic_config};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::BackupError;
+use crate::{
+    BackupError,
+    defaults::{BrokerDefaults, RECORD_SETTINGS},
+};
 
 /// How many times to try to read all offsets while the markers are held back.
 const ATTEMPTS: usize = 3;
@@ -88,6 +91,8 @@ pub(crate) struct Cut {
     pub(crate) has_whole_transactions: bool,
     /// The records of a metadata snapshot.
     pub(crate) metadata: Option<Vec<Box<RawValue>>>,
+    /// The defaults of the brokers that differ from the cluster-wide ones.
+    pub(crate) broker_defaults: Configs,
     /// The key-value store. Included only when all topics are backed up.
     pub(crate) keys: Option<KeyList>,
     pub(crate) groups: BTreeMap<String, CommittedOffsets>,
@@ -132,6 +137,7 @@ impl Source {
             Some(controllers) => Some(controllers.metadata.call(&api::snapshot()).await?),
             None => None,
         };
+        let broker_defaults = self.broker_defaults(&cluster, metadata.as_deref()).await?;
         let is_requested = |name: &str| only.is_empty() || only.contains(name);
         let is_copied = |name: &str| !is_internal_topic(name) || (name == JOBS_TOPIC && metadata.is_some());
         let topics = cluster.topics.values().filter(|it| is_requested(&it.name) && is_copied(&it.name));
@@ -179,11 +185,24 @@ impl Source {
             cluster_id: cluster.cluster_id,
             has_whole_transactions,
             metadata,
+            broker_defaults,
             keys,
             groups,
             share_groups,
             topics,
         })
+    }
+
+    /// Returns the defaults that are missing from the cluster-wide settings in `metadata`. Without
+    /// metadata, the settings of the topics include them.
+    async fn broker_defaults(
+        &self,
+        known: &Metadata,
+        metadata: Option<&[Box<RawValue>]>,
+    ) -> Result<Configs, BackupError> {
+        let Some(metadata) = metadata else { return Ok(Configs::new()) };
+        let defaults = BrokerDefaults::read(&self.cluster, known).await?;
+        Ok(defaults.differences(&topic_defaults(metadata)))
     }
 
     /// Reads all groups' committed offsets, then the high watermarks. The returned flag is true if
@@ -309,10 +328,10 @@ fn topic_defaults(metadata: &[Box<RawValue>]) -> Configs {
     broker_config::topic_defaults(&[&cluster_wide.unwrap_or_default()])
 }
 
-/// Returns the subset of [`topic_defaults`] that controls record retention.
+/// Returns the subset of [`topic_defaults`] that deletes or rejects records.
 pub(crate) fn retention_defaults(metadata: &[Box<RawValue>]) -> Configs {
     let mut defaults = topic_defaults(metadata);
-    defaults.retain(|name, _| matches!(name.as_str(), "cleanup.policy" | "retention.bytes" | "retention.ms"));
+    defaults.retain(|name, _| RECORD_SETTINGS.contains(&name.as_str()));
     defaults
 }
 

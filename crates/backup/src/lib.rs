@@ -6,6 +6,7 @@
 //! | [`cut`] | finds the end of the backup in each partition without stopping writes |
 //! | `compaction_pause` | keeps compaction from removing records below the cut |
 //! | [`copy`] | copies the new records of a partition |
+//! | [`defaults`] | keeps the defaults of another cluster from deleting copied records |
 //! | `keys` | copies and restores the key-value store |
 //! | [`import`] | sends record batches to a topic, where they keep their offsets |
 //! | [`create`], [`verify`], [`expire`], [`restore`] | the operations of `dmq backup` |
@@ -17,6 +18,7 @@ mod compaction_pause;
 pub mod copy;
 pub mod create;
 pub mod cut;
+pub mod defaults;
 mod encryption;
 mod error;
 pub mod expire;

@@ -51,9 +51,13 @@ pub struct Manifest {
     pub has_whole_transactions: bool,
     /// Settings, users, ACLs and quotas. Present only in backups of DistributedMQ clusters.
     pub metadata: Option<StoredFile>,
-    /// The cluster-wide defaults for the topic settings that control retention.
+    /// The cluster-wide defaults for the topic settings that delete or reject records.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub retention_defaults: BTreeMap<String, String>,
+    /// Defaults for the same settings from startup options and per-broker settings. They take
+    /// precedence over `retention_defaults`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub broker_defaults: BTreeMap<String, String>,
     /// The offsets of all groups.
     pub groups: StoredFile,
     /// The key-value store. Absent if it was never used or if the backup is partial.

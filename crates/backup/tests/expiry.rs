@@ -51,6 +51,7 @@ async fn store_with(storage: &ObjectStorage, day: u64, objects: &[&str], partial
     };
     let manifest = Manifest {
         retention_defaults: [].into(),
+        broker_defaults: [].into(),
         format: 1,
         id: id.clone(),
         created_ms: day * DAY_MS,

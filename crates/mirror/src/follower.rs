@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use backup::defaults::BrokerDefaults;
 use common::{LeaderEpoch, Revision};
 use http_api::TopicInfo;
 use kafka_client::{
@@ -205,6 +206,8 @@ impl<'a> Follower<'a> {
         let mut configs = source.topic_configs(present).await?;
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
         let brokers = controllers.metadata.call(&api::brokers()).await?.len();
+        let here = target.cluster.refresh_all().await?;
+        let defaults = BrokerDefaults::read(&target.cluster, &here).await?;
         let existing: BTreeMap<&str, &TopicInfo> =
             existing.iter().map(|existing| (existing.topic_name.as_str(), existing)).collect();
         let mut plan = CopyPlan::new();
@@ -215,7 +218,9 @@ impl<'a> Follower<'a> {
                 Some(found) => {
                     self.update_state(topics, &topic, found, existing, &offsets).await?;
                     let configs = configs.remove(&topic).unwrap_or_default();
-                    let desired = DesiredTopic::new(definition, found, &configs, brokers);
+                    let mut desired = DesiredTopic::new(definition, found, &configs, brokers);
+                    // `configs` includes all defaults of the source, except the built-in ones.
+                    defaults.protect(&mut desired.configs, &BTreeMap::new());
                     let state = topics.get(&topic).map(|state| &state.value);
                     self.follow_topic(found, state, &desired, existing, &offsets).await
                 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use backup::defaults::is_protective;
 use http_api::{AlterTopicRequest, CreateTopicRequest, TopicInfo};
 use kafka_client::cluster::TopicMetadata;
 use settings::topic_config::{self, READ_ONLY};
@@ -69,7 +70,9 @@ impl DesiredTopic {
     pub(crate) fn change(&self, existing: &TopicInfo) -> Option<AlterTopicRequest> {
         let new = self.configs.iter().filter(|(name, value)| existing.configs.get(*name) != Some(*value));
         let new = new.map(|(name, value)| (name.clone(), Some(value.clone())));
-        let old = existing.configs.keys();
+        // The broker with the stricter default may be unavailable, so protective settings stay.
+        let old = existing.configs.iter().filter(|(name, value)| !is_protective(name, value));
+        let old = old.map(|(name, _)| name);
         let is_own = |name: &str| name == READ_ONLY || is_about_tiers(name);
         let old = old.filter(|name| !is_own(name) && !self.configs.contains_key(*name));
         let configs: BTreeMap<_, _> = new.chain(old.map(|name| (name.clone(), None))).collect();
@@ -139,7 +142,8 @@ mod tests {
         existing.num_partitions = 2;
         // Tiered storage of this cluster stays enabled.
         let tier = ("remote.storage.enable", "true");
-        existing.configs = configs(&[("read.only", "true"), ("retention.ms", "7"), tier]);
+        let protective = ("retention.bytes", "-1");
+        existing.configs = configs(&[("read.only", "true"), ("retention.ms", "7"), tier, protective]);
         assert_eq!(desired(&[]).change(&existing), None);
         let writable = desired_with(&[], &[("read.only", "false"), ("retention.ms", "7")]);
         assert_eq!(writable.change(&existing), None, "the copy stays read-only");

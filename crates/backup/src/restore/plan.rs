@@ -11,6 +11,7 @@ use super::{RestoreOptions, marks::TopicOwners};
 use crate::{
     BackupError,
     cut::Source,
+    defaults::BrokerDefaults,
     manifest::{Manifest, PartitionBackup, TopicBackup},
 };
 
@@ -69,7 +70,10 @@ impl RestorePlan {
         let is_encrypted = manifest.metadata.as_ref().is_some_and(|metadata| metadata.encrypted);
         let restores_settings = options.topics.is_empty() && (!is_encrypted || options.key.is_some());
         let current = controllers.metadata.call(&api::broker_configs(None)).await?.configs;
-        plan.keep_retention(manifest, &broker_config::topic_defaults(&[&current]), restores_settings);
+        let current = broker_config::topic_defaults(&[&current]);
+        let known = target.cluster.refresh_all().await?;
+        let defaults = BrokerDefaults::read(&target.cluster, &known).await?;
+        plan.keep_retention(manifest, defaults, current, restores_settings);
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =
                 "users, ACLs, quotas, settings and keys are encrypted and will be missing without --key-file";
@@ -155,23 +159,27 @@ impl RestorePlan {
         Ok(plan)
     }
 
-    /// Explicitly sets the retention that each topic inherited in its original cluster, unless it
-    /// inherits the same values here. Otherwise, restored records could be deleted as soon as the
-    /// topic is writable. `current` holds this cluster's defaults, which a restore never replaces.
+    /// Explicitly sets the retention and the limits that each topic inherited in its original
+    /// cluster, if it would inherit others here. Otherwise, restored records could be deleted.
+    /// `current` holds this cluster's cluster-wide defaults, which a restore never replaces.
     fn keep_retention(
         &mut self,
         manifest: &Manifest,
-        current: &BTreeMap<String, String>,
+        mut defaults: BrokerDefaults,
+        current: BTreeMap<String, String>,
         restores_settings: bool,
     ) {
-        for (name, value) in &manifest.retention_defaults {
-            let is_inherited = current.get(name).map_or(restores_settings, |current| current == value);
-            if is_inherited {
-                continue;
-            }
-            for topic in self.topics.iter_mut().filter(|topic| topic.name != JOBS_TOPIC) {
-                topic.configs.entry(name.clone()).or_insert_with(|| value.clone());
-            }
+        let mut source = manifest.retention_defaults.clone();
+        let mut cluster_wide = if restores_settings { source.clone() } else { BTreeMap::new() };
+        cluster_wide.extend(current);
+        defaults.apply_cluster_wide(&cluster_wide);
+        source.extend(manifest.broker_defaults.clone());
+        for topic in self.topics.iter_mut().filter(|topic| topic.name != JOBS_TOPIC) {
+            defaults.protect(&mut topic.configs, &source);
+        }
+        for broker in &defaults.unavailable {
+            let risk = "if its default retention is shorter, it deletes restored records";
+            self.warnings.push(format!("broker {broker} does not respond; {risk}"));
         }
     }
 
@@ -232,6 +240,7 @@ mod tests {
             has_whole_transactions: true,
             metadata: None,
             retention_defaults: BTreeMap::new(),
+            broker_defaults: BTreeMap::new(),
             groups,
             keys: None,
             topics: vec![topic("a"), topic("b")],
@@ -308,7 +317,8 @@ mod tests {
         ] {
             let (options, owners) = (RestoreOptions::default(), TopicOwners::default());
             let mut plan = RestorePlan::of(&manifest, &options, &[], &owners, 2).unwrap();
-            plan.keep_retention(&manifest, &current, restores_settings);
+            let brokers = BrokerDefaults::started_with([BTreeMap::new()]);
+            plan.keep_retention(&manifest, brokers, current.clone(), restores_settings);
             let value = |name: &str| plan.topics.first().unwrap().configs.get(name).map(String::as_str);
             assert_eq!(value("retention.bytes"), expected, "{current:?}, {restores_settings}");
             assert_eq!(value("retention.ms"), Some("5"), "the topic has its own value");

@@ -329,6 +329,30 @@ async fn a_restored_topic_continues_after_the_epochs_and_producers_of_the_backup
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_topic_does_not_inherit_stricter_defaults() {
+    let start = async |setting: &str| {
+        Cluster::start(dmq(), Storage::Sqlite, |spec| {
+            (spec.nodes, spec.brokers) = (1, 1);
+            spec.settings.push(setting.to_owned());
+        })
+        .await
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let url = directory.path().to_str().unwrap();
+    let mut old = Box::pin(start("log.retention.ms=-1")).await;
+    let shell = Shell::new(&mut old);
+    run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
+    run(&shell, &["backup", "create", url]).await;
+    drop(old);
+
+    let mut new = Box::pin(start("log.retention.bytes=1000000000")).await;
+    run(&Shell::new(&mut new), &["backup", "restore", url]).await;
+    let configs = new.client().call(&api::topic("orders")).await.unwrap().configs;
+    let found = ["retention.bytes", "retention.ms", "cleanup.policy"].map(|name| configs.get(name).cloned());
+    assert_eq!(found, [Some("-1".to_owned()), Some("-1".to_owned()), None], "{configs:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_and_keys_of_a_lost_cluster_are_restored() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
     let directory = tempfile::tempdir().unwrap();

@@ -320,7 +320,11 @@ async fn stop_share_group(old: &Cluster, new_shell: &Shell) {
 async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
     let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
-    let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let mut new = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        small(spec);
+        spec.settings.push("log.retention.bytes=1000000000".to_owned());
+    })
+    .await;
     let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
     run(&old_shell, &["topic", "create", "orders", "-p", "1"]).await;
     produce(&old_shell, "orders", "a\nb\nc\nd\n").await;
@@ -330,6 +334,7 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     copy_offset(&old, &new, GROUP, 1).await;
     let configs = new.client().call(&api::topic("orders")).await.unwrap().configs;
     assert_eq!(configs.get("retention.ms").map(String::as_str), Some("172800000"));
+    assert_eq!(configs.get("retention.bytes").map(String::as_str), Some("-1"), "as at the source");
 
     // The group reads here for a moment, while its consumers at the source continue.
     kafka(&new).set_committed_offsets(GROUP, &position("orders", 4)).await.unwrap();

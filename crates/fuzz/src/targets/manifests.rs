@@ -62,6 +62,7 @@ fn backup_manifests() -> Vec<Vec<u8>> {
         has_whole_transactions: true,
         metadata: Some(file.clone()),
         retention_defaults: [("retention.bytes".to_owned(), "1".to_owned())].into(),
+        broker_defaults: [("retention.bytes".to_owned(), "1".to_owned())].into(),
         groups: file.clone(),
         keys: Some(StoredKeys { revision: common::Revision(7), count: 1, file: file.clone() }),
         topics,
