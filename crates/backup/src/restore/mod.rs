@@ -8,7 +8,9 @@
 //! - `jobs`: lets restored queues resume reading their delay topics.
 //! - `metadata`: settings, users, ACLs and quotas.
 //! - `permissions`: restores users and ACLs in a safe order.
+//! - `denials`: finds the DENY ACLs of topics that are restored without the other ACLs.
 
+mod denials;
 mod groups;
 mod jobs;
 pub(crate) mod marks;
@@ -43,6 +45,8 @@ pub struct RestoreOptions {
     pub resume: bool,
     /// Leave the topics read-only.
     pub read_only: bool,
+    /// Do not add DENY ACLs to topics that are restored without the metadata.
+    pub without_acls: bool,
     /// The key that decrypts the metadata.
     pub key: Option<MetadataKey>,
     /// The current time, in Unix milliseconds.
@@ -89,6 +93,8 @@ pub fn restore<'a>(
             return Err(BackupError::Request(plan.conflicts.join("; ")));
         }
         let mut restored = RestoredBackup::default();
+        // Brokers apply changes in order, so the topics never exist without these ACLs.
+        permissions::deny(controllers, &plan.denials).await?;
         if options.topics.is_empty() {
             // Restore the metadata first, so that cluster-wide settings apply to the new topics.
             metadata::restore(controllers, storage, manifest, options, &mut restored).await?;

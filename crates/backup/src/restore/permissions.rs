@@ -18,6 +18,10 @@ use crate::{BackupError, cut::Controllers, manifest::Manifest};
 /// The number of ACLs that are created with one request.
 const ACLS_PER_REQUEST: usize = 500;
 
+/// The reason why a backup with unknown kinds of ACLs is refused.
+pub(super) const UNKNOWN_ACLS: &str =
+    "this version cannot read all ACLs of the backup; use the version that created it";
+
 /// A request that restores permissions. It can be repeated.
 #[derive(Debug, PartialEq, Eq)]
 enum PermissionChange {
@@ -49,6 +53,15 @@ pub(super) async fn restore(
     }
     marks::write_permissions(controllers, &manifest.id).await?;
     Ok(skipped)
+}
+
+/// Adds the DENY ACLs of topics that are restored without the other permissions.
+pub(super) async fn deny(controllers: &Controllers, denials: &[AclBinding]) -> Result<(), BackupError> {
+    for acls in denials.chunks(ACLS_PER_REQUEST) {
+        let sent = PermissionChange::Acls(acls.to_vec()).send(controllers).await;
+        sent.map_err(|error| BackupError::Request(format!("cannot restore users and ACLs: {error}")))?;
+    }
+    Ok(())
 }
 
 /// Whether the permissions were restored before, or the backup is from this cluster. Those that are
@@ -98,8 +111,7 @@ fn ordered_changes(
         }
     }
     if denied.len() + allowed.len() < expected_acls {
-        let reason = "this version cannot read all ACLs of the backup; use the version that created it";
-        return Err(BackupError::Request(reason.to_owned()));
+        return Err(BackupError::Request(UNKNOWN_ACLS.to_owned()));
     }
     let request = |acls: &[AclBinding]| PermissionChange::Acls(acls.to_vec());
     let mut changes: Vec<_> = denied.chunks(ACLS_PER_REQUEST).map(request).collect();

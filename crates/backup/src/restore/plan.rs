@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use access::AclBinding;
 use common::topic_name::JOBS_TOPIC;
 use http_api::TopicInfo;
 use metadata_client::api;
+use object_storage::ObjectStorage;
 use settings::{broker_config, topic_config};
 
-use super::{RestoreOptions, marks::TopicOwners};
+use super::{RestoreOptions, denials, marks::TopicOwners};
 use crate::{
     BackupError,
     cut::Source,
@@ -20,6 +22,8 @@ use crate::{
 pub struct RestorePlan {
     /// The topics to restore.
     pub topics: Vec<PlannedTopic>,
+    /// The DENY ACLs to add, if the topics are restored without the other ACLs.
+    pub denials: Vec<AclBinding>,
     /// Conflicts that prevent the restore.
     pub conflicts: Vec<String>,
     /// Ways in which the result will differ from the backup.
@@ -49,9 +53,11 @@ impl RestorePlan {
     /// Computes the plan without changing anything.
     ///
     /// # Errors
-    /// Returns [`BackupError`] if the backup has no such topic, or the cluster does not respond.
+    /// Returns [`BackupError`] if the backup has no such topic or cannot be read, or if the cluster
+    /// does not respond.
     pub async fn new(
         target: &Source,
+        storage: &ObjectStorage,
         manifest: &Manifest,
         options: &RestoreOptions,
     ) -> Result<Self, BackupError> {
@@ -74,6 +80,7 @@ impl RestorePlan {
         let known = target.cluster.refresh_all().await?;
         let defaults = BrokerDefaults::read(&target.cluster, &known).await?;
         plan.keep_retention(manifest, defaults, current, restores_settings);
+        Box::pin(denials::plan(controllers, storage, manifest, options, &mut plan)).await?;
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =
                 "users, ACLs, quotas, settings and keys are encrypted and will be missing without --key-file";

@@ -122,6 +122,9 @@ pub(crate) struct RestoreArgs {
     /// Leave the topics read-only, so that no records are written or deleted
     #[arg(long)]
     read_only: bool,
+    /// Do not add Deny ACLs to topics that are restored with --topic or without the key
+    #[arg(long)]
+    no_acls: bool,
     /// Show what would be restored, and any conflicts
     #[arg(long)]
     dry_run: bool,
@@ -238,6 +241,7 @@ impl RestoreArgs {
             configs: self.configs.into_iter().map(|it| complete_setting(SettingFamily::Topic, it)).collect(),
             resume: self.resume,
             read_only: self.read_only,
+            without_acls: self.no_acls,
             key: self.storage.key()?,
             now_ms: clock::unix_ms(),
         };
@@ -245,7 +249,7 @@ impl RestoreArgs {
         let manifest = Manifest::load(&storage, &self.id).await.map_err(failure)?;
         let (time, topics) = (utc(manifest.created_ms), count(manifest.topics.len(), "topic"));
         say!("backup {} from {time} UTC contains {topics}", manifest.id);
-        let plan = RestorePlan::new(&target, &manifest, &options).await.map_err(failure)?;
+        let plan = RestorePlan::new(&target, &storage, &manifest, &options).await.map_err(failure)?;
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
         if self.dry_run {
             print_space(&target, &plan).await;

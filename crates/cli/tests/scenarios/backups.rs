@@ -3,6 +3,7 @@
 
 use std::{path::Path, pin::pin, process::Stdio, time::Duration};
 
+use access::{AclBinding, AclFilter, Operation, PatternType, Permission, ResourceType};
 use backup::{
     create::{CreateOptions, create},
     cut::{Controllers, Source},
@@ -13,7 +14,7 @@ use backup::{
 };
 
 use common::{LeaderEpoch, Offset, PartitionId};
-use http_api::{kv::ChangesQuery, topics::RaiseLeaderEpochsRequest};
+use http_api::{acls::AlterAclsRequest, kv::ChangesQuery, topics::RaiseLeaderEpochsRequest};
 use kafka_client::TopicPartition;
 use metadata_client::{HttpClient, HttpRequest, api};
 use object_storage::{Fault, ObjectStorage, SimulatedStorage};
@@ -252,13 +253,15 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
     // It reads two objects and the offsets of the groups.
     for stop in 0..3 {
         let name = format!("copy-{stop}");
-        let attempt = async |resume| {
+        let attempt = async |resume: bool| {
             let (topics, new_name) = (vec!["orders".to_owned()], Some(name.clone()));
             let options = RestoreOptions { topics, new_name, resume, ..RestoreOptions::default() };
-            let plan = RestorePlan::new(&source, &manifest, &options).await.unwrap();
+            let plan = RestorePlan::new(&source, &storage, &manifest, &options).await.unwrap();
+            if !resume {
+                simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
+            }
             restore(&source, &storage, &manifest, &plan, &options, &|_| {}).await
         };
-        simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
         assert!(attempt(false).await.is_err(), "request {stop} fails");
         let configs = cluster.client().call(&api::topic(&name)).await.unwrap().configs;
         assert_eq!(configs["read.only"], "true", "clients cannot write to an incomplete topic");
@@ -280,7 +283,7 @@ async fn check_wait_for_leaders(
 ) {
     let (topics, new_name) = (vec!["orders".to_owned()], Some("frozen".to_owned()));
     let options = RestoreOptions { topics, new_name, read_only: true, ..RestoreOptions::default() };
-    let plan = RestorePlan::new(source, manifest, &options).await.unwrap();
+    let plan = RestorePlan::new(source, storage, manifest, &options).await.unwrap();
     restore(source, storage, manifest, &plan, &options, &|_| {}).await.unwrap();
     let mut waiting = Box::pin(wait_until_writable(source.controllers.as_ref().unwrap(), "frozen", 2));
     let early = timeout(Duration::from_millis(200), &mut waiting).await;
@@ -350,6 +353,39 @@ async fn a_restored_topic_does_not_inherit_stricter_defaults() {
     let configs = new.client().call(&api::topic("orders")).await.unwrap().configs;
     let found = ["retention.bytes", "retention.ms", "cleanup.policy"].map(|name| configs.get(name).cloned());
     assert_eq!(found, [Some("-1".to_owned()), Some("-1".to_owned()), None], "{configs:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+    let shell = Shell::new(&mut cluster);
+    let (directory, key) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(key.path(), "ab".repeat(32)).unwrap();
+    let (url, key_file) = (directory.path().to_str().unwrap(), key.path().to_str().unwrap());
+    let deny = |pattern_type, name: &str| AclBinding {
+        resource_type: ResourceType::Topic,
+        resource_name: name.to_owned(),
+        pattern_type,
+        principal: "User:mallory".parse().unwrap(),
+        host: "*".to_owned(),
+        operation: Operation::Read,
+        permission: Permission::Deny,
+    };
+    let add = AlterAclsRequest { add: vec![deny(PatternType::Prefixed, "ord")], remove: Vec::new() };
+    cluster.client().call(&api::alter_acls(&add)).await.unwrap();
+    run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
+    run(&shell, &["backup", "create", url, "--key-file", key_file]).await;
+    let remove = AlterAclsRequest { add: Vec::new(), remove: vec![AclFilter::default()] };
+    cluster.client().call(&api::alter_acls(&remove)).await.unwrap();
+
+    let command = ["backup", "restore", url, "--topic", "orders", "--as"];
+    let refused = shell.run(&[&command[..], &["copy"]].concat()).await;
+    assert!(refused.exit == 1 && refused.stderr.contains("--no-acls"), "{}", refused.stderr);
+    run(&shell, &[&command[..], &["open", "--no-acls"]].concat()).await;
+    run(&shell, &[&command[..], &["copy", "--key-file", key_file]].concat()).await;
+    let acls = cluster.client().call(&api::acls(&AclFilter::default())).await.unwrap().acls;
+    assert_eq!(acls, [deny(PatternType::Literal, "copy")]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -169,7 +169,7 @@ impl TopicBackups {
     }
 
     async fn try_restore(&self, manifest: &Manifest, options: &RestoreOptions) -> Result<(), BackupError> {
-        let plan = RestorePlan::new(&self.cluster, manifest, options).await?;
+        let plan = RestorePlan::new(&self.cluster, &self.storage, manifest, options).await?;
         let report = |_: &str| ();
         restore(&self.cluster, &self.storage, manifest, &plan, options, &report).await.map(drop)
     }

@@ -1,0 +1,175 @@
+//! Protects topics that are restored without the ACLs of the backup.
+//!
+//! An ALLOW ACL of the cluster, such as one for all topics, can apply to a restored topic. The
+//! topic therefore gets the DENY ACLs that applied to its records. They name only the new topic, so
+//! they change nothing else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use access::{
+    AclBinding, AclFilter, AclPrincipal, PatternType, Permission, ResourceType, RoleName, binding::WILDCARD,
+};
+use common::PrincipalName;
+use metadata_client::api;
+use metadata_core::Record;
+use object_storage::ObjectStorage;
+
+use super::{RestoreOptions, permissions::UNKNOWN_ACLS, plan::RestorePlan};
+use crate::{BackupError, cut::Controllers, manifest::Manifest};
+
+/// The alternative if the ACLs of the backup cannot be read.
+const ADVICE: &str = "add --no-acls to restore the topics without their Deny ACLs";
+
+/// The permissions that decide which ACLs a restored topic needs.
+#[derive(Debug, Default)]
+struct KnownPermissions {
+    /// The ACLs of the backup.
+    backup: Vec<AclBinding>,
+    /// The ACLs of this cluster.
+    current: Vec<AclBinding>,
+    /// The users who have a role in the backup, but not in this cluster.
+    former_members: BTreeMap<RoleName, BTreeSet<PrincipalName>>,
+}
+
+/// Adds the DENY ACLs of the new topics to the plan, or a conflict if they are unknown.
+pub(super) async fn plan(
+    controllers: &Controllers,
+    storage: &ObjectStorage,
+    manifest: &Manifest,
+    options: &RestoreOptions,
+    plan: &mut RestorePlan,
+) -> Result<(), BackupError> {
+    let lacks_key = options.key.is_none() && manifest.metadata.as_ref().is_some_and(|file| file.encrypted);
+    let restores_all = options.topics.is_empty() && !lacks_key;
+    if restores_all || options.without_acls || plan.topics.iter().all(|topic| topic.exists) {
+        return Ok(());
+    }
+    if lacks_key {
+        plan.conflicts.push(format!("the ACLs of the backup are encrypted; specify --key-file, or {ADVICE}"));
+        return Ok(());
+    }
+    let records = manifest.metadata(storage, options.key.as_ref()).await;
+    let unreadable = |error| BackupError::Request(format!("cannot read the ACLs: {error}; {ADVICE}"));
+    let Some(mut known) = KnownPermissions::of_backup(records.map_err(unreadable)?) else {
+        plan.conflicts.push(format!("{UNKNOWN_ACLS}, or {ADVICE}"));
+        return Ok(());
+    };
+    known.current = controllers.metadata.call(&api::acls(&AclFilter::default())).await?.acls;
+    if !known.former_members.is_empty() {
+        for user in controllers.metadata.call(&api::users()).await? {
+            for role in &user.roles {
+                if let Some(members) = known.former_members.get_mut(role) {
+                    members.remove(&user.name);
+                }
+            }
+        }
+    }
+    for topic in plan.topics.iter().filter(|topic| !topic.exists) {
+        let (original, name) = (&topic.original_name, &topic.name);
+        let denials = known.denials(original, name);
+        for AclBinding { principal, operation, .. } in &denials {
+            plan.warnings.push(format!("topic `{name}` gets the ACL `Deny {principal} {operation}`"));
+        }
+        plan.denials.extend(denials);
+    }
+    Ok(())
+}
+
+impl KnownPermissions {
+    /// Takes the ACLs and roles from a backup. Returns `None` if some ACLs cannot be read.
+    fn of_backup(records: Vec<Record>) -> Option<Self> {
+        let (mut known, mut expected_acls) = (Self::default(), 0);
+        for record in records {
+            match record {
+                Record::Header { acls, .. } => expected_acls = acls,
+                Record::Acl { acl } => known.backup.push(acl),
+                Record::User { name, user } => {
+                    for role in user.roles {
+                        known.former_members.entry(role).or_default().insert(name.clone());
+                    }
+                }
+                _ => {}
+            }
+        }
+        (known.backup.len() >= expected_acls).then_some(known)
+    }
+
+    /// Returns the DENY ACLs that topic `name` lacks if it gets the records of topic `original`.
+    /// This includes current ACLs, because the original topic may have been restricted since.
+    fn denials(&self, original: &str, name: &str) -> BTreeSet<AclBinding> {
+        let mut denials = BTreeSet::new();
+        for acl in denials_of(&self.backup, original) {
+            if let AclPrincipal::Role(role) = &acl.principal {
+                for user in self.former_members.get(role).into_iter().flatten() {
+                    let principal = AclPrincipal::User(user.clone());
+                    denials.insert(AclBinding { principal, ..for_topic(acl, name) });
+                }
+            }
+            denials.insert(for_topic(acl, name));
+        }
+        denials.extend(denials_of(&self.current, original).map(|acl| for_topic(acl, name)));
+        for existing in denials_of(&self.current, name) {
+            denials.remove(&for_topic(existing, name));
+        }
+        denials
+    }
+}
+
+fn denials_of<'a>(acls: &'a [AclBinding], topic: &'a str) -> impl Iterator<Item = &'a AclBinding> {
+    acls.iter().filter(move |acl| acl.permission == Permission::Deny && applies_to(acl, topic))
+}
+
+fn applies_to(acl: &AclBinding, topic: &str) -> bool {
+    let name = acl.resource_name.as_str();
+    let has_name = match acl.pattern_type {
+        PatternType::Literal => name == topic || name == WILDCARD,
+        PatternType::Prefixed => topic.starts_with(name),
+    };
+    has_name && acl.resource_type == ResourceType::Topic
+}
+
+/// Returns the same ACL for exactly one topic.
+fn for_topic(acl: &AclBinding, topic: &str) -> AclBinding {
+    AclBinding { pattern_type: PatternType::Literal, resource_name: topic.to_owned(), ..acl.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use access::{Operation, User};
+
+    use super::*;
+
+    fn deny(principal: &str, name: &str) -> AclBinding {
+        AclBinding {
+            resource_type: ResourceType::Topic,
+            resource_name: name.to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: principal.parse().unwrap(),
+            host: "*".to_owned(),
+            operation: Operation::Read,
+            permission: Permission::Deny,
+        }
+    }
+
+    #[test]
+    fn a_copy_gets_the_denials_of_the_original_topic() {
+        let backup = [
+            deny("User:literal", "orders"),
+            deny("User:wildcard", "*"),
+            AclBinding { pattern_type: PatternType::Prefixed, ..deny("User:prefix", "ord") },
+            deny("Role:guests", "orders"),
+            deny("User:covered", "orders"),
+            deny("User:other", "ord"),
+            AclBinding { resource_type: ResourceType::Group, ..deny("User:group", "orders") },
+            AclBinding { permission: Permission::Allow, ..deny("User:allowed", "orders") },
+        ];
+        let mut records = Vec::from(backup.map(|acl| Record::Acl { acl }));
+        let user = User { roles: [RoleName::new("guests").unwrap()].into(), ..User::default() };
+        records.push(Record::User { name: "User:guest".parse().unwrap(), user });
+        let mut known = KnownPermissions::of_backup(records).unwrap();
+        known.current = vec![deny("User:covered", "*"), deny("User:later", "orders")];
+        let expected =
+            ["User:literal", "User:wildcard", "User:prefix", "Role:guests", "User:guest", "User:later"];
+        assert_eq!(known.denials("orders", "copy"), BTreeSet::from(expected.map(|it| deny(it, "copy"))));
+    }
+}
