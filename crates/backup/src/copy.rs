@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use commit_log::tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction};
 use common::{LeaderEpoch, Offset, PartitionId};
+use futures_util::future::try_join;
 use kafka_client::{
     Cluster, ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, OffsetSpec, StartAt,
     TopicPartition,
@@ -78,9 +79,25 @@ impl PartitionCopy<'_> {
                 ConsumerOptions { partition_fetch_max_bytes: 8 << 20, ..ConsumerOptions::default() };
             let mut consumer = Consumer::new(self.cluster.clone(), options);
             consumer.assign([(self.partition.clone(), StartAt::Offset(position))]).await?;
+            let mut read_ahead = None;
             while position < end {
-                let next = match timeout(STALL_TIMEOUT, consumer.next()).await {
-                    Ok(Ok(records)) => writer.push_all(&records, position, end).await?,
+                let fetched = match read_ahead.take() {
+                    Some(fetched) => fetched,
+                    None => timeout(STALL_TIMEOUT, consumer.next()).await,
+                };
+                let next = match fetched {
+                    Ok(Ok(records)) => {
+                        // The consumer sends its next request only while it is polled.
+                        let has_more = records.next < end;
+                        let fetch = async {
+                            let fetch = timeout(STALL_TIMEOUT, consumer.next());
+                            Ok::<_, BackupError>(if has_more { Some(fetch.await) } else { None })
+                        };
+                        let write = writer.push_all(&records, position, end);
+                        let (fetched, next) = Box::pin(try_join(fetch, write)).await?;
+                        read_ahead = fetched;
+                        next
+                    }
                     Ok(Err(ConsumeError::OffsetOutOfRange { .. })) => {
                         let next = self.earliest().await?.min(end);
                         missing.push(gap(position, next, "the records were deleted during the backup"));

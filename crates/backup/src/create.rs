@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// The number of partitions that are copied concurrently. Each uses up to 40 MiB of memory.
+/// The number of partitions that are copied concurrently. Each uses up to 48 MiB of memory.
 const CONCURRENT_COPIES: usize = 4;
 
 /// How many cuts to attempt before failing because compaction could not be kept paused.
