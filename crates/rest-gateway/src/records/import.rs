@@ -5,11 +5,13 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{
     Json,
-    body::to_bytes,
+    body::Body,
     extract::{Request, State},
     http::header::CONTENT_LENGTH,
 };
+use bytes::Bytes;
 use common::{Offset, PartitionId};
+use futures_util::StreamExt as _;
 use http_api::{
     ErrorCode, Problem,
     backups::{IMPORT_BYTES_MAX, ImportQuery, ImportResponse},
@@ -73,15 +75,17 @@ pub(crate) async fn import(
     };
     let replica = context.partitions.get(&topic, partition);
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
-    let length = request.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let length = request.headers().get(CONTENT_LENGTH);
+    let length: Option<usize> = length.and_then(|length| length.to_str().ok()?.parse().ok());
     let bytes_max = length.unwrap_or(IMPORT_BYTES_MAX).min(IMPORT_BYTES_MAX);
     let permits = u32::try_from(bytes_max).unwrap_or(u32::MAX);
     let Ok(memory) = Arc::clone(&context.records.body_bytes).try_acquire_many_owned(permits) else {
         let detail = "too many other records are being written; retry later";
         return Err(ProblemResponse::because(ErrorCode::Overloaded, detail));
     };
-    let body = timeout(TRANSFER_TIMEOUT, to_bytes(request.into_body(), bytes_max)).await;
-    let Ok(Ok(records)) = body else {
+    let capacity = if length.is_some() { bytes_max } else { 0 };
+    let body = timeout(TRANSFER_TIMEOUT, read_body(request.into_body(), capacity, bytes_max)).await;
+    let Ok(Some(records)) = body else {
         let detail = format!("the body did not arrive, or is larger than {IMPORT_BYTES_MAX} bytes");
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };
@@ -110,6 +114,19 @@ pub(crate) async fn import(
     Ok(Json(ImportResponse { log_end, leader_epoch }))
 }
 
+/// Copies each part of a body as it arrives, so that the body is in memory only once. Returns
+/// `None` if the body is incomplete or larger than `bytes_max`.
+async fn read_body(body: Body, capacity: usize, bytes_max: usize) -> Option<Bytes> {
+    let (mut parts, mut all) = (body.into_data_stream(), Vec::<u8>::with_capacity(capacity));
+    while let Some(part) = parts.next().await {
+        let part = part.ok().filter(|part| part.len() <= bytes_max - all.len())?;
+        all.extend_from_slice(&part);
+    }
+    // The log's cache keeps the buffer, and counts only the size of the batches.
+    all.shrink_to_fit();
+    Some(all.into())
+}
+
 /// Returns the offset below which all records must be committed before the next request. `end` is
 /// the expected end of the log before this request, and `log_end` the end after it.
 fn required_commit(end: Offset, log_end: Offset, bytes: usize) -> Option<Offset> {
@@ -131,6 +148,16 @@ async fn await_commit(replica: &Arc<Partition>, end: Offset) -> Result<(), Parti
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_body_is_read_up_to_its_limit() {
+        let body = || {
+            let parts = ["ab", "cd"].map(Ok::<_, std::io::Error>);
+            Body::from_stream(futures_util::stream::iter(parts))
+        };
+        assert_eq!(read_body(body(), 4, 4).await, Some(Bytes::from_static(b"abcd")));
+        assert_eq!(read_body(body(), 0, 3).await, None);
+    }
 
     #[test]
     fn large_requests_wait_for_the_records_before_them() {
