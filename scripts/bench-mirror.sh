@@ -14,7 +14,8 @@
 # Prints the throughput of the first copy, and the time from the producer until a consumer of the
 # new cluster has the record. The CPU time is that of MirrorMaker and of the new cluster, from the
 # first copied record on. The results of each system are printed as soon as they are known, and
-# their comparison with the goals at the end.
+# their comparison with the goals at the end. The lag includes the time that Kafka needs to commit a
+# record. The last measurement shows this part with a consumer of Kafka itself.
 #
 # Needs Java 17 and mvn for Kafka, and python3. Takes about 5 minutes.
 set -euo pipefail
@@ -122,9 +123,25 @@ CONF
     mirrormaker=$!
 }
 
+# measure_lag BROKERS TOPIC FILE: writes new records to Kafka, and stores in a file how long they take
+# to reach a consumer of the topic.
+measure_lag() {
+    local reader
+    rm -f "$work/ready"
+    "$DMQ" consume "$2" --bootstrap "$1" --follow --count $((written + live)) --format '%T\n' |
+        timeout 600 python3 scripts/bench/lag.py "$written" "$work/ready" >"$3" &
+    reader=$!
+    until [ -e "$work/ready" ]; do
+        kill -0 "$reader" || exit 1
+        sleep 0.1
+    done
+    write_live "$live"
+    wait "$reader"
+}
+
 # measure SYSTEM PREFIX: copies the topics with a system, which puts the prefix before their names.
 measure() {
-    local began cpu ms pids reader
+    local began cpu ms pids
     new=$work/$1
     new_brokers=$(scripts/bench/our-cluster.sh start "$new")
     export DMQ_SERVICES=$new/services.json
@@ -147,16 +164,7 @@ measure() {
         "${per_cpu_second[$1]} per CPU second"
 
     await "$2live" "$written"
-    rm -f "$work/ready"
-    "$DMQ" consume "$2live" --bootstrap "$new_brokers" --follow --count $((written + live)) --format '%T\n' |
-        timeout 600 python3 scripts/bench/lag.py "$written" "$work/ready" >"$new/lag.txt" &
-    reader=$!
-    until [ -e "$work/ready" ]; do
-        kill -0 "$reader" || exit 1
-        sleep 0.1
-    done
-    write_live "$live"
-    wait "$reader"
+    measure_lag "$new_brokers" "$2live" "$new/lag.txt"
     echo "$1: $(cat "$new/lag.txt")"
     lag_p99[$1]=$(sed 's/.* p99 \([0-9-]*\) ms.*/\1/' "$new/lag.txt")
 
@@ -194,4 +202,6 @@ for system in ${SYSTEMS:-mirrormaker dmq}; do
     *) echo "SYSTEMS contains $system; use mirrormaker or dmq" >&2; exit 2 ;;
     esac
 done
+measure_lag "$old_brokers" live "$work/lag.txt"
+echo "Kafka without a mirror: $(cat "$work/lag.txt")"
 compare
