@@ -90,17 +90,33 @@ impl Job {
         Self { content, progress, has_progress_record: false }
     }
 
+    /// Whether the job may run. A job that was enqueued without a delay stays due if the wall clock
+    /// goes back, or if the next owner's clock is behind.
+    fn is_due(&self, now: Now) -> bool {
+        let (content, run_at_ms) = (&self.content, self.progress.run_at_ms);
+        run_at_ms <= now.unix_ms || (run_at_ms == content.run_at_ms && run_at_ms <= content.enqueued_ms)
+    }
+
+    /// Makes a taken job ready again, even if the wall clock has gone back since it was due.
+    pub(super) fn requeue(&mut self, now: Now) {
+        self.progress.phase = JobPhase::Waiting;
+        if !self.is_due(now) {
+            self.progress.run_at_ms = now.unix_ms;
+        }
+    }
+
     /// Returns the job's sort key. It stays the same until the job changes or becomes ready: aging
     /// needs no updates, because all ready jobs age at the same rate.
     pub(super) fn place(&self, settings: &QueueSettings, now: Now) -> JobPlace {
-        let run_at_ms = self.progress.run_at_ms;
+        // A due job with a time in the future must not wait behind all jobs that follow it.
+        let due_ms = self.progress.run_at_ms.min(now.unix_ms);
         let priority = i64::from(self.content.priority);
         let (state, rank, minor) = match self.progress.phase {
-            JobPhase::Waiting if run_at_ms > now.unix_ms => (JobState::Scheduled, run_at_ms, 0),
-            JobPhase::Waiting if settings.is_strict => (JobState::Ready, -priority, run_at_ms),
+            JobPhase::Waiting if !self.is_due(now) => (JobState::Scheduled, self.progress.run_at_ms, 0),
+            JobPhase::Waiting if settings.is_strict => (JobState::Ready, -priority, due_ms),
             JobPhase::Waiting => {
                 let head_start_ms = settings.aging_ms.saturating_mul(priority);
-                (JobState::Ready, run_at_ms.saturating_sub(head_start_ms), 0)
+                (JobState::Ready, due_ms.saturating_sub(head_start_ms), 0)
             }
             JobPhase::Taken { ends_ms } => (JobState::Taken, ends_ms, 0),
             JobPhase::Dead => {
@@ -114,7 +130,7 @@ impl Job {
     pub(super) fn timer(&self, now: Now) -> Option<JobTimer> {
         match self.progress.phase {
             JobPhase::Waiting => {
-                let run_at = Some(self.progress.run_at_ms).filter(|run_at_ms| *run_at_ms > now.unix_ms);
+                let run_at = (!self.is_due(now)).then_some(self.progress.run_at_ms);
                 let expiry = self.expiry_ms().map(|expires_ms| {
                     let is_disputed = expires_ms <= now.unix_ms && !now.is_confirmed;
                     if is_disputed { now.unix_ms.saturating_add(EXPIRY_CHECK_MS) } else { expires_ms }

@@ -142,7 +142,7 @@ impl Queue {
             if job.is_last_attempt(settings) {
                 kill(job, RELEASED, now);
             } else {
-                job.progress.phase = JobPhase::Waiting;
+                job.requeue(now);
             }
             job.progress.lease = None;
         });
@@ -184,7 +184,7 @@ impl Queue {
             if job.is_last_attempt(settings) {
                 kill(job, LEASE_EXPIRED, now);
             } else {
-                job.progress.phase = JobPhase::Waiting;
+                job.requeue(now);
                 job.progress.failure = Some(failure(LEASE_EXPIRED, now));
             }
         });

@@ -55,8 +55,8 @@ impl Jobs {
         let Some(queue) = self.queues.get_mut(&request.queue) else { return };
         queue.end_wait(&mut self.context, request.lease);
         for id in queue.taken_by(request.lease) {
-            queue.update(&mut self.context, &id, |job, _, _| {
-                job.progress.phase = JobPhase::Waiting;
+            queue.update(&mut self.context, &id, |job, _, now| {
+                job.requeue(now);
                 job.progress.attempt = job.progress.attempt.saturating_sub(1);
                 job.progress.lease = None;
             });

@@ -1,5 +1,6 @@
 //! One test for each rule of queues, and random [`histories`].
 
+mod clocks;
 mod histories;
 mod leases;
 mod loading;
@@ -23,6 +24,9 @@ struct Partition {
     jobs: Jobs,
     log: Vec<JobRecord>,
     now_ms: i64,
+    /// How far the wall clock is ahead, in ms.
+    clock_error_ms: i64,
+    is_confirmed: bool,
     next_token: u64,
     /// Replies that no test has taken yet.
     replies: BTreeMap<Token, Reply>,
@@ -76,7 +80,13 @@ impl Partition {
     fn new() -> Self {
         let mut jobs = Jobs::new(MEMORY_MAX, &MemoryBudget::default());
         jobs.activate(now(0));
-        Self { jobs, log: Vec::new(), now_ms: 0, next_token: 0, replies: BTreeMap::new() }
+        let (log, replies) = (Vec::new(), BTreeMap::new());
+        Self { jobs, log, now_ms: 0, clock_error_ms: 0, is_confirmed: true, next_token: 0, replies }
+    }
+
+    fn now(&self) -> Now {
+        let unix_ms = self.now_ms + self.clock_error_ms;
+        Now { monotonic_ms: self.now_ms, unix_ms, is_confirmed: self.is_confirmed }
     }
 
     fn with_queue() -> Self {
@@ -104,7 +114,7 @@ impl Partition {
     fn send(&mut self, request: impl Into<Request>) -> Token {
         self.next_token += 1;
         let token = Token(self.next_token);
-        let decision = self.jobs.handle(token, request.into(), now(self.now_ms));
+        let decision = self.jobs.handle(token, request.into(), self.now());
         self.store(decision);
         token
     }
@@ -119,7 +129,7 @@ impl Partition {
         let end_ms = self.now_ms + ms;
         while let Some(due_ms) = self.jobs.next_deadline().filter(|due_ms| *due_ms <= end_ms) {
             self.now_ms = self.now_ms.max(due_ms);
-            let decision = self.jobs.tick(now(self.now_ms));
+            let decision = self.jobs.tick(self.now());
             self.store(decision);
         }
         self.now_ms = end_ms;
@@ -159,7 +169,7 @@ impl Partition {
         for record in &self.log {
             self.jobs.replay(record.clone());
         }
-        let decision = self.jobs.activate(now(self.now_ms));
+        let decision = self.jobs.activate(self.now());
         self.store(decision);
         assert_eq!(self.durable_state(), before, "a failover changes the state");
     }

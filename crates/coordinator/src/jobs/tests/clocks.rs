@@ -1,0 +1,54 @@
+//! Wall clocks that are wrong, jump, or are corrected.
+
+use super::*;
+
+const DAY_MS: i64 = 86_400_000;
+
+/// Creates a queue whose owner's wall clock is a day ahead.
+fn partition_ahead() -> Partition {
+    let mut partition = Partition::with_queue();
+    (partition.clock_error_ms, partition.is_confirmed) = (DAY_MS, false);
+    partition
+}
+
+fn correct_clock(partition: &mut Partition) {
+    (partition.clock_error_ms, partition.is_confirmed) = (0, true);
+}
+
+#[test]
+fn a_job_without_a_delay_keeps_its_turn_after_the_clock_is_corrected() {
+    let mut partition = partition_ahead();
+    partition.enqueue(new_job("a")).unwrap();
+    partition.enqueue(NewJob { start: JobStart::After(60_000), ..new_job("delayed") }).unwrap();
+    correct_clock(&mut partition);
+    partition.fail_over(true);
+    partition.wait(1);
+    partition.enqueue(new_job("b")).unwrap();
+    assert_eq!(partition.take(1, 10), ["a", "b"]);
+    // The back-off ends before the time at which `a` was enqueued, and still applies.
+    let states: Vec<JobState> = partition.fail(1).unwrap().iter().map(|job| job.state).collect();
+    assert_eq!(states, [JobState::Scheduled; 2]);
+}
+
+#[test]
+fn taken_jobs_become_ready_again_after_the_clock_is_corrected() {
+    let endings: [fn(&mut Partition); 3] = [
+        |partition| partition.wait(10_000),
+        |partition| partition.call(ReturnJobs { queue: queue(), lease: lease(1) }),
+        |partition| {
+            let (jobs, others) = (Some(Vec::new()), OtherJobs::Release);
+            partition.call(AckJobs { queue: queue(), lease: lease(1), jobs, others }).unwrap();
+        },
+    ];
+    for end_lease in endings {
+        let mut partition = partition_ahead();
+        partition.enqueue(new_job("a")).unwrap();
+        partition.enqueue(NewJob { start: JobStart::After(1_000), ..new_job("b") }).unwrap();
+        partition.wait(1_000);
+        assert_eq!(partition.take(1, 2), ["a", "b"]);
+        correct_clock(&mut partition);
+        end_lease(&mut partition);
+        partition.fail_over(true);
+        assert_eq!(partition.take(2, 2), ["a", "b"]);
+    }
+}
