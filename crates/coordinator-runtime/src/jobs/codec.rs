@@ -110,6 +110,8 @@ struct ProgressValue {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lease_ends_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    lease_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     failed_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     error: Option<Arc<str>>,
@@ -411,10 +413,10 @@ impl From<FinishedJob> for FinishedValue {
 
 impl From<JobProgress> for ProgressValue {
     fn from(progress: JobProgress) -> Self {
-        let (phase, lease_ends_ms) = match progress.phase {
-            JobPhase::Waiting => (PhaseValue::Waiting, None),
-            JobPhase::Taken { ends_ms } => (PhaseValue::Taken, Some(ends_ms)),
-            JobPhase::Dead => (PhaseValue::Dead, None),
+        let (phase, lease_ends_ms, lease_ms) = match progress.phase {
+            JobPhase::Waiting => (PhaseValue::Waiting, None, None),
+            JobPhase::Taken { ends_ms, length_ms } => (PhaseValue::Taken, Some(ends_ms), Some(length_ms)),
+            JobPhase::Dead => (PhaseValue::Dead, None, None),
         };
         let (failed_ms, error) = progress.failure.map(|failure| (failure.at_ms, failure.error)).unzip();
         Self {
@@ -423,6 +425,7 @@ impl From<JobProgress> for ProgressValue {
             attempt: progress.attempt,
             lease: progress.lease.map(|lease| lease.0),
             lease_ends_ms,
+            lease_ms,
             failed_ms,
             error,
         }
@@ -433,7 +436,10 @@ impl From<ProgressValue> for JobProgress {
     fn from(value: ProgressValue) -> Self {
         let phase = match value.phase {
             PhaseValue::Waiting => JobPhase::Waiting,
-            PhaseValue::Taken => JobPhase::Taken { ends_ms: value.lease_ends_ms.unwrap_or(0) },
+            PhaseValue::Taken => JobPhase::Taken {
+                ends_ms: value.lease_ends_ms.unwrap_or(0),
+                length_ms: value.lease_ms.unwrap_or(i64::MAX),
+            },
             PhaseValue::Dead => JobPhase::Dead,
         };
         let failure = value.failed_ms.zip(value.error).map(|(at_ms, error)| JobFailure { at_ms, error });
@@ -518,7 +524,10 @@ mod tests {
             ),
             JobRecord::Job(key.clone(), Some(StoredJob::Finished(finished))),
             JobRecord::Job(key.clone(), None),
-            JobRecord::Progress(key.clone(), Some(progress(JobPhase::Taken { ends_ms: 9 }, None))),
+            JobRecord::Progress(
+                key.clone(),
+                Some(progress(JobPhase::Taken { ends_ms: 9, length_ms: 3 }, None)),
+            ),
             JobRecord::Progress(key.clone(), Some(progress(JobPhase::Dead, Some(failure)))),
             JobRecord::Schedule(key.clone(), Some(schedule(Recurrence::Every(60_000)))),
             JobRecord::Schedule(key, Some(schedule(Recurrence::Cron("0 9 * * 1-5".parse().unwrap())))),

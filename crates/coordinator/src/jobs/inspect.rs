@@ -135,7 +135,7 @@ impl Queue {
         let details = self.jobs.get(id).map(|found| {
             let (content, progress) = (&found.job.content, &found.job.progress);
             let lease_ends_ms = match progress.phase {
-                JobPhase::Taken { ends_ms } => Some(ends_ms),
+                JobPhase::Taken { ends_ms, .. } => Some(ends_ms),
                 JobPhase::Waiting | JobPhase::Dead => None,
             };
             JobDetails {

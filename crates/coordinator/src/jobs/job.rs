@@ -118,7 +118,7 @@ impl Job {
                 let head_start_ms = settings.aging_ms.saturating_mul(priority);
                 (JobState::Ready, due_ms.saturating_sub(head_start_ms), 0)
             }
-            JobPhase::Taken { ends_ms } => (JobState::Taken, ends_ms, 0),
+            JobPhase::Taken { ends_ms, .. } => (JobState::Taken, ends_ms, 0),
             JobPhase::Dead => {
                 (JobState::Dead, self.progress.failure.as_ref().map_or(0, |failure| failure.at_ms), 0)
             }
@@ -137,7 +137,7 @@ impl Job {
                 });
                 run_at.into_iter().chain(expiry).min().map(JobTimer::Wall)
             }
-            JobPhase::Taken { ends_ms } => {
+            JobPhase::Taken { ends_ms, .. } => {
                 let left_ms = ends_ms.saturating_sub(now.unix_ms).max(0);
                 Some(JobTimer::Lease(now.monotonic_ms.saturating_add(left_ms)))
             }

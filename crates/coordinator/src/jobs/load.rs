@@ -218,9 +218,10 @@ impl Jobs {
                 if let Some(progress) = progress {
                     (job.progress, job.has_progress_record) = (*progress, true);
                 }
-                if let JobPhase::Taken { ends_ms } = &mut job.progress.phase {
-                    let end_min_ms = self.context.now.unix_ms.saturating_add(LEASE_AFTER_FAILOVER_MS);
-                    *ends_ms = end_min_ms.max(*ends_ms);
+                if let JobPhase::Taken { ends_ms, length_ms } = &mut job.progress.phase {
+                    let now_ms = self.context.now.unix_ms;
+                    let left_ms = ends_ms.saturating_sub(now_ms).min(*length_ms);
+                    *ends_ms = now_ms.saturating_add(left_ms.max(LEASE_AFTER_FAILOVER_MS));
                 }
                 queue.restore(&mut self.context, entries, id, job);
             }

@@ -193,6 +193,9 @@ pub enum JobPhase {
     Taken {
         /// When the lease expires, in ms since 1970.
         ends_ms: i64,
+        /// The length of the lease, in ms. It limits the lease if `ends_ms` comes from a clock that
+        /// was ahead.
+        length_ms: i64,
     },
     /// The final attempt has failed. The job is kept until it is redriven or deleted.
     Dead,

@@ -88,7 +88,8 @@ impl Queue {
                 OtherJobs::Release => self.release(context, &id),
                 OtherJobs::Extend(ms) => {
                     self.update(context, &id, |job, _, now| {
-                        job.progress.phase = JobPhase::Taken { ends_ms: now.unix_ms.saturating_add(ms) };
+                        let ends_ms = now.unix_ms.saturating_add(ms);
+                        job.progress.phase = JobPhase::Taken { ends_ms, length_ms: ms };
                     });
                 }
             }
@@ -132,7 +133,7 @@ impl Queue {
 
     fn lease_end(&self, id: &JobId) -> Option<i64> {
         match self.jobs.get(id)?.job.progress.phase {
-            JobPhase::Taken { ends_ms } => Some(ends_ms),
+            JobPhase::Taken { ends_ms, .. } => Some(ends_ms),
             JobPhase::Waiting | JobPhase::Dead => None,
         }
     }

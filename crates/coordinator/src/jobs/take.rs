@@ -131,8 +131,8 @@ impl Queue {
                 continue;
             }
             self.update(context, &id, |job, _, now| {
-                job.progress.phase =
-                    JobPhase::Taken { ends_ms: now.unix_ms.saturating_add(request.lease_ms) };
+                let ends_ms = now.unix_ms.saturating_add(request.lease_ms);
+                job.progress.phase = JobPhase::Taken { ends_ms, length_ms: request.lease_ms };
                 job.progress.attempt = job.progress.attempt.saturating_add(1);
                 job.progress.lease = Some(request.lease);
             });
@@ -167,7 +167,7 @@ impl Queue {
 
     fn taken(&self, id: &JobId) -> Option<TakenJob> {
         let job = &self.jobs.get(id)?.job;
-        let JobPhase::Taken { ends_ms } = job.progress.phase else { return None };
+        let JobPhase::Taken { ends_ms, .. } = job.progress.phase else { return None };
         Some(TakenJob {
             id: id.clone(),
             body: job.content.body.clone(),

@@ -140,7 +140,7 @@ impl Partition {
         let describe = |queue: &queue::Queue| {
             let jobs = queue.jobs.iter().map(|(id, found)| {
                 let mut job = found.job.clone();
-                if let JobPhase::Taken { ends_ms } = &mut job.progress.phase {
+                if let JobPhase::Taken { ends_ms, .. } = &mut job.progress.phase {
                     *ends_ms = 0;
                 }
                 (id, job)

@@ -52,3 +52,16 @@ fn taken_jobs_become_ready_again_after_the_clock_is_corrected() {
         assert_eq!(partition.take(2, 2), ["a", "b"]);
     }
 }
+
+#[test]
+fn a_loaded_lease_lasts_at_most_its_length() {
+    let mut partition = partition_ahead();
+    partition.enqueue(new_job("a")).unwrap();
+    assert_eq!(partition.take(1, 1), ["a"]);
+    correct_clock(&mut partition);
+    partition.fail_over(true);
+    partition.wait(9_999);
+    assert_eq!(partition.state("a"), Some(JobState::Taken));
+    partition.wait(1);
+    assert_eq!(partition.state("a"), Some(JobState::Ready));
+}
