@@ -65,10 +65,10 @@ pub(super) struct JobTimers {
 }
 
 impl JobTimers {
-    /// Returns the earliest deadline on the wall clock.
+    /// Returns the earliest deadline of a job or schedule, on the wall clock.
     pub(super) fn first_wall_ms(&self) -> Option<i64> {
         let first = |timers: &BTreeMap<(i64, u64), JobKey>| timers.keys().next().map(|(ms, _)| *ms);
-        [&self.jobs, &self.finished, &self.schedules].into_iter().filter_map(first).min()
+        [&self.jobs, &self.schedules].into_iter().filter_map(first).min()
     }
 
     /// Returns the earliest lease expiry on the monotonic clock.

@@ -24,6 +24,8 @@ pub struct Jobs {
     pub(super) deleted: VecDeque<Queue>,
     /// Records of deleted queues that remain to be removed.
     pub(super) garbage: VecDeque<JobRecord>,
+    /// The monotonic time until which no id is forgotten because of its age, in ms.
+    pub(super) ids_kept_until_ms: i64,
 }
 
 impl Jobs {
@@ -44,6 +46,7 @@ impl Jobs {
             loading: Loading::default(),
             deleted: VecDeque::new(),
             garbage: VecDeque::new(),
+            ids_kept_until_ms: i64::MIN,
         }
     }
 
@@ -54,7 +57,7 @@ impl Jobs {
 
     /// Handles a request. The reply may be part of a later decision.
     pub fn handle(&mut self, token: Token, request: Request, now: Now) -> JobsDecision {
-        self.context.now = now;
+        self.set_time(now);
         let reply = match request {
             Request::TakeJobs(request) => {
                 self.take(token, request);

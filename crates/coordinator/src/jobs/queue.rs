@@ -21,7 +21,7 @@ use super::{
 use crate::{JobId, Now};
 
 /// How long the id of a finished job is remembered, in ms.
-const REMEMBERED_MS: i64 = 300_000;
+pub(super) const REMEMBERED_MS: i64 = 300_000;
 
 /// The memory overhead of a remembered job id, excluding its text, in bytes.
 const FINISHED_BYTES: usize = 384;

@@ -5,7 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::TopicName;
 
-use super::{JobKey, JobRecord, JobResult, Jobs, JobsDecision, context::take_due, queue::Queue};
+use super::{
+    JobKey, JobRecord, JobResult, Jobs, JobsDecision,
+    context::take_due,
+    queue::{Queue, REMEMBERED_MS},
+};
 use crate::{JobId, Now};
 
 /// The maximum number of jobs of each kind that one tick handles. Requests are served in between.
@@ -18,11 +22,18 @@ const FINISHED_MAX: usize = 100_000;
 /// The maximum interval between reads of the wall clock, in ms. The wall clock can jump forward.
 const CLOCK_CHECK_MS: i64 = 10_000;
 
+/// The wall clock has jumped if it gains more than this on the monotonic clock between two reads,
+/// in ms.
+const CLOCK_JUMP_MS: i64 = 10_000;
+
 impl Jobs {
     /// Returns the monotonic time of the next [`tick`](Self::tick), in ms.
     pub fn next_deadline(&self) -> Option<i64> {
         let now = self.context.now;
-        let wall = self.context.timers.first_wall_ms().map(|ms| {
+        // A deadline at which no id can be forgotten would be due again immediately.
+        let first_finished = self.context.timers.finished.keys().next();
+        let forget_ms = first_finished.map(|(ms, _)| if self.can_forget() { *ms } else { i64::MAX });
+        let wall = self.context.timers.first_wall_ms().into_iter().chain(forget_ms).min().map(|ms| {
             let wait_ms = ms.saturating_sub(now.unix_ms).clamp(0, CLOCK_CHECK_MS);
             now.monotonic_ms.saturating_add(wait_ms)
         });
@@ -32,9 +43,25 @@ impl Jobs {
         wall.into_iter().chain(others.into_iter().flatten()).min()
     }
 
+    /// Sets the time of a request or tick. After a forward jump of the wall clock, the ids of
+    /// finished jobs seem older than they are, so all of them are kept for another full period.
+    pub(super) fn set_time(&mut self, now: Now) {
+        let offset_ms = |time: Now| time.unix_ms.saturating_sub(time.monotonic_ms);
+        if offset_ms(now).saturating_sub(offset_ms(self.context.now)) > CLOCK_JUMP_MS {
+            self.ids_kept_until_ms = now.monotonic_ms.saturating_add(REMEMBERED_MS);
+        }
+        self.context.now = now;
+    }
+
+    /// Whether the wall clock shows the true age of remembered ids.
+    fn can_forget(&self) -> bool {
+        let now = self.context.now;
+        now.is_confirmed && now.monotonic_ms >= self.ids_kept_until_ms
+    }
+
     /// Does the work that is due.
     pub fn tick(&mut self, now: Now) -> JobsDecision {
-        self.context.now = now;
+        self.set_time(now);
         let mut changed = self.end_leases();
         changed.append(&mut self.check_due_jobs());
         for name in changed {
@@ -144,8 +171,11 @@ impl Jobs {
         changed
     }
 
-    /// Forgets old ids.
+    /// Forgets old ids. [`FINISHED_MAX`] applies even while the clock is wrong.
     fn forget_finished(&mut self) {
+        if !self.can_forget() {
+            return;
+        }
         for _ in 0..JOBS_PER_TICK {
             let now_ms = self.context.now.unix_ms;
             let Some((number, key)) = take_due(&mut self.context.timers.finished, now_ms) else { return };

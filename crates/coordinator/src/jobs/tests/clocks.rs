@@ -65,3 +65,35 @@ fn a_loaded_lease_lasts_at_most_its_length() {
     partition.wait(1);
     assert_eq!(partition.state("a"), Some(JobState::Ready));
 }
+
+/// Creates a queue in which the job `a` has just been finished.
+fn partition_with_finished_job() -> Partition {
+    let mut partition = Partition::with_queue();
+    partition.enqueue(new_job("a")).unwrap();
+    partition.take(1, 1);
+    partition.ack(1).unwrap();
+    partition
+}
+
+#[test]
+fn ids_are_not_forgotten_while_the_clock_is_unconfirmed() {
+    let mut partition = partition_with_finished_job();
+    (partition.clock_error_ms, partition.is_confirmed) = (DAY_MS, false);
+    partition.fail_over(true);
+    assert!(partition.jobs.next_deadline() > Some(partition.now_ms), "the owner ticks without a pause");
+    partition.wait(600_000);
+    assert!(!partition.enqueue(new_job("a")).unwrap().is_new);
+    correct_clock(&mut partition);
+    partition.wait(10_000);
+    assert_eq!(partition.state("a"), None);
+}
+
+#[test]
+fn ids_are_kept_for_five_minutes_after_all_clocks_jump_forward() {
+    let mut partition = partition_with_finished_job();
+    partition.clock_error_ms = DAY_MS;
+    partition.wait(299_999);
+    assert!(!partition.enqueue(new_job("a")).unwrap().is_new);
+    partition.wait(20_001);
+    assert_eq!(partition.state("a"), None);
+}
