@@ -5,7 +5,7 @@ use std::sync::Arc;
 use access::Operation;
 use axum::{extract::FromRequestParts, http::request::Parts};
 use common::{PrincipalName, Revision, SessionId};
-use http_api::{ErrorCode, Problem, headers, kv::revision_mismatch};
+use http_api::{ErrorCode, Problem, headers, kv::revision_mismatch, query::Consistency};
 use metadata_core::{
     Rejection, RequestId,
     command::KEY_VALUE_LEVEL,
@@ -36,6 +36,11 @@ impl FromRequestParts<Arc<Api>> for KvClient {
     type Rejection = ProblemResponse;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ProblemResponse> {
+        if api.consensus.feature_level() < KEY_VALUE_LEVEL {
+            // Clients do not retry the rejection below, so it must not come from a node that has
+            // just started, is empty or lags.
+            api.wait_for_consistency(Consistency::Linearizable).await?;
+        }
         let level = api.consensus.feature_level();
         if level < KEY_VALUE_LEVEL {
             let detail = format!(
@@ -95,7 +100,7 @@ impl KvClient {
 
     /// Waits until the applied state meets the requirements of a read.
     pub(super) async fn wait_for_state(&self, required: ReadRequirements) -> ApiResult<()> {
-        self.api.wait_for_consistency(http_api::query::Consistency::Local).await?;
+        self.api.wait_for_consistency(Consistency::Local).await?;
         Ok(self.kv().wait_for_state(required).await?)
     }
 

@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::{
     followers,
-    harness::{TestNode, TestResponse},
+    harness::{SESSION, TestNode, TestResponse, founders},
 };
 
 const KEYS: &str = "/api/v1/kv/keys";
@@ -306,6 +306,14 @@ async fn a_stream_sends_its_position_while_only_other_keys_change() {
     };
     let position: u64 = text.strip_prefix("id: ").unwrap().trim_end().parse().unwrap();
     assert!(position > since, "{text}");
+}
+
+#[tokio::test]
+async fn a_node_without_the_log_does_not_claim_that_the_feature_level_is_too_low() {
+    let empty = TestNode::start(1, &founders(3).await, SESSION).await;
+    tokio::time::pause();
+    empty.get(&format!("{KEYS}/a")).await.expect_status(503);
+    increment(&empty, "a", Uuid::new_v4()).await.expect_status(503);
 }
 
 #[tokio::test]
