@@ -15,7 +15,7 @@ use common::{
     topic_name::{CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC},
 };
 use http_api::TopicInfo;
-use metadata_client::{CallError, MetadataClient};
+use metadata_client::{CallError, MetadataClient, api};
 use settings::broker_config;
 use thiserror::Error;
 use tokio::{sync::Mutex, time::timeout};
@@ -24,6 +24,9 @@ use crate::topic_creator::{TopicCreator, created_or_exists};
 
 /// How long a client request waits for the topic to be created.
 const CREATE_WAIT: Duration = Duration::from_secs(5);
+
+/// How long a client request waits for current metadata.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(3);
 
 /// The number of partitions of `__jobs`. All jobs of a queue are in one partition.
 const JOBS_PARTITIONS: i32 = 12;
@@ -217,6 +220,23 @@ impl CoordinatorTopic {
     fn leader_of(&self, partition: PartitionId) -> Option<BrokerId> {
         let index = usize::try_from(partition.0).ok()?;
         self.shared.image.read(|state| state.topic(self.name())?.partitions.get(index)?.leader)
+    }
+
+    /// Waits until the local metadata includes every change that was acknowledged before the call.
+    /// Only then does a missing topic prove that no group or queue exists. Returns `false` if
+    /// no quorum responds in time.
+    pub async fn catch_up(&self) -> bool {
+        let Shared { creator, image, .. } = &*self.shared;
+        let call = api::latest_feature_level().sent_by(creator.link.controller_proof());
+        let caught_up = async {
+            let Ok(latest) = creator.metadata.call(&call).await else { return false };
+            if image.version() < latest.metadata_version {
+                creator.link.refresh_metadata();
+                image.wait_for(|state| (state.version() >= latest.metadata_version).then_some(())).await;
+            }
+            true
+        };
+        timeout(CATCH_UP_WAIT, Box::pin(caught_up)).await.unwrap_or(false)
     }
 
     /// Creates the topic if it does not exist, and waits until its partitions have leaders.

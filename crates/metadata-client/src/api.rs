@@ -412,6 +412,12 @@ pub fn feature_level() -> Call<FeatureLevel> {
     Call::read(paths::FEATURES)
 }
 
+/// Returns the feature level and the metadata version, with every change that was acknowledged
+/// before the call. Requires a quorum.
+pub fn latest_feature_level() -> Call<FeatureLevel> {
+    feature_level().query(&ReadQuery { consistency: Consistency::Linearizable })
+}
+
 /// Raises the feature level.
 pub fn set_feature_level(request: &SetFeatureLevelRequest) -> Call<FeatureLevel> {
     Call::write(Method::POST, paths::FEATURES).json(request)

@@ -194,11 +194,14 @@ impl<'a> CoordinatorRequest<'a> {
         check_metadata(context)?;
         let topic = resource.topic(context);
         if topic.partitions().is_none() {
-            // The forwarding broker already knows the topic, so this broker's metadata will catch
-            // up soon.
-            let is_outdated = self.headers.contains_key(headers::FORWARDED_BY);
-            let outdated = || not_available(format!("this broker has no current metadata for {resource}"));
-            return Err(if is_outdated { outdated() } else { resource.unknown() });
+            // Another broker may have created the topic. A forwarding broker already knows it, so
+            // this broker's metadata will catch up soon.
+            if self.headers.contains_key(headers::FORWARDED_BY) || !topic.catch_up().await {
+                return Err(not_available(format!("this broker has no current metadata for {resource}")));
+            }
+            if topic.partitions().is_none() {
+                return Err(resource.unknown());
+            }
         }
         match topic.coordinator_of(resource.id()) {
             Some(id) if id == context.broker_id => local().await.map_err(|problem| match resource {

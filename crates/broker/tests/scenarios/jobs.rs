@@ -78,6 +78,22 @@ async fn a_job_goes_from_its_producer_to_its_worker() {
     broker.stop().await.unwrap();
 }
 
+/// The changes that the broker has missed could include the creation of the internal topic.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_updates_its_metadata_before_it_reports_a_missing_queue_or_group() {
+    let (quorum, dir) = (Quorum::start(1).await, TempDir::new().unwrap());
+    let settings = BrokerFixture::settings_without_heartbeats(quorum.urls(), dir.path());
+    let broker = BrokerFixture::start_ready(settings).await;
+    let group = http_api::paths::group("g");
+    for (id, path, expected) in [(102, MAIL, "UNKNOWN_QUEUE"), (103, group.as_str(), "UNKNOWN_GROUP")] {
+        quorum.register_broker(id);
+        let missed = quorum.version();
+        assert_eq!(code(&broker.get(path).await), expected);
+        assert!(broker.status().await.metadata_version >= missed, "{path}");
+    }
+    broker.stop().await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn bodies_have_any_size_and_survive_a_restart() {
     let (quorum, dir) = (Quorum::start(1).await, TempDir::new().unwrap());

@@ -19,12 +19,17 @@ where
 
 /// Creates `__jobs` if it does not exist, for requests that can create a queue.
 pub(super) async fn ensure_topic(context: &Context) -> Result<(), Problem> {
-    if let Some((level, required)) = context.jobs.queues.missing_level() {
+    let queues = &context.jobs.queues;
+    // A broker that has just started or lags may not know the current level.
+    if queues.missing_level().is_some() && !queues.topic().catch_up().await {
+        return Err(not_available("this broker has no current metadata".to_owned()));
+    }
+    if let Some((level, required)) = queues.missing_level() {
         let detail = format!(
             "job queues require feature level {required}, but the cluster has {level}; raise it with \
              `dmq cluster upgrade finalize`"
         );
         return Err(Problem::new(ErrorCode::InvalidRequest, detail));
     }
-    context.jobs.queues.topic().ensure().await.map_err(|error| not_available(error.to_string()))
+    queues.topic().ensure().await.map_err(|error| not_available(error.to_string()))
 }

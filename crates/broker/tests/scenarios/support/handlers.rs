@@ -71,7 +71,7 @@ pub(super) fn router(id: u64, quorum: SharedState) -> Router {
         .route(paths::BROKER_CONFIGS, patch(alter_all_brokers))
         .route(paths::CONFIGS_OF_BROKER, patch(alter_broker))
         .route(paths::CONFIGS_OF_GROUP, patch(alter_group))
-        .route(paths::FEATURES, post(set_feature_level))
+        .route(paths::FEATURES, get(feature_level).post(set_feature_level))
         .route(paths::ACLS, post(alter_acls))
         .route(paths::QUOTAS, patch(alter_quotas))
         .route(paths::ELECTIONS, post(elect))
@@ -485,6 +485,15 @@ async fn alter_group(
         let configs = state.metadata.group_configs().get(&group_id).cloned().unwrap_or_default();
         let metadata_version = state.metadata.version();
         Json(GroupConfigsInfo { group_id, configs, metadata_version }).into_response()
+    })
+}
+
+async fn feature_level(State((_, quorum)): NodeState) -> Json<FeatureLevel> {
+    let state = quorum.lock().unwrap();
+    Json(FeatureLevel {
+        level: state.metadata.feature_level(),
+        max_level: metadata_core::command::FEATURE_LEVEL_MAX,
+        metadata_version: state.metadata.version(),
     })
 }
 
