@@ -247,6 +247,9 @@ impl Partition {
             self.services.role_changes.add(self);
             self.services.role_changed.notify_waiters();
             self.wake_readers();
+        } else {
+            // The next fetch of a follower also depends on the ISR, see `next_fetch`.
+            self.appended.wake();
         }
     }
 

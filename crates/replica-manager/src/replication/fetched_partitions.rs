@@ -102,8 +102,12 @@ impl FetchedPartitions {
         self.changed.notify_one();
     }
 
+    /// Removes a partition and wakes the fetcher. It may be waiting for this partition's sync, and
+    /// would no longer be notified of its end.
     pub(super) fn remove(&self, partition: &Arc<Partition>) {
-        self.lock().remove(&key(partition));
+        if self.lock().remove(&key(partition)).is_some() {
+            self.changed.notify_one();
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -363,6 +367,21 @@ pub(super) mod tests {
         assert_eq!(round.requested[0].position.fetch_offset, Offset(1));
         assert_eq!(round.partitions[&key(&follower)].1, round.requested[0].position);
         assert!(update(round).requested.is_empty());
+    }
+
+    /// The leader changes while the fetcher waits for a sync. Its other partitions must continue.
+    #[test]
+    fn removing_a_partition_ends_the_wait_for_its_sync() {
+        let (follower, partitions, round) = first_round(&[LEADER, ME]);
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let response = LeaderResponse::Records { high_watermark: Offset(0), log_start: Offset(0) };
+        follower.apply_fetch(&round.requested[0].position, &response, &batch).unwrap();
+        assert!(partitions.wait_for_change().now_or_never().is_some());
+        assert!(partitions.update(LEADER, &options(), round).unwrap().awaits_flush);
+
+        partitions.remove(&follower);
+        testing::flush(&follower);
+        assert!(partitions.wait_for_change().now_or_never().is_some());
     }
 
     /// The session would repeat the old position, which confirms records.
