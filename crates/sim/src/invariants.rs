@@ -31,7 +31,7 @@ impl Invariants {
     /// - Two nodes have applied different entries, or one node before and after a restart.
     /// - A broker is OFFLINE although it has no fault.
     pub(crate) fn observe(&mut self, node: u16, state: NodeState) -> Result<Option<String>, String> {
-        let NodeState { term, is_leader, applied, digest, online_brokers } = state;
+        let NodeState { term, is_leader, applied, digest, online_brokers, .. } = state;
         let expected = *self.digests.entry(applied).or_insert(digest);
         if expected != digest {
             return Err(format!(
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     fn state(term: u64, is_leader: bool, applied: u64, digest: u64) -> NodeState {
-        NodeState { term, is_leader, applied, digest, online_brokers: Vec::new() }
+        NodeState { term, is_leader, applied, digest, online_brokers: Vec::new(), under_replicated: 0 }
     }
 
     #[test]

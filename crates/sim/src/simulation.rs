@@ -349,6 +349,9 @@ impl<'a> Simulation<'a> {
             usize::from(has_brokers) + groups + usize::from(self.plan.keys) + usize::from(self.plan.jobs);
         self.wait("the other clients did not finish", |simulation| {
             simulation.history.progress().finished_clients == clients
+        })?;
+        self.wait("a replica did not rejoin the ISR", |simulation| {
+            simulation.machines.iter().filter_map(Machine::state).all(|state| state.under_replicated == 0)
         })
     }
 

@@ -37,6 +37,8 @@ pub struct NodeState {
     pub digest: u64,
     /// The brokers that are ONLINE in the applied metadata.
     pub online_brokers: Vec<BrokerId>,
+    /// The number of partitions with replicas outside the ISR in the applied metadata.
+    pub under_replicated: usize,
 }
 
 /// Observes a running node. The node cannot shut down gracefully while a probe exists.
@@ -51,7 +53,9 @@ impl NodeProbe {
             let online = state.brokers().filter(|broker| broker.status == BrokerStatus::Online);
             online.map(|broker| broker.broker_id).collect()
         });
-        NodeState { term: hint.term.0, is_leader: hint.is_self, applied, digest, online_brokers }
+        let under_replicated = self.0.read(|state| state.under_replicated_partitions());
+        let (term, is_leader) = (hint.term.0, hint.is_self);
+        NodeState { term, is_leader, applied, digest, online_brokers, under_replicated }
     }
 }
 
