@@ -1,4 +1,5 @@
-//! A lost cluster is restored from a backup, with all offsets.
+//! A lost cluster is restored from a backup, with all offsets. The commands that create and restore
+//! the backup come from `docs/backup.md`.
 
 use access::AclFilter;
 use common::{Offset, PartitionId};
@@ -10,12 +11,43 @@ use testkit::{Cluster, Storage};
 use crate::{
     dmq,
     producing::client,
-    shell::{Shell, produce, records, run},
+    shell::{CommandOutput, Shell, produce, records, run},
 };
 
 pub(crate) const GROUP: &str = "billing";
 
 pub(crate) const SHARE_GROUP: &str = "mailer";
+
+const PAGE: &str = include_str!("../../../../docs/backup.md");
+
+/// The file with the key, in the directory of the shell.
+const KEY_FILE: &str = "backup.key";
+
+/// Returns the commands in the code blocks of a section of the page, in order.
+fn commands_of(heading: &str) -> Vec<&'static str> {
+    let section = PAGE.split("\n## ").find(|section| section.lines().next() == Some(heading)).unwrap();
+    let blocks = section.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
+    blocks.flat_map(str::lines).map(str::trim).filter(|line| !line.is_empty()).collect()
+}
+
+/// Runs a command of the page, which must succeed. Only the address and the path of the key differ.
+async fn type_command(shell: &Shell, command: &str, url: &str) -> CommandOutput {
+    let words = command.strip_prefix("dmq ").unwrap().split_whitespace();
+    let args = words.map(|word| match word {
+        "s3://backups/prod" => url,
+        "/etc/dmq/backup.key" => KEY_FILE,
+        other => other,
+    });
+    let args: Vec<&str> = args.collect();
+    run(shell, &args).await
+}
+
+/// Creates the shell of an operator who has the credentials of the storage and the key.
+fn operator_shell(cluster: &mut Cluster, variables: &[(String, String)]) -> Shell {
+    let shell = Shell::new(cluster).with_variables(variables.to_vec());
+    std::fs::write(shell.directory().join(KEY_FILE), format!("{}\n", "cd".repeat(32))).unwrap();
+    shell
+}
 
 /// The first unfinished offset of a share group in partition 0.
 pub(crate) fn share_position(topic: &str, offset: i64) -> CommittedOffsets {
@@ -41,14 +73,17 @@ pub(crate) async fn check(url: &str, variables: &[(String, String)]) {
 
     // All machines of the first cluster are gone.
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
-    let shell = Shell::new(&mut cluster).with_variables(variables.to_vec());
-    let plan = run(&shell, &["backup", "restore", url, "--dry-run"]).await;
+    let shell = operator_shell(&mut cluster, variables);
+    let [preview, restore]: [&str; 2] = commands_of("The whole cluster is lost").try_into().unwrap();
+    let plan = type_command(&shell, preview, url).await;
     assert!(plan.stdout.contains("orders"), "{}", plan.stdout);
-    run(&shell, &["backup", "restore", url]).await;
+    type_command(&shell, restore, url).await;
     assert_eq!(records(&shell, "orders").await, written);
     assert_eq!(client(&cluster).committed_offsets(GROUP).await.unwrap(), position("orders", 3));
     assert_eq!(client(&cluster).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 2));
-    let again = shell.run(&["backup", "restore", url]).await;
+    let continued = run(&shell, &["consume", "orders", "--group", GROUP]).await;
+    assert_eq!(continued.stdout, "d\ne\nf\n", "the consumer continues where it was");
+    let again = shell.run(&["backup", "restore", url, "--key-file", KEY_FILE]).await;
     assert_eq!(again.exit, 1);
     assert!(again.stderr.contains("topic `orders` exists"), "{}", again.stderr);
 
@@ -64,7 +99,7 @@ pub(crate) async fn check(url: &str, variables: &[(String, String)]) {
     client(&cluster).set_committed_offsets(GROUP, &position("orders", 4)).await.unwrap();
     run(&shell, &["topic", "delete", "empty", "--purge"]).await;
     assert_eq!(revoke_acls(&cluster).await, 1, "the ACL is restored");
-    run(&shell, &["backup", "restore", url, "--resume"]).await;
+    run(&shell, &["backup", "restore", url, "--resume", "--key-file", KEY_FILE]).await;
     assert_eq!(revoke_acls(&cluster).await, 0, "the ACL stays revoked");
     assert_eq!(records(&shell, "orders").await, all);
     assert_eq!(client(&cluster).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
@@ -107,7 +142,7 @@ async fn set_session_timeout(shell: &Shell, value: &str) {
 /// Backs up a new cluster twice, and returns the records of `orders`.
 async fn back_up(url: &str, variables: &[(String, String)]) -> String {
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
-    let shell = Shell::new(&mut cluster).with_variables(variables.to_vec());
+    let shell = operator_shell(&mut cluster, variables);
     run(&shell, &["topic", "create", "orders"]).await;
     run(&shell, &["topic", "create", "empty", "-p", "2"]).await;
     produce(&shell, "orders", "a\nb\nc\nd\n").await;
@@ -116,9 +151,12 @@ async fn back_up(url: &str, variables: &[(String, String)]) -> String {
     run(&shell, &["user", "add", "alice"]).await;
     run(&shell, &["allow", "alice", "produce", "orders"]).await;
     set_session_timeout(&shell, "50000").await;
-    run(&shell, &["backup", "create", url]).await;
+    let cron_job = commands_of("Prepare for a disaster");
+    let (create, expire) = (cron_job[0], cron_job[1]);
+    type_command(&shell, create, url).await;
     produce(&shell, "orders", "e\nf\n").await;
-    run(&shell, &["backup", "create", url]).await;
+    type_command(&shell, create, url).await;
+    type_command(&shell, expire, url).await;
     run(&shell, &["backup", "verify", url]).await;
     run(&shell, &["backup", "verify", url, "--quick"]).await;
     let listed = run(&shell, &["backup", "list", url, "-o", "json"]).await.json();
