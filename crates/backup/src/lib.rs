@@ -22,6 +22,8 @@ pub mod defaults;
 mod encryption;
 mod error;
 pub mod expire;
+#[cfg(test)]
+mod golden;
 pub mod import;
 mod keys;
 pub mod manifest;

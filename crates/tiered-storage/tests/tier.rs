@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a panic here is a failed test")]
 
 use std::{
+    fs,
     ops::Range,
+    path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -16,8 +18,8 @@ use object_storage::{Fault, ObjectStorage, SimulatedStorage};
 use record_batch::{BatchBuilder, ProducerId};
 use runtime::Tasks;
 use tiered_storage::{
-    LocalLog, PointerStore, PublishError, TierError, TierPartition, TierPosition, TierReader, TierRetention,
-    TierWriter, purge_topic, stored_topics,
+    LocalLog, PointerStore, PublishError, TierError, TierManifest, TierPartition, TierPosition, TierReader,
+    TierRetention, TierWriter, purge_topic, stored_topics,
 };
 use tokio::{sync::Notify, time::sleep};
 use uuid::Uuid;
@@ -606,6 +608,43 @@ async fn aborted_transactions_belong_to_all_objects_with_their_records() {
         aborted.push(records.copy(Offset(offset), 1).aborted.len());
     }
     assert_eq!(aborted, [0, 1, 1, 1, 0]);
+}
+
+/// Never change the files. `DMQ_REWRITE=1` creates them only if their directory is missing. A new
+/// format gets its own directory and test.
+#[tokio::test]
+async fn a_tier_of_format_1_can_be_read() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/format-1");
+    let open = || ObjectStorage::open(directory.to_str().unwrap(), []).unwrap();
+    let fixture = Fixture::new();
+    if std::env::var_os("DMQ_REWRITE").is_some() && !directory.exists() {
+        let mut writer = fixture.elect();
+        writer.reader = TierReader::new(open(), &fixture.tasks, 1 << 20);
+        for limit in [10, 15] {
+            writer.copy(Offset(2), Offset(limit), 5_000).await.unwrap();
+        }
+        fs::write(directory.join("pointer.json"), serde_json::to_vec(&writer.pointer).unwrap()).unwrap();
+    }
+    let pointer = fs::read(directory.join("pointer.json")).unwrap();
+    let pointer: TierPointer = serde_json::from_slice(&pointer).unwrap();
+    fixture.quorum.0.lock().unwrap().1 = Some(pointer);
+    let storage = open();
+    let reader = TierReader::new(storage.clone(), &fixture.tasks, 1 << 20);
+    for offset in 2..15 {
+        assert_eq!(fixture.read(&reader, offset).await.unwrap(), batch(offset), "offset {offset}");
+    }
+    for (offset, aborted) in [(7, 0), (8, 1), (12, 1), (13, 0)] {
+        fixture.read(&reader, offset).await.unwrap();
+        let records = reader.read(&position(pointer, offset), || {}).unwrap().unwrap();
+        assert_eq!(records.copy(Offset(offset), 1).aborted.len(), aborted, "offset {offset}");
+    }
+    let manifest = storage.get(&format!("tier/{TOPIC}/3/manifest-1-{}", pointer.manifest.simple())).await;
+    let manifest = TierManifest::parse(&manifest.unwrap()).unwrap();
+    let last = manifest.object_at(Offset(14)).unwrap();
+    assert_eq!((last.start, last.end, last.last_epoch), (Offset(10), Offset(15), LeaderEpoch(1)));
+    assert_eq!((last.max_timestamp_ms, last.written_ms), (1_140, 5_000));
+    let name = TopicName::new("orders").unwrap();
+    assert_eq!(stored_topics(&storage, |_| true).await, Ok(vec![(name, TOPIC)]));
 }
 
 #[tokio::test(start_paused = true)]

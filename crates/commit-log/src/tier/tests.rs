@@ -1,5 +1,7 @@
 //! Log objects can be read again, and damage is found.
 
+use std::{fs, path::Path};
+
 use common::{LeaderEpoch, Offset};
 use proptest::prelude::*;
 use record_batch::{Batch, BatchBuilder, ControlRecord, ProducerId, ProducerStamp, TransactionResult};
@@ -64,6 +66,35 @@ fn transactions_are_followed_across_objects() {
     assert_eq!(footer.open, [ObjectTransaction { marker_offset: None, ..aborted(1, 0, 0) }]);
     let (next, _) = object(3, &footer.open, &[marker(3, 1, TransactionResult::Abort)]);
     assert_eq!((next.aborted, next.open.len()), (vec![aborted(1, 0, 3)], 0));
+}
+
+/// Never change the file. `DMQ_REWRITE=1` creates it only if it is missing. A new format gets its
+/// own file and test.
+#[test]
+fn a_log_object_of_format_1_can_be_read() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/log-object-format-1.bin");
+    let batches = [
+        record(5, 1, b"first"),
+        transactional(6, 1),
+        transactional(7, 2),
+        marker(9, 2, TransactionResult::Abort),
+    ];
+    if std::env::var_os("DMQ_REWRITE").is_some() && !path.exists() {
+        fs::write(&path, object(5, &[], &batches).1).unwrap();
+    }
+    let stored = fs::read(&path).unwrap();
+    let (footer, data) = LogObjectFooter::split(&stored).unwrap();
+    footer.check(data).unwrap();
+    assert_eq!(data, batches.concat());
+    assert_eq!((footer.format, footer.first_offset, footer.end_offset), (1, Offset(5), Offset(10)));
+    let epochs: Vec<_> = footer.epochs.iter().map(|it| (it.leader_epoch.0, it.first_offset.0)).collect();
+    assert_eq!(epochs, [(1, 5), (2, 6)]);
+    let open = ObjectTransaction { producer_id: 1, first_offset: Offset(6), marker_offset: None };
+    let aborted =
+        ObjectTransaction { producer_id: 2, first_offset: Offset(7), marker_offset: Some(Offset(9)) };
+    assert_eq!((footer.open, footer.aborted), (vec![open], vec![aborted]));
+    let index = footer.index.iter().map(|it| (it.position, it.first_offset.0, it.max_timestamp_ms));
+    assert_eq!(index.collect::<Vec<_>>(), [(0, 5, 50)]);
 }
 
 #[test]
