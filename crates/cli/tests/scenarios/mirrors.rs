@@ -9,7 +9,8 @@ use kafka_client::{
     ProducerOptions, ShareConsumer, ShareConsumerOptions, StartAt, TopicPartition, TransactionOptions,
     TransactionalProducer,
 };
-use metadata_client::api;
+use metadata_client::{HttpClient, api};
+use mirror::{Controllers, Mirror, definition::MirroredTopic};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
@@ -233,6 +234,74 @@ async fn conflicts_and_changes_of_the_source_are_reported() {
         if copied.stdout == written { Ok(()) } else { Err(copied.stderr) }
     })
     .await;
+}
+
+/// Waits until a topic has the same records as at the source.
+async fn wait_for_copy(old_shell: &Shell, new_shell: &Shell, topic: &str) {
+    let written = records(old_shell, topic).await;
+    eventually("the copy equals the source", DEADLINE, async || {
+        let copied = new_shell.run(&["consume", topic, "--format", FORMAT]).await;
+        if copied.stdout == written { Ok(()) } else { Err(format!("{}{}", copied.stdout, copied.stderr)) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_mirror_reports_deleted_records_and_stops_compacted_topics() {
+    let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
+    let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    let write_state = async |record: &str| {
+        let output = old_shell.run_with_input(&["produce", "state", "--json"], record).await;
+        assert_eq!(output.exit, 0, "{}", output.stderr);
+    };
+    run(&old_shell, &["topic", "create", "orders", "-p", "1"]).await;
+    run(&old_shell, &["topic", "create", "state", "-p", "1", "-c", "cleanup.policy=compact"]).await;
+    produce(&old_shell, "orders", "a\nb\n").await;
+    write_state(r#"{"key": "one", "value": "1"}"#).await;
+    run(&new_shell, &["mirror", "start", "old", "--from", &addresses(&old)]).await;
+    for name in ["orders", "state"] {
+        wait_for_copy(&old_shell, &new_shell, name).await;
+    }
+    let copied = records(&new_shell, "state").await;
+    run(&new_shell, &["mirror", "stop", "old"]).await;
+    let controllers = Controllers { metadata: new.client().clone(), http: HttpClient::default() };
+    let mirror = Box::pin(Mirror::open("old", controllers)).await.unwrap();
+    wait_until("no broker copies", DEADLINE, async || mirror.store.runner("old").await.unwrap().is_none())
+        .await;
+
+    // Two days pass, and `delete.retention.ms` is one day. The source deletes uncopied records.
+    for name in ["orders", "state"] {
+        let age = |state: &mut MirroredTopic| state.caught_up_ms -= 2 * 24 * 3_600_000;
+        mirror.store.update_topic("old", name, age).await.unwrap();
+    }
+    write_state(r#"{"key": "two", "value": "2"}"#).await;
+    produce(&old_shell, "orders", "c\nd\n").await;
+    produce(&old_shell, "orders", "e\n").await;
+    kafka(&old).delete_records(&TopicPartition::new("orders", PartitionId(0)), Offset(4)).await.unwrap();
+    run(&new_shell, &["mirror", "start", "old"]).await;
+    let problems = [
+        "orders-0: the source had deleted the offsets from 2 to 4",
+        "state: the mirror of the compacted topic was behind for longer than `delete.retention.ms`",
+    ];
+    eventually("both problems are reported", DEADLINE, async || {
+        let status = new_shell.run(&["mirror", "status", "old"]).await.stderr;
+        if problems.iter().all(|problem| status.contains(*problem)) { Ok(()) } else { Err(status) }
+    })
+    .await;
+    wait_until("the copy continues after the gap", DEADLINE, async || {
+        let orders = new_shell.run(&["consume", "orders", "--format", "%o %s\\n"]).await;
+        orders.stdout.ends_with("4 e\n")
+    })
+    .await;
+    assert_eq!(records(&new_shell, "state").await, copied, "the compacted topic is not continued");
+
+    // The message advises this.
+    run(&new_shell, &["topic", "delete", "state", "--purge"]).await;
+    for name in ["state", "orders"] {
+        wait_for_copy(&old_shell, &new_shell, name).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
