@@ -15,7 +15,9 @@ use backup::{
 
 use common::{LeaderEpoch, Offset, PartitionId};
 use http_api::{acls::AlterAclsRequest, kv::ChangesQuery, topics::RaiseLeaderEpochsRequest};
-use kafka_client::TopicPartition;
+use kafka_client::{
+    GroupMetadata, NewRecord, ProducerOptions, TopicPartition, TransactionOptions, TransactionalProducer,
+};
 use metadata_client::{HttpClient, HttpRequest, api};
 use object_storage::{Fault, ObjectStorage, SimulatedStorage};
 use reqwest::Method;
@@ -329,6 +331,43 @@ async fn a_restored_topic_continues_after_the_epochs_and_producers_of_the_backup
     assert_eq!(after.end_of_epoch(&copy, epoch).await.unwrap(), Some(Offset(2)));
     let (written, all) = (records(&shell, "orders").await, records(&shell, "copy").await);
     assert!(all.starts_with(&written) && all.lines().count() == 4, "{all}");
+}
+
+/// Begins a transaction with one record in `orders` and a committed offset of the group.
+async fn begin_transaction(producer: &mut TransactionalProducer, value: &str, offset: i64) {
+    producer.begin().await.unwrap();
+    let timestamp_ms = i64::try_from(runtime::clock::unix_ms()).unwrap();
+    let record = NewRecord { timestamp_ms, key: None, value: Some(value.as_bytes()), headers: &[] };
+    producer.send("orders", Some(PartitionId(0)), &record).await.unwrap().acked().await.unwrap();
+    let offsets = [(TopicPartition::new("orders", PartitionId(0)), Offset(offset))].into();
+    producer.send_offsets(&GroupMetadata::without_member(GROUP), &offsets).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_that_is_open_at_the_cut_is_aborted_in_the_restored_topic() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+    let (shell, directory) = (Shell::new(&mut cluster), tempfile::tempdir().unwrap());
+    let url = directory.path().to_str().unwrap();
+    run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
+    let options = TransactionOptions::new("writer");
+    let producer = TransactionalProducer::init(kafka(&cluster), ProducerOptions::default(), options);
+    let mut producer = producer.await.unwrap();
+    begin_transaction(&mut producer, "committed", 1).await;
+    producer.commit().await.unwrap();
+    begin_transaction(&mut producer, "open", 2).await;
+    run(&shell, &["backup", "create", url]).await;
+    // The backup has not ended the transaction, and its commit does not reach the copy.
+    producer.commit().await.unwrap();
+
+    run(&shell, &["backup", "restore", url, "--topic", "orders", "--as", "copy"]).await;
+    produce(&shell, "copy", "new\n").await;
+    let all = records(&shell, "copy").await;
+    assert!(all.contains(" open\n"), "the cut is inside the transaction: {all}");
+    let stable = timeout(DEADLINE, run(&shell, &["consume", "copy", "--read-committed"])).await;
+    assert_eq!(stable.unwrap().stdout, "committed\nnew\n");
+    let offsets = kafka(&cluster).committed_offsets(GROUP).await.unwrap();
+    assert_eq!(offsets[&TopicPartition::new("copy", PartitionId(0))].offset, Offset(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
