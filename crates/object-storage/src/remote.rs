@@ -130,9 +130,15 @@ impl Upload {
         put.map_err(|error| from_upload_error(&self.name, &error))
     }
 
+    /// Creates the object, or aborts the upload. If only the response was lost, the abort has no
+    /// effect on the object.
     pub(crate) async fn complete(mut self) -> Result<(), StorageError> {
         let completed = self.upload.complete().await;
-        completed.map(drop).map_err(|error| from_upload_error(&self.name, &error))
+        let completed = completed.map(drop).map_err(|error| from_upload_error(&self.name, &error));
+        if completed.is_err() {
+            self.abort().await;
+        }
+        completed
     }
 
     /// Aborts the upload and deletes its parts. If this fails, the store's lifecycle rules delete

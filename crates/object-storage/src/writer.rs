@@ -8,7 +8,7 @@ use crate::{ObjectStorage, StorageError, remote::Upload, storage::Backend};
 pub const PART_BYTES: usize = 16 << 20;
 
 /// Writes an object. If the writer is dropped before [`finish`](Self::finish), no object is
-/// created.
+/// created, but uploaded parts remain. [`abort`](Self::abort) deletes them.
 #[derive(Debug)]
 pub struct ObjectWriter {
     storage: ObjectStorage,
@@ -90,6 +90,13 @@ impl ObjectWriter {
         }
         self.upload = Some(upload);
         Ok(())
+    }
+
+    /// Deletes the parts that were uploaded, if the store responds.
+    pub async fn abort(self) {
+        if let Some(upload) = self.upload {
+            upload.abort().await;
+        }
     }
 
     /// Writes the rest and creates the object.

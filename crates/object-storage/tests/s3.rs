@@ -279,18 +279,38 @@ async fn a_lost_upload_fails_at_once_and_can_start_again() {
             writer.write_shared(vec![1_u8; PART_BYTES].into()).await.unwrap();
             writer
         };
-        for (rest, requests) in [("rest", vec![Method::PUT, Method::DELETE]), ("", vec![Method::POST])] {
+        for (rest, failing) in [("rest", Method::PUT), ("", Method::POST)] {
             let mut writer = start().await;
             *server.upload.lock().unwrap() = None;
             server.requests.lock().unwrap().clear();
             writer.write(rest.as_bytes()).await.unwrap();
             let error = writer.finish().await.unwrap_err();
             assert!(error.is_temporary(), "{error}");
-            assert_eq!(server.requests(), requests);
+            assert_eq!(server.requests(), [failing, Method::DELETE]);
             assert!(server.objects.lock().unwrap().is_empty());
         }
         start().await.finish().await.unwrap();
         assert_eq!(storage.get("large").await.unwrap().len(), PART_BYTES);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn failed_and_abandoned_uploads_leave_no_parts() {
+    with_server("30s", async |server: &Server, storage: ObjectStorage| {
+        for is_abandoned in [true, false] {
+            let mut writer = storage.writer("large");
+            writer.write_shared(vec![1_u8; PART_BYTES].into()).await.unwrap();
+            assert!(server.upload.lock().unwrap().is_some());
+            if is_abandoned {
+                writer.abort().await;
+            } else {
+                server.fail(Fault::Refused);
+                writer.finish().await.unwrap_err();
+            }
+            assert!(server.upload.lock().unwrap().is_none(), "abandoned: {is_abandoned}");
+            assert!(server.objects.lock().unwrap().is_empty());
+        }
     })
     .await;
 }

@@ -25,23 +25,36 @@ pub(crate) struct ObjectUpload {
 }
 
 impl ObjectUpload {
-    /// Checks batches and appends them to the object.
+    /// Checks batches and appends them to the object. Aborts the upload after an error.
     pub(crate) async fn append(mut self, pieces: Vec<Bytes>) -> Result<Self, TierError> {
         poll_on_threads(async move {
-            // Recent batches are in many small pieces. Each one would need its own system call.
-            let batches = match <[Bytes; 1]>::try_from(pieces) {
-                Ok([piece]) => piece,
-                Err(pieces) => Bytes::from(pieces.concat()),
-            };
-            for batch in Batch::all(&batches) {
-                let batch = batch.map_err(|error| TierError::Log(error.to_string()))?;
-                self.builder.push(&batch).map_err(|error| TierError::Log(error.to_string()))?;
+            match self.push(pieces).await {
+                Ok(()) => Ok(self),
+                Err(error) => abort(self.writer, error).await,
             }
-            self.writer.write_shared(batches).await?;
-            Ok::<_, TierError>(self)
         })
         .await
     }
+
+    async fn push(&mut self, pieces: Vec<Bytes>) -> Result<(), TierError> {
+        // Recent batches are in many small pieces. Each one would need its own system call.
+        let batches = match <[Bytes; 1]>::try_from(pieces) {
+            Ok([piece]) => piece,
+            Err(pieces) => Bytes::from(pieces.concat()),
+        };
+        for batch in Batch::all(&batches) {
+            let batch = batch.map_err(|error| TierError::Log(error.to_string()))?;
+            self.builder.push(&batch).map_err(|error| TierError::Log(error.to_string()))?;
+        }
+        Ok(self.writer.write_shared(batches).await?)
+    }
+}
+
+/// Deletes the uploaded parts, and returns the error. Listings do not show such parts, so no later
+/// leader would find them.
+pub(crate) async fn abort<T>(writer: ObjectWriter, error: TierError) -> Result<T, TierError> {
+    writer.abort().await;
+    Err(error)
 }
 
 /// Appends the encoded footer, and creates the object.

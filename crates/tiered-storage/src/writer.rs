@@ -22,7 +22,7 @@ use crate::{
     manifest::{TierManifest, TierObject},
     names::{leader_epoch_of, topic_marker},
     parts::{ObjectPart, parse_footer},
-    upload::{ObjectUpload, finish},
+    upload::{ObjectUpload, abort, finish},
 };
 
 /// The size at which an object is complete.
@@ -295,7 +295,10 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let mut upload = ObjectUpload { builder, writer };
         let mut next = start;
         while next < limit && upload.builder.data_bytes() < OBJECT_BYTES {
-            let pieces = self.log.read(next, limit).await?;
+            let pieces = match self.log.read(next, limit).await {
+                Ok(pieces) => pieces,
+                Err(error) => return abort(upload.writer, error).await,
+            };
             upload = upload.append(pieces).await?;
             if upload.builder.end_offset() <= next {
                 break;
@@ -309,7 +312,10 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let mut footer = builder.finish();
         // The markers of some transactions can lie beyond the end of the object, so the log has to
         // provide them.
-        let aborted = self.log.aborted(&(start..footer.end_offset))?;
+        let aborted = match self.log.aborted(&(start..footer.end_offset)) {
+            Ok(aborted) => aborted,
+            Err(error) => return abort(writer, error).await,
+        };
         let transaction = |aborted: AbortedTransaction| ObjectTransaction {
             producer_id: aborted.producer.0,
             first_offset: aborted.first,
