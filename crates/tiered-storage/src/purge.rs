@@ -33,17 +33,24 @@ pub async fn stored_topics(
 /// deletion of the topic is committed and it can no longer be restored.
 ///
 /// An upload can finish after its topic was deleted. The topic therefore stays listed until a later
-/// call finds no more objects.
+/// call finds no more objects. An upload that ends even later lists the topic again.
 ///
 /// # Errors
 /// Returns [`TierError`].
 pub async fn purge_topic(storage: &ObjectStorage, topic_id: TopicId) -> Result<usize, TierError> {
+    let deleted = delete_objects(storage, topic_id).await?;
+    if deleted > 0 {
+        return Ok(deleted);
+    }
+    storage.delete(&topic_marker(topic_id)).await?;
+    // This may have deleted the marker of an upload that ended after the listing.
+    delete_objects(storage, topic_id).await
+}
+
+async fn delete_objects(storage: &ObjectStorage, topic_id: TopicId) -> Result<usize, TierError> {
     let objects = storage.list(&topic_directory(topic_id)).await?;
     for object in &objects {
         storage.delete(&object.name).await?;
-    }
-    if objects.is_empty() {
-        storage.delete(&topic_marker(topic_id)).await?;
     }
     Ok(objects.len())
 }

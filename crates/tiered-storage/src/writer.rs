@@ -108,9 +108,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             return Ok(false);
         }
         if manifest.objects.is_empty() {
-            // Record the topic, so that its objects can be found after it is deleted.
-            let name = self.topic.as_str().to_owned();
-            self.storage().put(&topic_marker(self.partition.topic_id), name.into()).await?;
+            self.mark_topic().await?;
         }
         let Some(object) = self.write_object(start, limit, now_ms).await? else { return Ok(false) };
         let mut objects = manifest.objects.clone();
@@ -212,6 +210,12 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         self.reader.manifest(self.partition, &pointer).await
     }
 
+    /// Records the topic, so that its objects can be found after it is deleted.
+    async fn mark_topic(&self) -> Result<(), StorageError> {
+        let name = self.topic.as_str().to_owned();
+        self.storage().put(&topic_marker(self.partition.topic_id), name.into()).await
+    }
+
     /// Publishes a new list of objects, and deletes the previous manifest. On failure, the new
     /// manifest remains until the next leader removes it.
     async fn replace(&mut self, objects: Vec<TierObject>, start: Offset) -> Result<(), TierError> {
@@ -227,7 +231,19 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             };
             self.write_manifest(&next, objects).await?;
         }
-        self.pointers.publish(previous, next).await?;
+        if let Err(error) = self.pointers.publish(previous, next).await {
+            // The topic may have been purged during the upload. Then it has no next leader, and
+            // only another purge can delete the new objects.
+            if next.has_objects()
+                && let Err(error) = self.mark_topic().await
+            {
+                tracing::warn!(
+                    event = "tier.not_deleted", object = %self.partition.manifest(&next),
+                    "unpublished objects remain if their topic was deleted: {error}",
+                );
+            }
+            return Err(error.into());
+        }
         self.pointer = Some(next);
         let previous = previous.filter(TierPointer::has_objects);
         self.discard(previous.map(|previous| self.partition.manifest(&previous))).await;

@@ -681,3 +681,25 @@ async fn an_upload_to_a_deleted_topic_leaves_no_objects() {
     assert_eq!(purge_topic(&storage, TOPIC).await, Ok(0));
     assert_eq!(fixture.storage.names(), Vec::<String>::new());
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_that_ends_after_the_last_purge_is_purged_too() {
+    let fixture = Fixture::new();
+    let storage: ObjectStorage = fixture.storage.clone().into();
+    let mut writer = fixture.elect();
+    writer.copy(Offset(0), Offset(10), 5_000).await.unwrap();
+    // An upload begins by reading the manifest.
+    writer.copied_bytes().await.unwrap();
+    // The controllers accept no more pointers from this leader.
+    fixture.elect();
+    let purge_all = async || {
+        while let Some((_, topic_id)) = stored_topics(&storage, |_| true).await.unwrap().pop() {
+            purge_topic(&storage, topic_id).await.unwrap();
+        }
+        assert_eq!(fixture.storage.names(), Vec::<String>::new());
+    };
+    purge_all().await;
+    let late = writer.copy(Offset(0), Offset(20), 5_000).await;
+    assert!(matches!(late, Err(TierError::Refused(_))), "{late:?}");
+    purge_all().await;
+}
