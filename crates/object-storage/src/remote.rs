@@ -20,11 +20,21 @@ use crate::{ObjectInfo, StorageError, web::StorageConnector};
 /// The option that names a file of CA certificates to trust instead of the system's.
 const CA_FILE_OPTION: &str = "SSL_CERT_FILE";
 
+/// The prefixes of each store's options. The builders also accept names such as `TOKEN`, `ENDPOINT`
+/// and `BASE_URL`, but environment variables with these names belong to other programs.
+const S3_OPTIONS: &[&str] = &["AWS_"];
+const GOOGLE_OPTIONS: &[&str] = &["GOOGLE_"];
+/// Azure sets `IDENTITY_ENDPOINT` for managed identities.
+const AZURE_OPTIONS: &[&str] = &["AZURE_", "IDENTITY_ENDPOINT"];
+
 /// Builds a store. This is a macro because the builders have the same methods but no common trait.
 macro_rules! build {
-    ($builder:ty, $url:expr, $options:expr, $connector:expr) => {{
+    ($builder:ty, $prefixes:expr, $url:expr, $options:expr, $connector:expr) => {{
         let mut builder = <$builder>::new().with_url($url.as_str()).with_http_connector($connector);
         for (name, value) in $options {
+            if !$prefixes.iter().any(|prefix| name.starts_with(*prefix)) {
+                continue;
+            }
             if let Ok(key) = name.to_ascii_lowercase().parse() {
                 builder = builder.with_config(key, value);
             }
@@ -65,11 +75,13 @@ impl RemoteStorage {
         let connector = StorageConnector::new(ca_file)
             .map_err(|reason| invalid(format!("{CA_FILE_OPTION}: {reason}")))?;
         let store = match scheme {
-            ObjectStoreScheme::AmazonS3 => build!(AmazonS3Builder, url, options, connector),
+            ObjectStoreScheme::AmazonS3 => build!(AmazonS3Builder, S3_OPTIONS, url, options, connector),
             ObjectStoreScheme::GoogleCloudStorage => {
-                build!(GoogleCloudStorageBuilder, url, options, connector)
+                build!(GoogleCloudStorageBuilder, GOOGLE_OPTIONS, url, options, connector)
             }
-            ObjectStoreScheme::MicrosoftAzure => build!(MicrosoftAzureBuilder, url, options, connector),
+            ObjectStoreScheme::MicrosoftAzure => {
+                build!(MicrosoftAzureBuilder, AZURE_OPTIONS, url, options, connector)
+            }
             _ => return Err(invalid("use a directory, s3://, gs:// or az://".to_owned())),
         };
         let store = store.map_err(|error| invalid(error.to_string()))?;

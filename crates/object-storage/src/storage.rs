@@ -36,8 +36,9 @@ impl From<SimulatedStorage> for ObjectStorage {
 impl ObjectStorage {
     /// Opens an object store: a directory, `s3://bucket/prefix`, `gs://bucket/prefix` or
     /// `az://container/prefix`. A missing directory is created. `options` are the store's settings,
-    /// named after its environment variables, such as `AWS_ACCESS_KEY_ID`. Unknown options are
-    /// ignored. `SSL_CERT_FILE` is a PEM file with CAs that replace those of the system.
+    /// named after its environment variables, such as `AWS_ACCESS_KEY_ID`. Options without the
+    /// store's prefix are ignored. `SSL_CERT_FILE` is a PEM file with CAs that replace those of the
+    /// system.
     ///
     /// # Errors
     /// Returns [`StorageError::InvalidUrl`].

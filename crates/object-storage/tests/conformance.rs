@@ -65,3 +65,26 @@ fn invalid_addresses_are_refused() {
     let opened = ObjectStorage::open("ftp://host/backups", []);
     assert!(matches!(opened, Err(StorageError::InvalidUrl { .. })), "{opened:?}");
 }
+
+/// The options are all environment variables of the process. An invalid value shows which are used.
+#[test]
+fn variables_of_other_programs_are_ignored() {
+    let account = r#"{"private_key": "", "private_key_id": "", "client_email": "", "disable_oauth": true}"#;
+    let credentials = [
+        ("AWS_ACCESS_KEY_ID", "user"),
+        ("AWS_SECRET_ACCESS_KEY", "password"),
+        ("GOOGLE_SERVICE_ACCOUNT_KEY", account),
+        ("AZURE_STORAGE_ACCOUNT_NAME", "account"),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "a2V5"),
+    ];
+    for (address, own) in
+        [("s3://bucket", "AWS_TIMEOUT"), ("gs://bucket", "GOOGLE_TIMEOUT"), ("az://bucket", "AZURE_TIMEOUT")]
+    {
+        let open = |variable: &'static str| {
+            let options = credentials.into_iter().chain([(variable, "never")]);
+            ObjectStorage::open(address, options.map(|(name, value)| (name.to_owned(), value.to_owned())))
+        };
+        open("TIMEOUT").unwrap();
+        open(own).unwrap_err();
+    }
+}
