@@ -96,7 +96,7 @@ impl RemoteStorage {
 
     pub(crate) async fn put(&self, name: &str, pieces: Vec<Bytes>) -> Result<(), StorageError> {
         let put = self.store.put(&self.path(name), PutPayload::from_iter(pieces)).await;
-        put.map(drop).map_err(|error| from_error(name, &error))
+        put.map(drop).map_err(|error| from_write_error(name, &error))
     }
 
     pub(crate) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, StorageError> {
@@ -144,7 +144,7 @@ impl RemoteStorage {
         synced_file: Option<PathBuf>,
     ) -> Result<Upload, StorageError> {
         let upload = self.store.put_multipart(&self.path(name)).await;
-        let upload = upload.map_err(|error| from_error(name, &error))?;
+        let upload = upload.map_err(|error| from_write_error(name, &error))?;
         Ok(Upload { name: name.to_owned(), upload, synced_file })
     }
 }
@@ -199,6 +199,16 @@ fn directory(address: &str) -> Option<&FilePath> {
         Some(("file", path)) => Some(FilePath::new(path)),
         Some(_) => None,
         None => Some(FilePath::new(address)),
+    }
+}
+
+/// Converts the error of a request that creates an object. Status 404 then refers to the bucket.
+fn from_write_error(name: &str, error: &Error) -> StorageError {
+    match from_error(name, error) {
+        StorageError::NotFound { name } => {
+            StorageError::Refused { name, reason: format!("the bucket or container does not exist: {error}") }
+        }
+        other => other,
     }
 }
 

@@ -42,6 +42,8 @@ enum Fault {
     Silent,
     /// Responds with status 400.
     Refused,
+    /// Responds with status 404.
+    NoBucket,
     /// Responds to a deletion with status 200, and with an error for the key.
     NotDeleted,
 }
@@ -75,6 +77,7 @@ async fn respond(State(server): State<Arc<Server>>, request: Request) -> Respons
         Some(Fault::Busy) => return response(StatusCode::SERVICE_UNAVAILABLE, "busy"),
         Some(Fault::Silent) => return std::future::pending().await,
         Some(Fault::Refused) => return response(StatusCode::BAD_REQUEST, "refused"),
+        Some(Fault::NoBucket) => return response(StatusCode::NOT_FOUND, "NoSuchBucket"),
         Some(Fault::NotDeleted) => {
             let error = "<Key>backups/one</Key><Code>InternalFailure</Code><Message>no</Message>";
             return response(StatusCode::OK, format!("<DeleteResult><Error>{error}</Error></DeleteResult>"));
@@ -232,6 +235,21 @@ async fn refused_requests_are_not_repeated() {
         server.fail(Fault::Refused);
         storage.put("one", Bytes::from_static(b"first")).await.unwrap_err();
         assert_eq!(server.requests(), [Method::PUT]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn writes_report_a_missing_bucket() {
+    with_server("30s", async |server: &Server, storage: ObjectStorage| {
+        server.fail(Fault::NoBucket);
+        let small = storage.put("small", Bytes::from_static(b"first")).await;
+        server.fail(Fault::NoBucket);
+        let mut writer = storage.writer("large");
+        let large = writer.write_shared(vec![1_u8; PART_BYTES].into()).await;
+        for error in [small.unwrap_err(), large.unwrap_err()] {
+            assert!(error.to_string().contains("the bucket or container does not exist"), "{error}");
+        }
     })
     .await;
 }
