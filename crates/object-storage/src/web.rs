@@ -163,7 +163,8 @@ struct StorageClient {
 impl HttpService for StorageClient {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if !self.allows_http && request.uri().scheme_str() != Some("https") {
-            let reason = "the address does not begin with https://; `AWS_ALLOW_HTTP=true` allows this for S3";
+            let reason = "the address does not begin with https://; to allow this, set \
+                `AWS_ALLOW_HTTP=true` for S3 or `AZURE_ALLOW_HTTP=true` for Azure";
             return Err(HttpError::new_boxed(HttpErrorKind::Unknown, reason.into()));
         }
         request.headers_mut().insert(USER_AGENT, HeaderValue::from_static(AGENT));
