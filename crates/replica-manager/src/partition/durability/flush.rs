@@ -25,6 +25,9 @@ impl Partition {
             Ok(Ok(Some(job))) => job,
             Ok(Ok(None)) | Err(_) => {
                 state.flush_queued = false;
+                // The log syncs itself when it confirms or repairs damage. Producers and the
+                // fetcher still wait for this call.
+                self.handle_log_change(&mut state);
                 return false;
             }
             Ok(Err(error)) => {
@@ -94,12 +97,18 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use commit_log::disk::sim::SimDisk;
-    use common::Offset;
+    use common::{BrokerId, Offset};
+    use futures_util::FutureExt as _;
     use record_batch::BatchBuilder;
-    use replica::Acks;
+    use replica::{Acks, LeaderResponse};
+    use settings::Configs;
+    use tokio::sync::Notify;
 
     use super::*;
-    use crate::partition::testing::leader;
+    use crate::partition::{
+        NextFetch, PartitionEvent,
+        testing::{self, ME, leader},
+    };
 
     fn produce(partition: &Arc<Partition>) -> Offset {
         let batch = BatchBuilder::default().record(0, None, Some(&[7; 200])).build(Offset(0)).unwrap().into();
@@ -122,6 +131,37 @@ mod tests {
         assert!(!partition.flush());
         assert_eq!(disk.calls(), calls + 1);
         assert!(acks.iter_mut().all(|ack| ack.try_recv() == Ok(Ok(()))));
+    }
+
+    /// Runs the queued sync after the log has synced itself, as it does to repair damage.
+    fn flush_after_the_log(partition: &Arc<Partition>) {
+        assert!(partition.lock().flush_queued);
+        partition.lock().running().unwrap().log.flush().unwrap();
+        assert!(!partition.flush());
+    }
+
+    #[test]
+    fn a_sync_without_work_acknowledges_producers() {
+        let partition = leader(&SimDisk::new(), &[]);
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let mut ack = partition.produce(batch, Acks::All).unwrap().ack.unwrap();
+        flush_after_the_log(&partition);
+        assert_eq!(ack.try_recv(), Ok(Ok(())));
+    }
+
+    #[test]
+    fn a_sync_without_work_wakes_the_fetcher() {
+        let replicas = [BrokerId(2), ME];
+        let follower = testing::partition(&SimDisk::new(), &Configs::default(), &[], &replicas, &replicas);
+        let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let response = LeaderResponse::Records { high_watermark: Offset(0), log_start: Offset(0) };
+        follower.apply_fetch(&position, &response, &batch).unwrap();
+        let news = Arc::new(Notify::new());
+        let _watch = follower.watch(PartitionEvent::Appended, &news);
+        assert_eq!(follower.next_fetch(), NextFetch::AwaitFlush);
+        flush_after_the_log(&follower);
+        assert!(news.notified().now_or_never().is_some());
     }
 
     #[test]
