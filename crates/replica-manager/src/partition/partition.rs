@@ -267,6 +267,7 @@ impl Partition {
         state.acks.fail(&PartitionError::Unknown);
         drop(state);
         self.services.role_changes.add(self);
+        self.services.role_changed.notify_waiters();
         self.wake_readers();
     }
 

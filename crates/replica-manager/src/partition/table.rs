@@ -183,3 +183,36 @@ impl Partitions {
         abort_if_poisoned(self.shared.table.write())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::partition::testing::leader;
+
+    /// Whether `event` ends a wait for the end of a partition's leadership.
+    fn ends_the_wait(event: impl FnOnce(&Arc<Partition>)) -> bool {
+        let partition = leader(&SimDisk::new(), &[]);
+        let services = Arc::clone(&partition.services);
+        let shared =
+            Shared { services, table: RwLock::default(), to_open: Mutex::default(), wake: Notify::new() };
+        let partitions = Partitions { shared: Arc::new(shared) };
+        let mut ended = pin!(partitions.wait_for(|| partition.leader_epoch().is_none().then_some(())));
+        assert!(ended.as_mut().now_or_never().is_none());
+        event(&partition);
+        ended.now_or_never().is_some()
+    }
+
+    /// A coordinator must stop if its replica is removed without a change of the leader first.
+    #[test]
+    fn removing_a_leader_is_a_change_of_its_role() {
+        assert!(ends_the_wait(Partition::close_removed));
+    }
+
+    #[test]
+    fn closing_a_leader_after_a_panic_is_a_change_of_its_role() {
+        assert!(ends_the_wait(|partition| drop(partition.close_after_panic(partition.lock()))));
+    }
+}
