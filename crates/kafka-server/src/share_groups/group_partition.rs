@@ -302,14 +302,15 @@ impl GroupPartition {
     pub(super) async fn follow_log(&self) {
         let committed = Arc::new(Notify::new());
         let _watch = self.partition.watch(PartitionEvent::Committed, &committed);
+        // The first pass covers the records that were committed before the watch began.
         loop {
-            committed.notified().await;
             if self.leads() {
                 self.wake_fetch();
             } else {
                 // The woken fetches then look for the new leader.
                 self.lock().fetches.wake_all();
             }
+            committed.notified().await;
         }
     }
 
