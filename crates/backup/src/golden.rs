@@ -60,6 +60,7 @@ fn manifest(files: [StoredFile; 3], object_bytes: u64) -> Manifest {
         has_whole_transactions: true,
         metadata: Some(metadata),
         retention_defaults: [("retention.ms".to_owned(), "-1".to_owned())].into(),
+        broker_defaults: [("retention.bytes".to_owned(), "-1".to_owned())].into(),
         groups,
         keys: Some(StoredKeys { revision: Revision(9), count: 1, file: keys }),
         topics: vec![topic],
