@@ -72,6 +72,25 @@ impl PartitionCopy<'_> {
             }
             writer => writer?,
         };
+        let missing = match self.copy_records(&mut writer).await {
+            Ok(missing) => missing,
+            Err(error) => {
+                if let Some(current) = writer.current.take() {
+                    current.writer.abort().await;
+                }
+                return Err(error);
+            }
+        };
+        let has_gaps = writer.has_gaps;
+        let (objects, new_bytes) = writer.finish().await?;
+        let partition = self.partition.partition;
+        let backup = PartitionBackup { partition, start, end, copied_since_ms, objects, missing };
+        Ok(CopiedPartition { backup, new_bytes, has_gaps })
+    }
+
+    /// Adds the records that `writer` does not have yet. Returns the ranges that could not be read.
+    async fn copy_records(&self, writer: &mut LogWriter<'_>) -> Result<Vec<MissingRange>, BackupError> {
+        let (start, end) = self.range;
         let mut missing = Vec::new();
         let mut position = writer.end().unwrap_or(start);
         if position < end {
@@ -115,11 +134,7 @@ impl PartitionCopy<'_> {
                 position = next.max(position);
             }
         }
-        let has_gaps = writer.has_gaps;
-        let (objects, new_bytes) = writer.finish().await?;
-        let partition = self.partition.partition;
-        let backup = PartitionBackup { partition, start, end, copied_since_ms, objects, missing };
-        Ok(CopiedPartition { backup, new_bytes, has_gaps })
+        Ok(missing)
     }
 
     async fn earliest(&self) -> Result<Offset, BackupError> {
