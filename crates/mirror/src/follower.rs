@@ -216,11 +216,11 @@ impl<'a> Follower<'a> {
             let result = match known.topics.get(topic.as_str()) {
                 None => Err("the topic does not exist at the source".to_owned()),
                 Some(found) => {
-                    self.update_state(topics, &topic, found, existing, &offsets).await?;
                     let configs = configs.remove(&topic).unwrap_or_default();
                     let mut desired = DesiredTopic::new(definition, found, &configs, brokers);
                     // `configs` includes all defaults of the source, except the built-in ones.
                     defaults.protect(&mut desired.configs, &BTreeMap::new());
+                    self.update_state(topics, found, &desired, existing, &offsets).await?;
                     let state = topics.get(&topic).map(|state| &state.value);
                     self.follow_topic(found, state, &desired, existing, &offsets).await
                 }
@@ -261,22 +261,30 @@ impl<'a> Follower<'a> {
     async fn update_state(
         &self,
         topics: &mut Topics,
-        topic: &str,
         found: &TopicMetadata,
+        desired: &DesiredTopic,
         existing: Option<&TopicInfo>,
         offsets: &MirrorOffsets,
     ) -> Result<(), MirrorError> {
+        let topic: &str = &found.name;
         let Some(state) = topics.get_mut(topic) else { return Ok(()) };
         let now_ms = unix_ms();
         // While producers are writing, the mirror is never fully caught up.
-        let is_caught_up = |name: &str| {
+        let is_caught_up = |state: &MirroredTopic| {
+            let name = state.name.as_str();
+            if is_late(state, desired) {
+                // Records that were copied since the last poll may already have lacked tombstones.
+                return state.failures.iter().all(|failure| failure.partition.is_some())
+                    && is_idle(topic, &self.earlier_ends, &offsets.source_ends)
+                    && offsets.has_records(topic, name, &offsets.source_ends);
+            }
             offsets.has_records(topic, name, &self.earlier_ends)
                 || offsets.has_records(topic, name, &offsets.source_ends)
         };
         if existing.is_none() {
             state.value = self.mirror.new_topic(found);
         } else if now_ms > state.value.caught_up_ms.saturating_add(CAUGHT_UP_INTERVAL_MS)
-            && is_caught_up(&state.value.name)
+            && is_caught_up(&state.value)
         {
             state.value.caught_up_ms = now_ms;
         } else {
@@ -360,14 +368,46 @@ fn check_topic(state: &MirroredTopic, desired: &DesiredTopic, existing: &TopicIn
     if existing.num_partitions > desired.partitions {
         return Err(format!("topic `{name}` has more partitions in this cluster than at the source"));
     }
-    let config = TopicConfig::new(&desired.configs);
-    let age_ms = i64::try_from(unix_ms().saturating_sub(state.caught_up_ms)).unwrap_or(i64::MAX);
-    // Allow a margin, because the timestamp is stored only periodically.
-    let is_late = age_ms > config.delete_retention_ms.saturating_add(2 * CAUGHT_UP_INTERVAL_MS as i64);
-    if config.cleanup_policy.compact && is_late {
+    if is_late(state, desired) {
         let reason = "the mirror of the compacted topic was behind for longer than `delete.retention.ms`";
         let advice = "deleted keys could reappear; delete the topic here to copy it again";
         return Err(format!("{reason}: {advice}"));
     }
     Ok(())
+}
+
+/// Whether the source may have removed tombstones since the topic was last caught up.
+fn is_late(state: &MirroredTopic, desired: &DesiredTopic) -> bool {
+    let config = TopicConfig::new(&desired.configs);
+    let age_ms = i64::try_from(unix_ms().saturating_sub(state.caught_up_ms)).unwrap_or(i64::MAX);
+    // Allow a margin, because the timestamp is stored only periodically.
+    let is_late = age_ms > config.delete_retention_ms.saturating_add(2 * CAUGHT_UP_INTERVAL_MS as i64);
+    config.cleanup_policy.compact && is_late
+}
+
+/// Whether no partition of a topic has grown since the previous poll. This is true at the first
+/// poll, before which the copier does not run.
+fn is_idle(topic: &str, earlier: &LogEnds, now: &LogEnds) -> bool {
+    let mut ends = now.iter().filter(|(partition, _)| partition.topic == topic);
+    earlier.is_empty() || ends.all(|(partition, end)| earlier.get(partition) == Some(end))
+}
+
+#[cfg(test)]
+mod tests {
+    use common::{Offset, PartitionId};
+
+    use super::*;
+
+    #[test]
+    fn a_topic_that_grew_between_polls_is_not_idle() {
+        let ends = |written: Option<i64>| -> LogEnds {
+            let end =
+                |topic: &str, end: Option<i64>| (TopicPartition::new(topic, PartitionId(0)), end.map(Offset));
+            [end("written", written), end("quiet", Some(3))].into()
+        };
+        assert!(!is_idle("written", &ends(Some(5)), &ends(Some(9))));
+        assert!(!is_idle("written", &ends(None), &ends(Some(9))), "the earlier end is unknown");
+        assert!(is_idle("quiet", &ends(Some(5)), &ends(Some(9))));
+        assert!(is_idle("written", &LogEnds::new(), &ends(Some(9))), "nothing was copied yet");
+    }
 }
