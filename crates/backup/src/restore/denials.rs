@@ -14,7 +14,11 @@ use metadata_client::api;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 
-use super::{RestoreOptions, permissions::UNKNOWN_ACLS, plan::RestorePlan};
+use super::{
+    RestoreOptions,
+    permissions::{UNKNOWN_ACLS, had_permissions},
+    plan::RestorePlan,
+};
 use crate::{BackupError, cut::Controllers, manifest::Manifest};
 
 /// The alternative if the ACLs of the backup cannot be read.
@@ -40,8 +44,12 @@ pub(super) async fn plan(
     plan: &mut RestorePlan,
 ) -> Result<(), BackupError> {
     let lacks_key = options.key.is_none() && manifest.metadata.as_ref().is_some_and(|file| file.encrypted);
-    let restores_all = options.topics.is_empty() && !lacks_key;
-    if restores_all || options.without_acls || plan.topics.iter().all(|topic| topic.exists) {
+    if options.without_acls || plan.topics.iter().all(|topic| topic.exists) {
+        return Ok(());
+    }
+    // A full restore includes all ACLs, unless it resumes in a cluster that had them before.
+    let is_full = options.topics.is_empty() && !lacks_key;
+    if is_full && !(options.resume && had_permissions(controllers, manifest).await?) {
         return Ok(());
     }
     if lacks_key {

@@ -66,7 +66,10 @@ pub(super) async fn deny(controllers: &Controllers, denials: &[AclBinding]) -> R
 
 /// Whether the permissions were restored before, or the backup is from this cluster. Those that are
 /// missing now have been revoked.
-async fn had_permissions(controllers: &Controllers, manifest: &Manifest) -> Result<bool, BackupError> {
+pub(super) async fn had_permissions(
+    controllers: &Controllers,
+    manifest: &Manifest,
+) -> Result<bool, BackupError> {
     let existing = controllers.metadata.call(&api::latest_topics()).await?;
     let ids: BTreeSet<_> = existing.iter().map(|topic| topic.topic_id.0).collect();
     let is_same_cluster = manifest.topics.iter().any(|topic| ids.contains(&topic.id));

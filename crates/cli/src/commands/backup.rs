@@ -122,7 +122,7 @@ pub(crate) struct RestoreArgs {
     /// Leave the topics read-only, so that no records are written or deleted
     #[arg(long)]
     read_only: bool,
-    /// Do not add Deny ACLs to topics that are restored with --topic or without the key
+    /// Do not add Deny ACLs to topics that are restored without the other ACLs
     #[arg(long)]
     no_acls: bool,
     /// Show what would be restored, and any conflicts

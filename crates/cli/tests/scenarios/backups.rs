@@ -414,6 +414,7 @@ async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
     let add = AlterAclsRequest { add: vec![deny(PatternType::Prefixed, "ord")], remove: Vec::new() };
     cluster.client().call(&api::alter_acls(&add)).await.unwrap();
     run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
+    run(&shell, &["topic", "create", "kept", "-p", "1"]).await;
     run(&shell, &["backup", "create", url, "--key-file", key_file]).await;
     let remove = AlterAclsRequest { add: Vec::new(), remove: vec![AclFilter::default()] };
     cluster.client().call(&api::alter_acls(&remove)).await.unwrap();
@@ -425,6 +426,13 @@ async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
     run(&shell, &[&command[..], &["copy", "--key-file", key_file]].concat()).await;
     let acls = cluster.client().call(&api::acls(&AclFilter::default())).await.unwrap().acls;
     assert_eq!(acls, [deny(PatternType::Literal, "copy")]);
+
+    // In the original cluster, `--resume` skips the ACLs of the backup.
+    cluster.client().call(&api::alter_acls(&remove)).await.unwrap();
+    run(&shell, &["topic", "delete", "orders", "--purge"]).await;
+    run(&shell, &["backup", "restore", url, "--resume", "--key-file", key_file]).await;
+    let acls = cluster.client().call(&api::acls(&AclFilter::default())).await.unwrap().acls;
+    assert_eq!(acls, [deny(PatternType::Literal, "orders")]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
