@@ -315,12 +315,12 @@ mod tests {
         let defaults = |value: &str| -> BTreeMap<String, String> {
             ["retention.bytes", "retention.ms"].map(|name| (name.to_owned(), value.to_owned())).into()
         };
-        let manifest = Manifest { retention_defaults: defaults("-1"), ..manifest() };
+        let manifest = Manifest { retention_defaults: defaults("500"), ..manifest() };
         for (current, restores_settings, expected) in [
-            (BTreeMap::new(), false, Some("-1")),
+            (BTreeMap::new(), false, Some("500")),
             (BTreeMap::new(), true, None),
-            (defaults("-1"), false, None),
-            (defaults("100"), true, Some("-1")),
+            (defaults("500"), false, None),
+            (defaults("100"), true, Some("500")),
         ] {
             let (options, owners) = (RestoreOptions::default(), TopicOwners::default());
             let mut plan = RestorePlan::of(&manifest, &options, &[], &owners, 2).unwrap();

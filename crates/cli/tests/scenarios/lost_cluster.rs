@@ -108,7 +108,8 @@ pub(crate) async fn check(url: &str, variables: &[(String, String)]) {
     assert!(configs.contains("55000"), "{configs}");
     Box::pin(check_own_backup(&cluster, &shell)).await;
 
-    run(&shell, &["backup", "restore", url, "--topic", "orders", "--as", "orders-old", "--read-only"]).await;
+    let copy = ["--topic", "orders", "--as", "orders-old", "--read-only", "--key-file", KEY_FILE];
+    run(&shell, &[&["backup", "restore", url], &copy[..]].concat()).await;
     assert_eq!(records(&shell, "orders-old").await.lines().count(), written.lines().count());
     let refused = shell.run_with_input(&["produce", "orders-old"], "x\n").await;
     assert_ne!(refused.exit, 0, "the topic is read-only");
