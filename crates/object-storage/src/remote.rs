@@ -1,10 +1,6 @@
 //! Real object stores, accessed through the `object_store` crate.
 
-use std::{
-    ops::Range,
-    path::{Path as FilePath, PathBuf},
-    sync::Arc,
-};
+use std::{ops::Range, path::Path as FilePath, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
@@ -48,8 +44,6 @@ macro_rules! build {
 pub(crate) struct RemoteStorage {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
-    /// The same store, if it is a directory.
-    files: Option<Arc<LocalFileSystem>>,
 }
 
 impl RemoteStorage {
@@ -63,9 +57,7 @@ impl RemoteStorage {
             std::fs::create_dir_all(directory).map_err(|error| invalid(error.to_string()))?;
             let store =
                 LocalFileSystem::new_with_prefix(directory).map_err(|error| invalid(error.to_string()))?;
-            let store = Arc::new(store.with_fsync(true));
-            let files = Some(Arc::clone(&store));
-            return Ok(Self { store, prefix: Path::default(), files });
+            return Ok(Self { store: Arc::new(store.with_fsync(true)), prefix: Path::default() });
         }
         let url = Url::parse(address).map_err(|error| invalid(error.to_string()))?;
         let (scheme, prefix) = ObjectStoreScheme::parse(&url).map_err(|error| invalid(error.to_string()))?;
@@ -85,7 +77,7 @@ impl RemoteStorage {
             _ => return Err(invalid("use a directory, s3://, gs:// or az://".to_owned())),
         };
         let store = store.map_err(|error| invalid(error.to_string()))?;
-        Ok(Self { store, prefix, files: None })
+        Ok(Self { store, prefix })
     }
 
     fn path(&self, name: &str) -> Path {
@@ -129,23 +121,10 @@ impl RemoteStorage {
         }
     }
 
-    /// Returns the file in which `object_store` collects the parts of a new object, if the store is
-    /// a directory.
-    pub(crate) fn staging_file(&self, name: &str) -> Option<PathBuf> {
-        let mut path = self.files.as_ref()?.path_to_filesystem(&self.path(name)).ok()?.into_os_string();
-        path.push("#1");
-        Some(path.into())
-    }
-
-    /// Starts an upload. `synced_file` is synced after each part.
-    pub(crate) async fn start_upload(
-        &self,
-        name: &str,
-        synced_file: Option<PathBuf>,
-    ) -> Result<Upload, StorageError> {
+    pub(crate) async fn start_upload(&self, name: &str) -> Result<Upload, StorageError> {
         let upload = self.store.put_multipart(&self.path(name)).await;
         let upload = upload.map_err(|error| from_write_error(name, &error))?;
-        Ok(Upload { name: name.to_owned(), upload, synced_file })
+        Ok(Upload { name: name.to_owned(), upload })
     }
 }
 
@@ -154,19 +133,13 @@ impl RemoteStorage {
 pub(crate) struct Upload {
     name: String,
     upload: Box<dyn MultipartUpload>,
-    synced_file: Option<PathBuf>,
 }
 
 impl Upload {
     /// Uploads the next part. `object_store` retries on temporary errors.
     pub(crate) async fn put_part(&mut self, pieces: Vec<Bytes>) -> Result<(), StorageError> {
         let put = self.upload.put_part(PutPayload::from_iter(pieces)).await;
-        put.map_err(|error| from_upload_error(&self.name, &error))?;
-        let Some(path) = &self.synced_file else { return Ok(()) };
-        sync_file(path).await.map_err(|error| StorageError::Unavailable {
-            name: self.name.clone(),
-            reason: format!("cannot sync {}: {error}", path.display()),
-        })
+        put.map_err(|error| from_upload_error(&self.name, &error))
     }
 
     /// Creates the object, or aborts the upload. If only the response was lost, the abort has no
@@ -185,11 +158,6 @@ impl Upload {
     pub(crate) async fn abort(mut self) {
         let _ = self.upload.abort().await;
     }
-}
-
-async fn sync_file(path: &FilePath) -> std::io::Result<()> {
-    let file = tokio::fs::OpenOptions::new().write(true).open(path).await?;
-    file.sync_data().await
 }
 
 /// Returns the local directory that the address names, or `None` if it is the URL of a remote

@@ -110,16 +110,6 @@ impl ObjectStorage {
 
     /// Creates a writer for a large object. The object is created only by [`ObjectWriter::finish`].
     pub fn writer(&self, name: &str) -> ObjectWriter {
-        ObjectWriter::new(self.clone(), name, None)
-    }
-
-    /// Like [`writer`](Self::writer), but a directory receives the object in small parts, and each
-    /// is synced at once. One sync of the whole object would delay all other syncs on its disk.
-    pub fn background_writer(&self, name: &str) -> ObjectWriter {
-        let synced_file = match &self.backend {
-            Backend::Remote(remote) => remote.staging_file(name),
-            Backend::Simulated(_) => None,
-        };
-        ObjectWriter::new(self.clone(), name, synced_file)
+        ObjectWriter::new(self.clone(), name)
     }
 }

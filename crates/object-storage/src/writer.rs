@@ -1,16 +1,11 @@
 //! Writes a large object in parts, keeping only one part in memory at a time.
 
-use std::path::PathBuf;
-
 use bytes::{Bytes, BytesMut};
 
 use crate::{ObjectStorage, StorageError, remote::Upload, storage::Backend};
 
 /// The size of a part. S3 requires at least 5 MiB per part and allows at most 10,000 parts.
 pub const PART_BYTES: usize = 16 << 20;
-
-/// The size of a part that is synced to a directory. A sync of a log can wait for one such part.
-const SYNCED_PART_BYTES: usize = 2 << 20;
 
 /// Writes an object. If the writer is dropped before [`finish`](Self::finish), no object is
 /// created, but uploaded parts remain. [`abort`](Self::abort) deletes them.
@@ -26,12 +21,10 @@ pub struct ObjectWriter {
     part_bytes: usize,
     /// The multipart upload, started once the first part is full.
     upload: Option<Upload>,
-    /// The file to sync after each part.
-    synced_file: Option<PathBuf>,
 }
 
 impl ObjectWriter {
-    pub(crate) fn new(storage: ObjectStorage, name: &str, synced_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(storage: ObjectStorage, name: &str) -> Self {
         Self {
             storage,
             name: name.to_owned(),
@@ -39,14 +32,7 @@ impl ObjectWriter {
             buffer: BytesMut::new(),
             part_bytes: 0,
             upload: None,
-            synced_file,
         }
-    }
-
-    /// Returns the number of bytes that the next part still needs.
-    fn free_bytes(&self) -> usize {
-        let full = if self.synced_file.is_some() { SYNCED_PART_BYTES } else { PART_BYTES };
-        full - self.part_bytes
     }
 
     /// Appends bytes to the object.
@@ -55,7 +41,7 @@ impl ObjectWriter {
     /// Returns [`StorageError`]. The object must then be rewritten under a different name.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), StorageError> {
         while !bytes.is_empty() {
-            let (now, later) = bytes.split_at(bytes.len().min(self.free_bytes()));
+            let (now, later) = bytes.split_at(bytes.len().min(PART_BYTES - self.part_bytes));
             self.buffer.extend_from_slice(now);
             self.part_bytes += now.len();
             bytes = later;
@@ -70,7 +56,7 @@ impl ObjectWriter {
     /// Returns the same errors as [`write`](Self::write).
     pub async fn write_shared(&mut self, mut bytes: Bytes) -> Result<(), StorageError> {
         while !bytes.is_empty() {
-            let now = bytes.split_to(bytes.len().min(self.free_bytes()));
+            let now = bytes.split_to(bytes.len().min(PART_BYTES - self.part_bytes));
             self.end_buffer();
             self.part_bytes += now.len();
             self.pieces.push(now);
@@ -87,7 +73,7 @@ impl ObjectWriter {
 
     /// Uploads the next part if it is full.
     async fn put_full_part(&mut self) -> Result<(), StorageError> {
-        if self.free_bytes() > 0 {
+        if self.part_bytes < PART_BYTES {
             return Ok(());
         }
         self.end_buffer();
@@ -96,7 +82,7 @@ impl ObjectWriter {
         let part = std::mem::take(&mut self.pieces);
         let mut upload = match self.upload.take() {
             Some(upload) => upload,
-            None => remote.start_upload(&self.name, self.synced_file.clone()).await?,
+            None => remote.start_upload(&self.name).await?,
         };
         if let Err(error) = upload.put_part(part).await {
             upload.abort().await;

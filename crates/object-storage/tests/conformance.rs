@@ -19,21 +19,6 @@ async fn directory() {
     assert_eq!(storage.check("check").await, Ok(()));
 }
 
-/// Also fails if `object_store` changes the name of the file that has to be synced.
-#[tokio::test]
-async fn a_background_writer_passes_small_parts_to_a_directory() {
-    let dir = tempfile::tempdir().unwrap();
-    let storage = ObjectStorage::open(dir.path().to_str().unwrap(), []).unwrap();
-    let content = Bytes::from(b"abcde".repeat(1 << 20));
-    let mut writer = storage.background_writer("a/large");
-    writer.write_shared(content.clone()).await.unwrap();
-    assert_eq!(std::fs::metadata(dir.path().join("a/large#1")).unwrap().len(), 4 << 20);
-    assert!(storage.list("a").await.unwrap().is_empty(), "readers see no part of the object");
-    writer.finish().await.unwrap();
-    let is_equal = storage.get("a/large").await.unwrap() == content;
-    assert!(is_equal, "the object differs from what was written");
-}
-
 #[tokio::test]
 async fn a_failed_check_leaves_no_objects() {
     let simulated = SimulatedStorage::new();

@@ -307,7 +307,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         start: Offset,
         limit: Offset,
     ) -> Result<Option<(LogObjectFooter, u64)>, TierError> {
-        let (builder, writer) = (LogObjectBuilder::new(start, &[]), self.storage().background_writer(name));
+        let (builder, writer) = (LogObjectBuilder::new(start, &[]), self.storage().writer(name));
         let mut upload = ObjectUpload { builder, writer };
         let mut next = start;
         while next < limit && upload.builder.data_bytes() < OBJECT_BYTES {
