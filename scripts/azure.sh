@@ -192,7 +192,7 @@ test_backups() {
     run "$DMQ" backup create "$backups" --key-file "$work/key" --full
     run "$DMQ" backup expire "$backups" --keep 0s
     [ "$(size backups/)" -lt $((before + 1000000)) ] || die "expired objects remain"
-    run "$DMQ" backup restore "$backups" --topic orders --as copy --read-only
+    run "$DMQ" backup restore "$backups" --topic orders --as copy --read-only --key-file "$work/key"
     compare copy
     echo "ok: expired backups are deleted, and the last one has the same records"
 }

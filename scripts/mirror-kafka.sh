@@ -125,18 +125,25 @@ check() {
     echo "ok: $1 has $(wc -l <"$work/expected") records, and its group has read each of them once"
 }
 
-# move APP BROKERS COMMAND...: stops the clients, runs the command, and starts the clients with the
-# other cluster.
+# has_read_more APP LINES: whether the group has read more than LINES records.
+has_read_more() {
+    [ "$(wc -l <"$work/$1.read")" -gt "$2" ]
+}
+
+# move APP BROKERS COMMAND...: stops the clients, runs the command, starts the clients with the other
+# cluster, and waits until the consumer receives records.
 move() {
-    local app=$1 to=$2 began ms
+    local app=$1 to=$2 began ms lines
     began=$(date +%s%3N)
     shift 2
     stop_producer "$app"
     stop_consumer "$app"
     retry "$@"
     ms=$(($(date +%s%3N) - began))
+    lines=$(wc -l <"$work/$app.read")
     start_producer "$app" "$to"
     start_consumer "$app" "$to"
+    retry has_read_more "$app" "$lines"
     echo "ok: $app has moved; its clients were stopped for $ms ms (goal: 5000 ms)"
 }
 
