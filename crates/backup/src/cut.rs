@@ -21,7 +21,7 @@ use common::{
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use http_api::{
-    BrokerInfo,
+    BrokerInfo, TopicInfo,
     backups::{HOLD_MS_MAX, HoldMarkersRequest},
     kv::KeyList,
 };
@@ -49,6 +49,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long to wait for the leaders to report their offsets.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The delay before a broker whose metadata is outdated is asked again.
+const METADATA_PAUSE: Duration = Duration::from_millis(100);
 
 /// The number of groups and topics that are read concurrently.
 const CONCURRENT_REQUESTS: usize = 16;
@@ -131,7 +134,7 @@ impl Source {
 
     /// Takes a cut of the topics in `only`, or of all topics if `only` is empty.
     pub(crate) async fn cut(&self, only: &BTreeSet<String>) -> Result<Cut, BackupError> {
-        let cluster = self.cluster.refresh_all().await?;
+        let cluster = self.current_metadata(only).await?;
         // Read the snapshot after the topic names, so that it includes all those topics' settings.
         let metadata = match &self.controllers {
             Some(controllers) => Some(controllers.metadata.call(&api::snapshot()).await?),
@@ -191,6 +194,36 @@ impl Source {
             share_groups,
             topics,
         })
+    }
+
+    /// Returns metadata with all requested topics and partitions that were created before the call.
+    /// A broker can be behind the controllers, and the backup would silently omit what it lacks.
+    async fn current_metadata(&self, only: &BTreeSet<String>) -> Result<Metadata, BackupError> {
+        let Some(controllers) = &self.controllers else { return Ok(self.cluster.refresh_all().await?) };
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        let mut required = controllers.metadata.call(&api::latest_topics()).await?;
+        required.retain(|topic| only.is_empty() || only.contains(topic.topic_name.as_str()));
+        loop {
+            let known = self.cluster.refresh_all().await?;
+            let is_known = |topic: &TopicInfo| {
+                let found = known.topics.get(topic.topic_name.as_str());
+                found.is_some_and(|it| {
+                    it.id == topic.topic_id.0 && it.partitions.len() >= topic.num_partitions
+                })
+            };
+            let Some(missing) = required.iter().find(|topic| !is_known(topic)) else { return Ok(known) };
+            if Instant::now() >= deadline {
+                return Err(BackupError::Request(format!(
+                    "a broker has outdated metadata for topic `{}`; check its connection to the controllers",
+                    missing.topic_name
+                )));
+            }
+            sleep(METADATA_PAUSE).await;
+            // The topic may have been deleted in the meantime.
+            let existing = controllers.metadata.call(&api::latest_topics()).await?;
+            let existing: BTreeSet<_> = existing.iter().map(|topic| topic.topic_id).collect();
+            required.retain(|topic| existing.contains(&topic.topic_id));
+        }
     }
 
     /// Returns the defaults that are missing from the cluster-wide settings in `metadata`. Without

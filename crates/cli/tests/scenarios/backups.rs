@@ -394,6 +394,20 @@ async fn a_restored_topic_does_not_inherit_stricter_defaults() {
     assert_eq!(found, [Some("-1".to_owned()), Some("-1".to_owned()), None], "{configs:?}");
 }
 
+/// The broker of another cluster takes the place of one that has not received the new topic.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_does_not_omit_a_topic_that_a_broker_does_not_know() {
+    let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let outdated = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    run(&Shell::new(&mut cluster), &["topic", "create", "orders", "-p", "1"]).await;
+    let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
+    let source = Source { cluster: kafka(&outdated), controllers: Some(controllers) };
+    let storage = ObjectStorage::from(testkit::simulated_storage());
+    let error = create(&source, &storage, &CreateOptions::default()).await.unwrap_err().to_string();
+    assert!(error.contains("outdated metadata for topic `orders`"), "{error}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
     let mut cluster =
