@@ -9,8 +9,8 @@ use crate::{
     workload::{History, Phase},
 };
 
-/// The time limit for requests to succeed again. It is shorter than the limit of the simulation,
-/// whose message has no details.
+/// The time limit for requests to succeed again. It expires before the simulation's own limit,
+/// so that a failure is reported with its details.
 const TIME_LIMIT: Duration = Duration::from_secs(25);
 
 /// Reads and changes keys through all metadata nodes and brokers until the last phase.
