@@ -12,8 +12,8 @@ use crate::{
 /// The name of the queue.
 const QUEUE: &str = "jobs";
 
-/// The time limit for all jobs to finish. It is shorter than the limit of the simulation, whose
-/// message has no details.
+/// The time limit for all jobs to finish. It expires before the simulation's own limit, so that a
+/// failure is reported with its details.
 const TIME_LIMIT: Duration = Duration::from_secs(28);
 
 /// Enqueues and finishes jobs through all brokers until the last phase, and then accounts for each
