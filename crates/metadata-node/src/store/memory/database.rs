@@ -6,6 +6,7 @@ use std::{
 };
 
 use futures_util::future::{BoxFuture, ready};
+use runtime::clock;
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -63,8 +64,9 @@ impl MemoryDatabase {
         Self { contents: Arc::new(Mutex::new(contents)) }
     }
 
-    /// Simulates the end of the process that has the database open: its transaction is lost, and
-    /// all of its later calls fail. Another process can open the database.
+    /// Simulates the end of the process that has the database open: its transaction is lost,
+    /// unless its commit has taken effect, and all of its later calls fail. Another process can
+    /// open the database.
     pub fn crash(&self) {
         self.lock().open = None;
     }
@@ -160,6 +162,19 @@ impl MemoryConnection {
         }
         Ok(contents)
     }
+
+    /// Applies the steps of a transaction to the committed rows.
+    fn apply(&self, steps: &[Step]) -> Result<(), DatabaseError> {
+        let mut contents = self.contents()?;
+        steps.iter().try_for_each(|step| contents.tables.apply(step).map(drop))
+    }
+}
+
+/// Waits for `time`. A timer of zero length would still wait for the next millisecond.
+async fn wait(time: Duration) {
+    if !time.is_zero() {
+        sleep(time).await;
+    }
 }
 
 impl Drop for MemoryConnection {
@@ -175,7 +190,7 @@ impl Database for MemoryConnection {
     }
 
     async fn begin(&mut self) -> Result<(), DatabaseError> {
-        // A transaction whose commit was interrupted has no effect.
+        // Discard a transaction whose commit was interrupted before it took effect.
         self.transaction = None;
         let copy = self.copy.take();
         let contents = self.contents()?;
@@ -202,15 +217,14 @@ impl Database for MemoryConnection {
         if fault == Some(MemoryFault::Hung) {
             std::future::pending::<()>().await;
         }
-        if !time.is_zero() {
-            sleep(time).await;
-        }
+        // The commit takes effect before its response arrives. After a crash or a broken connection
+        // in between, the caller cannot know the outcome.
+        let response_time = Duration::from_millis(clock::as_ms(time) / 2);
+        wait(time.saturating_sub(response_time)).await;
         let Transaction { tables, steps } = self.transaction.take().ok_or_else(no_transaction)?;
-        let mut contents = self.contents()?;
-        for step in &steps {
-            contents.tables.apply(step)?;
-        }
-        drop(contents);
+        self.apply(&steps)?;
+        wait(response_time).await;
+        drop(self.contents()?);
         self.copy = Some(tables);
         Ok(())
     }

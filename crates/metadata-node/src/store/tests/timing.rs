@@ -94,6 +94,25 @@ async fn writer_reconnects_until_its_time_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_append_succeeds_if_the_response_to_its_commit_is_lost() {
+    let database = TestDatabase::memory();
+    let memory = database.memory.as_ref().unwrap();
+    let running = database.open().await;
+    memory.set_commit_time(Duration::from_millis(100));
+    let interrupted = async {
+        sleep(Duration::from_millis(75)).await;
+        memory.set_fault(Some(MemoryFault::Disconnected));
+        sleep(Duration::from_millis(100)).await;
+        memory.set_fault(None);
+    };
+    let (appended, ()) = tokio::join!(running.store.append(rows(1, 1..=3)), interrupted);
+    appended.unwrap();
+    assert_eq!(running.store.gauges().reconnects(), 1);
+    running.store.append(rows(1, 4..=4)).await.unwrap();
+    running.close().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn store_fails_if_commits_never_return() {
     let config = TestDatabase::memory().config();
     let (error, elapsed) = failed_append(MemoryFault::Hung).await;
