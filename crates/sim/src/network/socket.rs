@@ -121,7 +121,7 @@ impl SimulatedSocket for Socket {
         if is_writable != Some(false) {
             return Poll::Ready(());
         }
-        self.network.state().active.insert(self.connection);
+        self.network.state().check_soon(self.connection);
         Poll::Pending
     }
 

@@ -1,7 +1,8 @@
 //! [`Network`]: delivers the data of all connections.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque},
     fmt, io,
     net::{Ipv4Addr, SocketAddrV4},
     ops::RangeInclusive,
@@ -34,8 +35,8 @@ pub(super) struct NetworkState {
     /// Hosts without power.
     off: BTreeSet<Ipv4Addr>,
     pub(super) connections: BTreeMap<u64, Connection>,
-    /// The connections that can change state without a network fault. Most others are idle.
-    pub(super) active: BTreeSet<u64>,
+    /// The times at which connections can change state, with their ids. Most connections are idle.
+    due: BinaryHeap<Reverse<(u64, u64)>>,
     next_connection: u64,
     pub(super) listeners: BTreeMap<SocketAddrV4, Backlog>,
     hash: EventHash,
@@ -63,7 +64,7 @@ impl Network {
             wakeups: Wakeups::new(0, Rng::with_seed(0)),
             off: BTreeSet::new(),
             connections: BTreeMap::new(),
-            active: BTreeSet::new(),
+            due: BinaryHeap::new(),
             next_connection: 0,
             listeners: BTreeMap::new(),
             hash: EventHash::default(),
@@ -132,7 +133,7 @@ impl Network {
                 if *end.address.ip() == host && end.is_open {
                     end.is_open = false;
                     end.is_lost = true;
-                    state.active.insert(*id);
+                    state.due.push(Reverse((state.now_ms, *id)));
                 }
             }
         }
@@ -183,7 +184,12 @@ impl NetworkState {
         }
         let due_ms = self.now_ms + self.links.latency(link, self.now_ms);
         connection.end_mut(to).push(due_ms, segment);
-        self.active.insert(id);
+        self.due.push(Reverse((due_ms, id)));
+    }
+
+    /// Checks a connection in the next step.
+    pub(super) fn check_soon(&mut self, id: u64) {
+        self.due.push(Reverse((self.now_ms, id)));
     }
 
     /// Closes one end, as the operating system does when a process exits.
@@ -193,7 +199,7 @@ impl NetworkState {
         if !std::mem::replace(&mut end.is_open, false) {
             return;
         }
-        self.active.insert(id);
+        self.due.push(Reverse((self.now_ms, id)));
         if end.has_unread() {
             self.send(id, side.other(), Segment::Reset);
         } else if end.shut_down() {
@@ -205,17 +211,7 @@ impl NetworkState {
         self.now_ms = now_ms;
         self.links.end_faults(now_ms);
         let mut wakers = Vec::new();
-        if !self.off.is_empty() || self.links.has_blocked() {
-            let all = self.connections.iter();
-            let interrupted = all.filter(|(_, connection)| self.is_interrupted(connection));
-            let ids: Vec<u64> = interrupted.map(|(id, _)| *id).collect();
-            self.active.extend(ids);
-        }
-        let can_change =
-            |connection: &Connection| connection.is_busy(now_ms) || self.is_interrupted(connection);
-        let due = self.active.iter().filter(|id| self.connections.get(id).is_some_and(can_change));
-        let ids: Vec<u64> = due.copied().collect();
-        for id in ids {
+        for id in self.take_due() {
             for side in [Side::Server, Side::Client] {
                 while let Some(segment) = self.next_segment(id, side) {
                     let [kind, bytes] = segment.summary();
@@ -224,14 +220,30 @@ impl NetworkState {
                 }
             }
             self.check(id, &mut wakers);
-        }
-        self.active.retain(|id| {
-            if self.connections.get(id).is_some_and(Connection::is_closed) {
-                self.connections.remove(id);
+            match self.connections.get(&id) {
+                Some(connection) if connection.is_closed() => drop(self.connections.remove(&id)),
+                Some(connection) if connection.is_busy(now_ms) => self.check_soon(id),
+                _ => {}
             }
-            self.connections.get(id).is_some_and(|connection| connection.is_busy(u64::MAX))
-        });
+        }
         self.wakeups.delay(now_ms, wakers)
+    }
+
+    /// Returns the connections that can change state in this step, sorted by id.
+    fn take_due(&mut self) -> Vec<u64> {
+        let mut ids = Vec::new();
+        while let Some(Reverse((_, id))) = self.due.peek().copied().filter(|due| due.0.0 <= self.now_ms) {
+            self.due.pop();
+            ids.push(id);
+        }
+        if !self.off.is_empty() || self.links.has_blocked() {
+            let interrupted =
+                self.connections.iter().filter(|(_, connection)| self.is_interrupted(connection));
+            ids.extend(interrupted.map(|(id, _)| *id));
+        }
+        ids.sort_unstable();
+        ids.dedup();
+        ids
     }
 
     /// Whether a host is powered off or a link is blocked, in which case an end can lose its peer.
