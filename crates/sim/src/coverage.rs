@@ -22,7 +22,7 @@ use tracing_subscriber::{
 use crate::triggers::Logged;
 
 /// The log events of rare situations. Each must be reached by at least one run of a long search.
-const RARE: [&str; 11] = [
+const RARE: [&str; 12] = [
     "broker.data_lost",
     "broker.silent",
     "controller.deposed",
@@ -32,6 +32,7 @@ const RARE: [&str; 11] = [
     "partition.recovered",
     "partition.reopened",
     "raft.snapshot_installed",
+    "replica.retired",
     "replication.isr_changed",
     "store_reconnected",
 ];

@@ -98,6 +98,10 @@ impl Machine {
             event = Some(format!("{} starts", self.id).into());
         }
         self.host.step(now_ms, now_ms < self.paused_until_ms);
+        if self.server.has_lost_power() {
+            self.cut_power(now_ms, RESTART_PAUSE_MS);
+            return Ok(Some(format!("{} has lost power", self.id).into()));
+        }
         let ended = self.process.report().ended.take();
         let Some(result) = ended else { return Ok(event) };
         let may_fail = self.server.may_fail();
@@ -176,5 +180,6 @@ impl Machine {
         self.other_database_until_ms = self.other_database_until_ms.map(|until_ms| until_ms.min(now_ms));
         self.host.correct_clock();
         self.server.end_faults(u64::MAX);
+        self.server.cancel_disk_fault();
     }
 }

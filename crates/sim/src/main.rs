@@ -24,6 +24,7 @@ mod logs;
 mod machine;
 mod mutants;
 mod network;
+mod operator;
 mod panics;
 mod plan;
 mod records;

@@ -44,6 +44,7 @@ fn can_find(plan: &Plan, mutant: Mutant) -> bool {
         Mutant::ForgetQueuedRequests => plan.brokers > 0 && plan.wakeup_delay_ms > 0,
         Mutant::ExpireSessions => plan.steady_brokers().next().is_some(),
         Mutant::AcknowledgeWithoutSync => plan.cuts_power_of_broker(),
+        Mutant::LimitBatchesPerLeader => plan.holds_responses_of_broker(),
         _ => plan.brokers > 0,
     }
 }

@@ -14,6 +14,9 @@ const SESSION_MS: u64 = 3_000;
 /// The duration of the fault phase.
 const DURATION_MS: u64 = 20_000;
 
+/// The most calls that a disk completes before a planned error.
+const DISK_CALLS_MAX: u64 = 50;
+
 /// A run's options and faults. The seed determines the plan, but a plan can be edited without
 /// affecting the run's other random numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +26,7 @@ pub(crate) struct Plan {
     pub(crate) seed: u64,
     /// The number of metadata nodes. Their ids start at 1.
     pub(crate) nodes: u16,
-    /// The number of brokers, 0 or 3. Their ids start at 101.
+    /// The number of brokers, 0, 3 or 4. Their ids start at 101.
     pub(crate) brokers: u16,
     /// Whether records are also written over REST. Requires brokers.
     pub(crate) rest: bool,
@@ -37,6 +40,9 @@ pub(crate) struct Plan {
     /// Whether clients use a job queue. Requires brokers.
     #[serde(default)]
     pub(crate) jobs: bool,
+    /// Whether a client moves replicas and leaders, and removes brokers.
+    #[serde(default)]
+    pub(crate) operator: bool,
     /// Whether a client sends requests that impersonate servers.
     pub(crate) intruder: bool,
     /// The number of clients that write.
@@ -65,6 +71,10 @@ pub(crate) struct Plan {
     pub(crate) leader_rebalance_ms: u64,
     /// The number of fetch sessions that a broker keeps.
     pub(crate) fetch_sessions: u32,
+    /// The age at which logs start a new segment, if they do so during the run. Brokers then also
+    /// compact their internal topics.
+    #[serde(default)]
+    pub(crate) segment_ms: Option<u64>,
     /// The normally rare events that this run triggers often.
     pub(crate) fault_points: Vec<FaultPoint>,
     /// The faults in chronological order.
@@ -120,6 +130,8 @@ pub(crate) enum Fault {
     Deafen { for_ms: u64 },
     /// The server sends nothing, but can receive.
     Mute { for_ms: u64 },
+    /// The server processes requests, but its responses do not reach the clients.
+    HoldResponses { for_ms: u64 },
     /// The server and another one cannot reach each other.
     Separate { other: u16, for_ms: u64 },
     /// Data from the server is delayed.
@@ -130,6 +142,10 @@ pub(crate) enum Fault {
     SlowDisk { commit_ms: u64, for_ms: u64 },
     /// The disk of the database or of the logs is full.
     FullDisk { for_ms: u64 },
+    /// One call to the disk of a broker fails. If it is a sync, the unsynced data is lost.
+    DiskError { after_calls: u64 },
+    /// A broker loses power between two calls to its disk, for example during a truncation.
+    PowerCutInDiskCall { after_calls: u64 },
     /// The connection to the database breaks and cannot be restored.
     LostDatabase { for_ms: u64 },
     /// The wall clock jumps.
@@ -155,6 +171,7 @@ const FAULTS: &[MakeFault] = &[
     |random, _| Fault::SeparateFromServers { for_ms: random.u64(50..=5_000) },
     |random, _| Fault::Deafen { for_ms: duration(random, 50..=5_000) },
     |random, _| Fault::Mute { for_ms: duration(random, 50..=5_000) },
+    |random, _| Fault::HoldResponses { for_ms: duration(random, 50..=5_000) },
     |random, servers| Fault::Separate {
         other: random.choice(servers).copied().unwrap_or(1),
         for_ms: duration(random, 50..=5_000),
@@ -166,6 +183,8 @@ const FAULTS: &[MakeFault] = &[
         for_ms: duration(random, 100..=5_000),
     },
     |random, _| Fault::FullDisk { for_ms: duration(random, 100..=3_000) },
+    |random, _| Fault::DiskError { after_calls: random.u64(0..DISK_CALLS_MAX) },
+    |random, _| Fault::PowerCutInDiskCall { after_calls: random.u64(0..DISK_CALLS_MAX) },
     |random, _| Fault::LostDatabase { for_ms: duration(random, 10..=3_000) },
     |random, _| Fault::MoveClock { by_ms: random.i64(-7_200_000..=7_200_000) },
 ];
@@ -174,10 +193,16 @@ const FAULTS: &[MakeFault] = &[
 const TRIGGERED_FAULTS: &[MakeFault] = &[
     |random, _| Fault::Crash { for_ms: duration(random, 1..=2_000) },
     |random, _| Fault::PowerCut { for_ms: duration(random, 1..=2_000) },
+    |random, _| Fault::PowerCutInDiskCall { after_calls: duration(random, 0..=DISK_CALLS_MAX) },
     |random, _| Fault::Pause { for_ms: random.u64(500..=4_000) },
     |random, _| Fault::Isolate { for_ms: random.u64(500..=4_000) },
     |random, _| Fault::SeparateFromServers { for_ms: random.u64(500..=4_000) },
 ];
+
+/// Returns one fault of a kind.
+fn example(make: &MakeFault) -> Fault {
+    make(&mut Rng::with_seed(0), &[])
+}
 
 /// Returns a random duration. Short durations are more likely than long ones.
 fn duration(random: &mut Rng, range: RangeInclusive<u64>) -> u64 {
@@ -189,6 +214,11 @@ impl Fault {
     /// Whether this is a database fault, which only metadata nodes can have.
     fn is_of_database(self) -> bool {
         matches!(self, Self::SlowDisk { .. } | Self::LostDatabase { .. })
+    }
+
+    /// Whether this is a fault of the logs, which only brokers can have.
+    fn is_of_logs(self) -> bool {
+        matches!(self, Self::DiskError { .. } | Self::PowerCutInDiskCall { .. })
     }
 
     /// Whether brokers can still find a controller before their sessions expire while a metadata
@@ -208,6 +238,7 @@ impl Fault {
             | Self::SeparateFromServers { for_ms }
             | Self::Deafen { for_ms }
             | Self::Mute { for_ms }
+            | Self::HoldResponses { for_ms }
             | Self::Separate { for_ms, .. }
             | Self::Delay { for_ms, .. }
             | Self::SlowDisk { for_ms, .. }
@@ -216,7 +247,11 @@ impl Fault {
             | Self::EmptyDatabase { for_ms }
             | Self::LostDisk { for_ms }
             | Self::OldDisk { for_ms } => for_ms,
-            Self::Restart | Self::ResetConnections | Self::MoveClock { .. } => 0,
+            Self::Restart
+            | Self::ResetConnections
+            | Self::DiskError { .. }
+            | Self::PowerCutInDiskCall { .. }
+            | Self::MoveClock { .. } => 0,
         }
     }
 }
@@ -249,6 +284,7 @@ impl Plan {
         let mut faults_of_nodes = self.faults.iter().filter(|planned| planned.server <= self.nodes);
         let are_sessions_kept = faults_of_nodes.all(|planned| planned.fault.keeps_sessions())
             && self.triggered_faults.is_empty()
+            && !self.operator
             && self.session_ms >= SESSION_MS;
         let faults = &self.faults;
         let has_fault = move |id: u16| faults.iter().any(|planned| planned.server == id);
@@ -263,8 +299,16 @@ impl Plan {
 
     /// Whether a broker loses power, and with it the data that was not synced.
     pub(crate) fn cuts_power_of_broker(&self) -> bool {
-        let mut faults = self.faults.iter().filter(|planned| planned.server > self.nodes);
-        faults.any(|planned| matches!(planned.fault, Fault::PowerCut { .. }))
+        self.faults_of_brokers().any(|fault| matches!(fault, Fault::PowerCut { .. }))
+    }
+
+    /// Whether the responses of a broker do not reach the clients for a while.
+    pub(crate) fn holds_responses_of_broker(&self) -> bool {
+        self.faults_of_brokers().any(|fault| matches!(fault, Fault::HoldResponses { .. }))
+    }
+
+    fn faults_of_brokers(&self) -> impl Iterator<Item = Fault> {
+        self.faults.iter().filter(|planned| planned.server > self.nodes).map(|planned| planned.fault)
     }
 
     /// Whether the wall clock of a server can jump.
@@ -277,7 +321,9 @@ impl Plan {
     /// Expands a seed into a plan.
     pub(crate) fn from_seed(seed: u64) -> Self {
         let random = &mut stream(seed, 1);
-        let brokers = random.choice([0, 3]).unwrap_or(0);
+        let operator = stream(seed, 7).u8(0..3) == 0;
+        // Replicas can only move if there are more brokers than replicas.
+        let brokers = random.choice([0, if operator { 4 } else { 3 }]).unwrap_or(0);
         let nodes = if brokers == 0 && random.u8(0..3) == 0 { 5 } else { 3 };
         let fastest_ms = random.u64(1..=3);
         // A snapshot contains all recent requests. With fast clients, frequent snapshots would
@@ -296,6 +342,7 @@ impl Plan {
             // Separate sequences leave the rest of each plan as it is.
             keys: stream(seed, 5).u8(0..3) == 0,
             jobs: brokers > 0 && stream(seed, 6).u8(0..4) == 0,
+            operator,
             intruder: random.u8(0..4) == 0,
             writers: random.u16(1..=if brokers > 0 { 2 } else { 6 }),
             readers: random.u16(1..=if brokers > 0 { 1 } else { 3 }),
@@ -311,6 +358,7 @@ impl Plan {
             replica_lag_ms: random.choice([500, 2_000, 30_000]).unwrap_or(2_000),
             leader_rebalance_ms: random.choice([1_000, 30_000]).unwrap_or(30_000),
             fetch_sessions: random.choice([1, 1_000]).unwrap_or(1_000),
+            segment_ms: stream(seed, 8).choice([None, None, Some(300), Some(2_000)]).flatten(),
             fault_points: FaultPoint::ALL.into_iter().filter(|_| random.u8(0..4) == 0).collect(),
             faults: Vec::new(),
             triggered_faults: Vec::new(),
@@ -327,9 +375,8 @@ impl Plan {
         // In some runs, only metadata nodes have faults, and all brokers must stay ONLINE.
         let are_brokers_steady = self.brokers > 0 && random.u8(0..4) == 0;
         let brokers: Vec<u16> = self.broker_ids().filter(|_| !are_brokers_steady).collect();
-        let possible = FAULTS
-            .iter()
-            .filter(|make| !are_brokers_steady || make(&mut Rng::with_seed(0), servers).keeps_sessions());
+        let possible =
+            self.possible(FAULTS).filter(|make| !are_brokers_steady || example(make).keeps_sessions());
         let kinds = random.usize(1..=5);
         let kinds = random.choose_multiple(possible, kinds);
         // If all faults affect metadata nodes, frequent faults would prevent any election from
@@ -342,7 +389,8 @@ impl Plan {
             if let Some(make) = random.choice(&kinds) {
                 let fault = make(random, servers);
                 let broker = random.choice(&brokers).copied();
-                let broker = broker.filter(|_| !fault.is_of_database() && random.bool());
+                let broker =
+                    broker.filter(|_| fault.is_of_logs() || (!fault.is_of_database() && random.bool()));
                 let server = broker.unwrap_or_else(|| random.u16(1..=self.nodes));
                 self.faults.push(PlannedFault { at_ms, server, fault });
             }
@@ -357,6 +405,9 @@ impl Plan {
             let at_ms = random.u64(5_000..self.duration_ms);
             let fault = Fault::EmptyDatabase { for_ms: duration(random, 100..=5_000) };
             self.faults.push(PlannedFault { at_ms, server: random.u16(1..=self.nodes), fault });
+        }
+        if random.u8(0..4) == 0 {
+            self.add_silent_handovers(random, &brokers);
         }
         // Replace at most one disk, since a second one could hold the last copy of a record.
         if let Some(server) = random.choice(&brokers).copied().filter(|_| random.u8(0..4) == 0) {
@@ -379,15 +430,35 @@ impl Plan {
             Trigger::RoleChanged | Trigger::IsrChanged => self.brokers > 0 && !self.groups,
             Trigger::CoordinatorLoaded | Trigger::GenerationWritten => self.groups,
         };
+        let faults: Vec<MakeFault> = self.possible(TRIGGERED_FAULTS).collect();
         let kinds = random.choice([0, 1, 1, 2]).unwrap_or(0);
         for trigger in random.choose_multiple(Trigger::ALL.into_iter().filter(is_possible), kinds) {
             for _ in 0..random.u8(1..=6) {
-                let Some(make) = random.choice(TRIGGERED_FAULTS) else { return };
+                let Some(make) = random.choice(&faults) else { return };
                 let from_ms = random.u64(3_000..self.duration_ms);
                 let delay_ms = if random.bool() { 0 } else { duration(random, 1..=60) };
                 let fault = make(random, servers);
                 self.triggered_faults.push(TriggeredFault { from_ms, trigger, delay_ms, fault });
             }
+        }
+    }
+
+    /// Returns the faults that the servers of this plan can have.
+    fn possible(&self, faults: &'static [MakeFault]) -> impl Iterator<Item = MakeFault> + use<> {
+        let has_logs = self.brokers > 0;
+        faults.iter().copied().filter(move |make| has_logs || !example(make).is_of_logs())
+    }
+
+    /// Replaces leaders whose responses do not arrive. Their requests have taken effect, but the
+    /// clients repeat them at the next leader.
+    fn add_silent_handovers(&mut self, random: &mut Rng, brokers: &[u16]) {
+        for _ in 0..random.u8(1..=4) {
+            let Some(server) = random.choice(brokers).copied() else { return };
+            let at_ms = random.u64(3_000..self.duration_ms - 1_000);
+            let hold = Fault::HoldResponses { for_ms: random.u64(500..=2_000) };
+            let end = if random.bool() { Fault::Restart } else { Fault::Crash { for_ms: 500 } };
+            self.faults.push(PlannedFault { at_ms, server, fault: hold });
+            self.faults.push(PlannedFault { at_ms: at_ms + random.u64(20..=400), server, fault: end });
         }
     }
 
@@ -438,7 +509,7 @@ mod tests {
     #[test]
     fn keys_are_used_with_and_without_brokers_and_wrong_clocks() {
         let plans = (0..500).map(Plan::from_seed).filter(|plan| plan.keys);
-        let kinds: BTreeSet<_> = plans.map(|plan| (plan.brokers, plan.has_wrong_clocks())).collect();
+        let kinds: BTreeSet<_> = plans.map(|plan| (plan.brokers > 0, plan.has_wrong_clocks())).collect();
         assert_eq!(kinds.len(), 4, "{kinds:?}");
     }
 
@@ -454,7 +525,7 @@ mod tests {
         let fault = |at_ms, server, fault| PlannedFault { at_ms, server, fault };
         let steady = |faults: &[PlannedFault]| {
             let plan = Plan { session_ms: SESSION_MS, triggered_faults: Vec::new(), ..Plan::from_seed(1) };
-            let plan = Plan { nodes: 3, brokers: 3, faults: faults.to_vec(), ..plan };
+            let plan = Plan { nodes: 3, brokers: 3, operator: false, faults: faults.to_vec(), ..plan };
             plan.steady_brokers().collect::<Vec<_>>()
         };
         let (crash, pause) = (Fault::Crash { for_ms: 10 }, Fault::Pause { for_ms: 10 });
@@ -465,7 +536,7 @@ mod tests {
 
     #[test]
     fn some_plans_let_all_brokers_stay_online() {
-        let plans: Vec<Plan> = (0..200).map(Plan::from_seed).filter(|plan| plan.brokers > 0).collect();
+        let plans: Vec<Plan> = (0..2_000).map(Plan::from_seed).filter(|plan| plan.brokers > 0).collect();
         let steady = plans.iter().filter(|plan| plan.steady_brokers().count() == 3).count();
         assert!(steady * 10 > plans.len(), "{steady} of {}", plans.len());
     }

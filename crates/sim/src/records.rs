@@ -20,8 +20,10 @@ pub(crate) const TOPIC: &str = "records";
 /// The number of partitions of each topic.
 pub(crate) const PARTITIONS: u16 = 3;
 
-/// The number of replicas that must have a record before it is acknowledged. Topics have three
-/// replicas.
+/// The number of replicas of each partition.
+pub(crate) const REPLICAS: u8 = 3;
+
+/// The number of replicas that must have a record before it is acknowledged.
 pub(crate) const MIN_INSYNC_REPLICAS: usize = 2;
 
 /// The pause between two attempts to create a topic.
@@ -87,7 +89,7 @@ pub(crate) async fn create_topic(metadata: &MetadataClient, name: &str) {
     let mut request = CreateTopicRequest {
         topic_name: name.to_owned(),
         num_partitions: Some(PARTITIONS.into()),
-        replication_factor: Some(3),
+        replication_factor: Some(REPLICAS.into()),
         ..CreateTopicRequest::default()
     };
     request.configs.insert("min.insync.replicas".to_owned(), MIN_INSYNC_REPLICAS.to_string());

@@ -39,9 +39,11 @@ pub(crate) fn shrink(plan: Plan, failure: &Failure, run: impl Fn(&Plan) -> Repor
         candidate.triggered_faults.remove(position);
         replace(candidate, &mut smallest);
     }
-    let changes: [fn(&mut Plan); 11] = [
+    let changes: [fn(&mut Plan); 13] = [
         |plan| plan.fault_points.clear(),
         |plan| plan.intruder = false,
+        |plan| plan.operator = false,
+        |plan| plan.segment_ms = None,
         |plan| plan.keys = false,
         |plan| plan.jobs = false,
         |plan| plan.rest = false,

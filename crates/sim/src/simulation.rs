@@ -2,6 +2,7 @@
 
 use std::{fs, io, net::Ipv4Addr, path::Path, sync::Arc, time::Duration};
 
+use commit_log::disk::sim::Fault as DiskFault;
 use fastrand::Rng;
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use tokio::task::JoinSet;
@@ -18,7 +19,7 @@ use crate::{
     jobs, keys, logs,
     machine::Machine,
     network::Network,
-    panics,
+    operator, panics,
     plan::{Fault, Plan, PlannedFault, longest_calm_ms, stream},
     records,
     report::{Failure, FailureKind, Report},
@@ -183,7 +184,7 @@ impl<'a> Simulation<'a> {
         let (rest_writers, has_share_group) = (u32::from(self.plan.rest), self.plan.share_group);
         let (cluster_id, synced) = (cluster::config(self.plan).cluster_id, self.synced.clone());
         let (has_keys, has_wrong_clocks) = (self.plan.keys, self.plan.has_wrong_clocks());
-        let has_jobs = self.plan.jobs;
+        let (has_jobs, has_operator) = (self.plan.jobs, self.plan.operator);
         let started = self.clients.start(async move {
             let mut clients = JoinSet::new();
             // Each client has its own connections.
@@ -205,6 +206,9 @@ impl<'a> Simulation<'a> {
             }
             if has_intruder {
                 clients.spawn(intruder::attack(cluster_id, nodes, brokers.clone()));
+            }
+            if has_operator {
+                clients.spawn(operator::operate(metadata(), brokers.clone(), history.clone()));
             }
             if has_keys {
                 clients.spawn(keys::read_and_write(
@@ -298,6 +302,7 @@ impl<'a> Simulation<'a> {
             }
             Fault::Deafen { for_ms } => others.for_each(|other| network.block(other, own, now_ms + for_ms)),
             Fault::Mute { for_ms } => others.for_each(|other| network.block(own, other, now_ms + for_ms)),
+            Fault::HoldResponses { for_ms } => network.block(own, CLIENTS, now_ms + for_ms),
             Fault::Separate { other, for_ms } => {
                 others.filter(|host| *host == address(other)).for_each(|host| separate(host, for_ms));
             }
@@ -307,6 +312,10 @@ impl<'a> Simulation<'a> {
             Fault::ResetConnections => network.reset_connections(own),
             Fault::SlowDisk { commit_ms, for_ms } => machine.server.slow_disk(commit_ms, now_ms + for_ms),
             Fault::FullDisk { for_ms } => machine.server.fill_disk(now_ms + for_ms),
+            Fault::DiskError { after_calls } => machine.server.fail_disk(after_calls, DiskFault::Broken),
+            Fault::PowerCutInDiskCall { after_calls } => {
+                machine.server.fail_disk(after_calls, DiskFault::PowerCut);
+            }
             Fault::LostDatabase { for_ms } => machine.server.disconnect_database(now_ms + for_ms),
             Fault::MoveClock { by_ms } => machine.host.move_clock(by_ms),
             Fault::EmptyDatabase { for_ms } => machine.replace_database(now_ms, now_ms + for_ms),
@@ -345,8 +354,8 @@ impl<'a> Simulation<'a> {
         })?;
         // With brokers, there is one additional client, which creates topics.
         let groups = usize::from(self.plan.share_group) + if self.plan.groups { GROUPS } else { 0 };
-        let clients =
-            usize::from(has_brokers) + groups + usize::from(self.plan.keys) + usize::from(self.plan.jobs);
+        let others = [has_brokers, self.plan.keys, self.plan.jobs, self.plan.operator];
+        let clients = groups + others.into_iter().filter(|is_running| *is_running).count();
         self.wait("the other clients did not finish", |simulation| {
             simulation.history.progress().finished_clients == clients
         })?;

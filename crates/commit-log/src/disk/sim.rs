@@ -171,6 +171,11 @@ impl SimDisk {
         self.lock().fault.is_some()
     }
 
+    /// Whether a [`Fault::PowerCut`] has occurred since the last [`SimDisk::reboot`].
+    pub fn is_off(&self) -> bool {
+        self.lock().is_off
+    }
+
     /// Cancels an injected error that has not occurred yet.
     pub fn clear_fault(&self) {
         self.lock().fault = None;

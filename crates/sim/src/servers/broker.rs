@@ -40,6 +40,10 @@ fn broker_settings(plan: &Plan) -> Vec<String> {
         // Allow more deliveries, since responses can be lost repeatedly.
         "group.share.delivery.count.limit=10".to_owned(),
     ]);
+    if let Some(segment_ms) = plan.segment_ms {
+        settings
+            .extend([format!("log.roll.ms={segment_ms}"), format!("log.cleaner.backoff.ms={segment_ms}")]);
+    }
     settings
 }
 
@@ -127,6 +131,10 @@ impl BrokerServer {
         // Prevent the old process's destructors from writing.
         self.disk.fail_after(0, Fault::PowerCut);
         self.disk = remaining;
+    }
+
+    pub(super) fn disk(&self) -> &SimDisk {
+        &self.disk
     }
 
     /// Whether the controllers can refuse the current process, because its disk was replaced.

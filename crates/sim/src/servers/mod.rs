@@ -6,6 +6,7 @@ mod observed_disk;
 
 use std::io;
 
+use commit_log::disk::sim::Fault as DiskFault;
 use metadata_node::simulation::MemoryFault;
 use runtime::StartError;
 
@@ -76,6 +77,25 @@ impl Server {
             Self::Metadata(server) => server.fail_database(MemoryFault::Full, until_ms),
             Self::Broker(server) => server.fill_disk(until_ms),
         }
+    }
+
+    /// Fails one of the next calls to the disk of a broker.
+    pub(crate) fn fail_disk(&mut self, after_calls: u64, fault: DiskFault) {
+        if let Self::Broker(server) = self {
+            server.disk().fail_after(after_calls, fault);
+        }
+    }
+
+    /// Cancels a [failure of the disk](Self::fail_disk) that has not occurred yet.
+    pub(crate) fn cancel_disk_fault(&mut self) {
+        if let Self::Broker(server) = self {
+            server.disk().clear_fault();
+        }
+    }
+
+    /// Whether the power has failed in a call to the disk.
+    pub(crate) fn has_lost_power(&self) -> bool {
+        matches!(self, Self::Broker(server) if server.disk().is_off())
     }
 
     /// Replaces the disk of a stopped broker.

@@ -1,7 +1,11 @@
 //! [`ObservedDisk`]: reports which records a broker syncs and truncates.
+//!
+//! Brokers rename and remove the directories of replicas in the real file system. A log must move
+//! with its directory, so that directory contains a file with the log's place on the simulated disk.
 
 use std::{
     collections::BTreeMap,
+    fs,
     io::{self, IoSlice},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -12,6 +16,9 @@ use common::PartitionId;
 use record_batch::{BatchHeader, HEADER_BYTES};
 
 use crate::{durability::SyncedRecords, records::TOPIC};
+
+/// The file in a real directory that names the corresponding directory of the simulated disk.
+const LINK: &str = "simulated-log";
 
 /// The synced batches of each segment, with their end positions.
 type Segments = BTreeMap<PathBuf, Vec<(u64, BatchHeader)>>;
@@ -59,6 +66,27 @@ impl DiskObserver {
     }
 }
 
+impl ObservedDisk {
+    /// Returns the directory of the simulated disk that corresponds to a real directory. Creates it
+    /// at the first use.
+    fn linked_dir(&self, dir: &Path) -> io::Result<PathBuf> {
+        if let Ok(linked) = fs::read_to_string(dir.join(LINK)) {
+            return Ok(linked.into());
+        }
+        let name = dir.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_string_lossy();
+        let linked = format!("{:016x}/{name}", fastrand::u64(..));
+        self.disk.create_dir(Path::new(&linked))?;
+        fs::write(dir.join(LINK), &linked)?;
+        Ok(linked.into())
+    }
+
+    /// Returns the path of a file on the simulated disk.
+    fn linked_file(&self, path: &Path) -> io::Result<PathBuf> {
+        let (dir, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(self.linked_dir(dir)?.join(name))
+    }
+}
+
 /// Returns the partition if this is a segment of [`TOPIC`].
 fn partition_of_segment(path: &Path) -> Option<PartitionId> {
     let (_, extension) = path.file_name()?.to_str()?.split_once('.')?;
@@ -76,24 +104,28 @@ fn first_batch(bytes: &[u8]) -> Option<BatchHeader> {
 
 impl Disk for ObservedDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let path = &self.linked_file(path)?;
         Ok(self.observer.observe(self.disk.open(path)?, path))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let path = &self.linked_file(path)?;
         let file = self.disk.create(path)?;
         self.observer.segments().remove(path);
         Ok(self.observer.observe(file, path))
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.disk.create_dir(path)
+        fs::create_dir_all(path)?;
+        self.linked_dir(path).map(drop)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<FileEntry>> {
-        self.disk.list(dir)
+        self.disk.list(&self.linked_dir(dir)?)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let (from, to) = (&self.linked_file(from)?, &self.linked_file(to)?);
         self.disk.rename(from, to)?;
         let mut segments = self.observer.segments();
         let batches = segments.remove(from).unwrap_or_default();
@@ -102,11 +134,11 @@ impl Disk for ObservedDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove(path)
+        self.disk.remove(&self.linked_file(path)?)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.disk.sync_dir(dir)
+        self.disk.sync_dir(&self.linked_dir(dir)?)
     }
 }
 
@@ -148,5 +180,24 @@ impl DiskFile for ObservedSegment {
             self.observer.synced.add(self.observer.broker, self.partition, &header);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_moves_with_its_real_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, renamed) = (root.path().join("orders-0"), root.path().join("orders-0.delete"));
+        let observer = DiskObserver::new(101, SyncedRecords::default());
+        let disk = ObservedDisk { disk: SimDisk::new(), observer };
+        disk.create_dir(&dir).unwrap();
+        disk.create(&dir.join("0.log")).unwrap();
+        fs::rename(&dir, &renamed).unwrap();
+        assert_eq!(disk.list(&dir).unwrap_err().kind(), io::ErrorKind::NotFound);
+        disk.create_dir(&dir).unwrap();
+        assert_eq!((disk.list(&dir).unwrap().len(), disk.list(&renamed).unwrap().len()), (0, 1));
     }
 }
