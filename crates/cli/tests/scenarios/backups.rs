@@ -578,7 +578,7 @@ async fn the_metadata_is_recovered_from_a_broker() {
     let _second = start_node(&services, second);
     eventually("another node joins", DEADLINE, async || {
         let output = shell.run(&["raft", "members", "add", second, &urls[1]]).await;
-        if output.exit == 0 || output.stderr.contains("already") { Ok(()) } else { Err(output.stderr) }
+        if output.exit == 0 { Ok(()) } else { Err(output.stderr) }
     })
     .await;
 

@@ -9,7 +9,7 @@ use runtime::StopSignal;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use super::{consensus::Consensus, net::PeerReport, types::Member};
+use super::{consensus::Consensus, members::KEEP_REMOVED_VOTERS, net::PeerReport, types::Member};
 
 /// How long to collect reports, so that one entry can record several members.
 const COLLECT_TIME: Duration = Duration::from_millis(30);
@@ -49,7 +49,7 @@ pub(super) async fn run(consensus: Consensus, mut reports: mpsc::Receiver<PeerRe
         // If the change fails because leadership was lost or another change is in progress, the
         // next RPC repeats the report.
         let change = ChangeMembers::SetNodes(members);
-        match consensus.inner.raft.change_membership_if(change, true, [unchanged]).await {
+        match consensus.inner.raft.change_membership_if(change, KEEP_REMOVED_VOTERS, [unchanged]).await {
             Ok(_) => {
                 tracing::info!(
                     event = "raft.members_recorded",

@@ -27,9 +27,14 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// learner.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Whether removed voters stay as learners. Any change can complete an interrupted removal, so all
+/// changes must use the same value.
+pub(super) const KEEP_REMOVED_VOTERS: bool = false;
+
 impl Consensus {
     /// Adds a node: as a learner until it has caught up, then as a voter if `voter` is set. The
-    /// node must be running with an empty database and an id that was never used.
+    /// node must be running with an empty database and an id that was never used. Repeating the
+    /// request is safe.
     pub(crate) async fn add_member(
         &self,
         id: NodeId,
@@ -43,39 +48,46 @@ impl Consensus {
         let is_voter = known.borrow_watched().membership_config.voter_ids().any(|voter| voter == id);
         match member {
             // Either a learner is being promoted to voter, or an earlier attempt is being retried.
-            Some(member) if member.url == url && voter && !is_voter => {}
+            Some(member) if member.url == url && (voter || !is_voter) => {}
             Some(_) => return Err(MembershipError::AlreadyMember(id)),
             None => {
                 let member = self.check_new_member(id, &url).await?;
                 let change = ChangeMembers::AddNodes(BTreeMap::from([(id, member)]));
-                self.change_membership(change, true).await?;
+                self.change_membership(change).await?;
             }
         }
-        self.wait_until_caught_up(id, &url).await?;
+        if !is_voter {
+            self.wait_until_caught_up(id, &url).await?;
+        }
         if voter {
-            self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await?;
+            // An earlier attempt may not be committed yet, so this is also necessary for a voter.
+            self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await?;
         }
         tracing::info!(event = "raft.member_added", node = %id, %url, voter, "added a node to the quorum");
         Ok(self.status())
     }
 
     /// Removes a node. Its id cannot be used again. A leader that removes itself transfers
-    /// leadership.
+    /// leadership. Repeating the request is safe.
     pub(crate) async fn remove_member(&self, id: NodeId) -> Result<RaftStatus, MembershipError> {
         self.ensure_leader()?;
         let known = self.inner.raft.server_metrics();
         let membership = known.borrow_watched().membership_config.membership().clone();
         if membership.get_node(&id).is_none() {
-            return Err(MembershipError::UnknownMember(id));
+            return if self.is_used(id) {
+                Ok(self.status())
+            } else {
+                Err(MembershipError::UnknownMember(id))
+            };
         }
         let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
         if voters.len() == 1 && voters.contains(&id) {
             return Err(MembershipError::LastVoter(id));
         }
         if voters.contains(&id) {
-            self.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([id])), false).await?;
+            self.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([id]))).await?;
         } else {
-            self.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([id])), false).await?;
+            self.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([id]))).await?;
         }
         tracing::info!(event = "raft.member_removed", node = %id, "removed a node from the quorum");
         Ok(self.status())
@@ -157,10 +169,14 @@ impl Consensus {
         }
     }
 
+    /// Whether a node with this id is or was a member.
+    fn is_used(&self, id: NodeId) -> bool {
+        self.inner.applied.read(|applied| applied.used_ids.contains(&id))
+    }
+
     /// Checks that the node being added is new, and returns its member record.
     async fn check_new_member(&self, id: NodeId, url: &str) -> Result<Member, MembershipError> {
-        let used = self.inner.applied.read(|applied| applied.used_ids.contains(&id));
-        if used {
+        if self.is_used(id) {
             return Err(MembershipError::IdUsed(id));
         }
         let unusable = |reason: String| MembershipError::Unusable { id, url: url.to_owned(), reason };
@@ -207,11 +223,7 @@ impl Consensus {
         })
     }
 
-    async fn change_membership(
-        &self,
-        change: ChangeMembers<NodeId, Member>,
-        retain: bool,
-    ) -> Result<(), MembershipError> {
+    async fn change_membership(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), MembershipError> {
         if self.inner.store.is_full() {
             return Err(MembershipError::StorageFull);
         }
@@ -224,7 +236,7 @@ impl Consensus {
         let Ok(_one_by_one) = timeout(time_limit, self.inner.membership_lock.lock()).await else {
             return Err(MembershipError::InProgress);
         };
-        let changed = self.inner.raft.change_membership(change, retain);
+        let changed = self.inner.raft.change_membership(change, KEEP_REMOVED_VOTERS);
         let Ok(changed) = timeout(time_limit, changed).await else {
             return Err(unknown());
         };

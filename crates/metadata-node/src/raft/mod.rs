@@ -6,6 +6,7 @@
 //! | `consensus`, `propose`, `propose_kv`, `read`, `members` | the facade |
 //! | `start`, `config` | start; timings and limits |
 //! | `admission`, `member_records` | first start; the database of each member |
+//! | `joint_membership` | completing interrupted changes of the voters |
 //! | `forward` | commands for the key-value store on their way to the leader |
 //! | `leader`, `failover` | the known leader; early elections when the leader's process has ended |
 //! | `elections`, `terms` | the last elections and leaders, for people |
@@ -32,6 +33,7 @@ mod full_disk;
 mod hint;
 pub(crate) mod identity;
 pub(crate) mod inbound;
+mod joint_membership;
 mod leader;
 pub(crate) mod log_store;
 pub(crate) mod machine;

@@ -22,7 +22,7 @@ use super::{
     elections::ElectionLog,
     failover, full_disk,
     identity::NodeIdentity,
-    leader,
+    joint_membership, leader,
     log_store::LogStore,
     machine::{StateMachine, limit_log_size},
     member_records,
@@ -178,6 +178,8 @@ impl Consensus {
         });
         let this = self.clone();
         tasks.spawn(TaskKind::Raft, "raft.member_records", |stop| member_records::run(this, reports, stop));
+        let this = self.clone();
+        tasks.spawn(TaskKind::Raft, "raft.joint_membership", |stop| joint_membership::run(this, stop));
         let this = self.clone();
         tasks.spawn(TaskKind::Background, "raft.senders", |stop| senders::run(this, stop));
         let this = self.clone();

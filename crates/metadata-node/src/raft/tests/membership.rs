@@ -1,7 +1,10 @@
 //! Adding and removing nodes, transferring leadership, and refusing nodes that must not
 //! participate.
 
+use std::collections::BTreeSet;
+
 use common::NodeId;
+use openraft::ChangeMembers;
 use uuid::Uuid;
 
 use super::harness::{Quorum, fresh_addresses, within};
@@ -53,6 +56,48 @@ async fn membership_change_waits_for_another_one() {
     assert!(futures_util::poll!(&mut removal).is_pending());
     drop(other_change);
     within("the change", removal).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn membership_changes_can_be_repeated() {
+    let mut quorum = Quorum::started(3).await;
+    let leader = quorum.leader().await;
+    let url = fresh_addresses(1).await.into_values().next().unwrap();
+    quorum.start_at(4, &url).await;
+    let node = quorum.node(leader);
+    for is_voter in [false, false, true, true] {
+        let status = within("the change", node.add_member(NodeId(4), url.clone(), is_voter)).await.unwrap();
+        assert!(status.members.iter().any(|member| member.node_id == NodeId(4) && member.voter == is_voter));
+    }
+    let demoted = node.add_member(NodeId(4), url, false).await;
+    assert!(matches!(demoted, Err(MembershipError::AlreadyMember(NodeId(4)))), "{demoted:?}");
+    for _ in 0..2 {
+        within("the change", node.remove_member(NodeId(4))).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_completes_an_interrupted_removal() {
+    let quorum = Quorum::started(3).await;
+    let leader = quorum.leader().await;
+    let node = quorum.node(leader);
+    let members = || node.inner.applied.read(|applied| applied.membership.clone());
+    // Recording a database would complete the change too.
+    let is_recorded = || members().nodes().filter(|(_, member)| member.starts.is_some()).count() == 3;
+    quorum.eventually("all databases recorded", || is_recorded().then_some(())).await;
+    let gone = NodeId((1..=3).find(|id| *id != leader).unwrap());
+    {
+        let _one_by_one = node.inner.membership_lock.lock().await;
+        let change = ChangeMembers::RemoveVoters(BTreeSet::from([gone]));
+        // The request proposes the first entry, and is not polled again.
+        let mut request = std::pin::pin!(node.inner.raft.change_membership(change, false));
+        assert!(futures_util::poll!(&mut request).is_pending());
+        quorum
+            .eventually("a joint membership", || (members().get_joint_config().len() == 2).then_some(()))
+            .await;
+    }
+    quorum.eventually("the removal", || members().get_node(&gone).is_none().then_some(())).await;
+    assert_eq!(members().get_joint_config().len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
