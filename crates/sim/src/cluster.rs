@@ -2,6 +2,7 @@
 
 use std::{net::Ipv4Addr, time::Duration};
 
+use common::NodeId;
 use kafka_client::Address;
 use settings::services_json::{BrokerEntry, ClusterConfig};
 
@@ -31,10 +32,16 @@ pub(crate) fn kafka_addresses(brokers: &[u16]) -> Vec<Address> {
     brokers.iter().map(|id| Address::new(address(*id).to_string(), KAFKA_PORT)).collect()
 }
 
-/// Returns the configuration of the cluster.
+/// Returns the configuration with which the cluster starts.
 pub(crate) fn config(plan: &Plan) -> ClusterConfig {
+    config_with_nodes(plan, 1..=plan.nodes)
+}
+
+/// Returns the configuration of a cluster whose metadata nodes have these ids.
+pub(crate) fn config_with_nodes(plan: &Plan, ids: impl Iterator<Item = u16>) -> ClusterConfig {
     let mut config = ClusterConfig::local(plan.nodes, 0);
-    for (id, node) in (1..).zip(&mut config.metadata_nodes) {
+    for (id, node) in ids.zip(&mut config.metadata_nodes) {
+        node.id = NodeId(id.into());
         (node.host, node.port, node.url) = (address(id).to_string(), PORT, url(id));
     }
     let broker = |id: u16| BrokerEntry {

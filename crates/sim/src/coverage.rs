@@ -22,15 +22,20 @@ use tracing_subscriber::{
 use crate::triggers::Logged;
 
 /// The log events of rare situations. Each must be reached by at least one run of a long search.
-const RARE: [&str; 12] = [
+const RARE: [&str; 17] = [
     "broker.data_lost",
     "broker.silent",
     "controller.deposed",
     "controller.held_up",
     "coordinator.loaded",
     "link.registration_lost",
+    "partition.compacted",
     "partition.recovered",
     "partition.reopened",
+    "partition.repaired",
+    "raft.change_completed",
+    "raft.member_added",
+    "raft.member_removed",
     "raft.snapshot_installed",
     "replica.retired",
     "replication.isr_changed",

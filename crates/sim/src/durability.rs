@@ -21,6 +21,8 @@ pub(crate) struct SyncedRecords(Arc<Mutex<Copies>>);
 struct Copies {
     now_ms: u64,
     by_offset: BTreeMap<(PartitionId, Offset), Vec<SyncedCopy>>,
+    /// The brokers with bit rot. They may truncate at the damage and fetch the rest again.
+    damaged_brokers: BTreeSet<u16>,
 }
 
 /// A record on the disk of a broker.
@@ -74,6 +76,11 @@ impl SyncedRecords {
         }
     }
 
+    /// Exempts a broker from the rule that it must not truncate acknowledged records.
+    pub(crate) fn allow_truncations(&self, broker: u16) {
+        self.lock().damaged_brokers.insert(broker);
+    }
+
     /// Checks a record whose acknowledgement arrived at `at_ms`.
     ///
     /// # Errors
@@ -94,7 +101,8 @@ impl SyncedRecords {
         let Some(committed) = replicated.max_by_key(|copy| copy.batch) else {
             return Err(format!("{}, but too few brokers had synced it: {all:?}", record()));
         };
-        let mut same = kept().filter(|copy| copy.batch == committed.batch);
+        let intact = kept().filter(|copy| !copies.damaged_brokers.contains(&copy.broker));
+        let mut same = intact.filter(|copy| copy.batch == committed.batch);
         match same.find_map(|copy| Some((copy.broker, copy.truncated_ms?))) {
             Some((broker, ms)) => Err(format!("{}, but broker {broker} truncated it at {ms} ms", record())),
             None => Ok(()),
@@ -141,6 +149,8 @@ mod tests {
         assert_eq!(synced.check(PARTITION, Offset(5), 30), Ok(()));
         synced.truncate(103, PARTITION, &batch(2));
         assert!(synced.check(PARTITION, Offset(5), 30).unwrap_err().contains("103 truncated"));
+        synced.allow_truncations(103);
+        assert_eq!(synced.check(PARTITION, Offset(5), 30), Ok(()));
     }
 
     #[test]

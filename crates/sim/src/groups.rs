@@ -22,9 +22,6 @@ const CHANGE_PAUSE_MS: u64 = 1_000;
 /// The time limit for each of the clients' final steps.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// The number of consumer groups in a run.
-pub(crate) const GROUPS: usize = 2;
-
 /// Reads the records in a consumer group whose members change until the faults are repaired.
 pub(crate) async fn consume(metadata: MetadataClient, brokers: Vec<u16>, history: History) {
     create_topic(&metadata, TOPIC).await;

@@ -13,9 +13,9 @@ use crate::{
 /// so that a failure is reported with its details.
 const TIME_LIMIT: Duration = Duration::from_secs(25);
 
-/// Reads and changes keys through all metadata nodes and brokers until the last phase.
-pub(crate) async fn read_and_write(nodes: u16, brokers: Vec<u16>, history: History, has_wrong_clocks: bool) {
-    let urls: Vec<String> = (1..=nodes).chain(brokers).map(url).collect();
+/// Reads and changes keys through these metadata nodes and brokers until the last phase.
+pub(crate) async fn read_and_write(servers: Vec<u16>, history: History, has_wrong_clocks: bool) {
+    let urls: Vec<String> = servers.into_iter().map(url).collect();
     let keys = KeyStoreWorkload::start(urls);
     history.wait_for(Phase::Last).await;
     history.client_finished(keys.finish(TIME_LIMIT, has_wrong_clocks).await);

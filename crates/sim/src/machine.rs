@@ -98,6 +98,7 @@ impl Machine {
             event = Some(format!("{} starts", self.id).into());
         }
         self.host.step(now_ms, now_ms < self.paused_until_ms);
+        // Until the end of this step, the process has only seen errors of its disk.
         if self.server.has_lost_power() {
             self.cut_power(now_ms, RESTART_PAUSE_MS);
             return Ok(Some(format!("{} has lost power", self.id).into()));

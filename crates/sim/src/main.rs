@@ -8,6 +8,7 @@ use common::Mutant;
 use tracing::level_filters::LevelFilter;
 
 mod child;
+mod clients;
 mod cluster;
 mod commands;
 mod coverage;
@@ -27,6 +28,7 @@ mod network;
 mod operator;
 mod panics;
 mod plan;
+mod quorum;
 mod records;
 mod report;
 mod search;

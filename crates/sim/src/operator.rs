@@ -36,7 +36,7 @@ pub(crate) async fn operate(metadata: MetadataClient, brokers: Vec<u16>, history
             tracing::debug!("an operation failed: {error}");
         }
     }
-    while !operator.metadata.call(&api::reassignments()).await.is_ok_and(|moves| moves.is_empty()) {
+    while !operator.are_moves_finished().await {
         sleep(CHECK_PAUSE).await;
     }
     history.client_finished(Ok(()));
@@ -57,6 +57,13 @@ impl Operator {
             3 => self.remove(broker).await,
             _ => self.reassign(|_| fastrand::u8(0..3) == 0, || Some(self.replicas_without(broker))).await,
         }
+    }
+
+    async fn are_moves_finished(&self) -> bool {
+        let topics = self.metadata.call(&api::latest_topics()).await;
+        topics.is_ok_and(|topics| {
+            topics.iter().flat_map(|it| &it.partitions).all(|it| it.reassignment.is_none())
+        })
     }
 
     async fn transfer_controller(&self) -> Result<(), CallError> {

@@ -43,6 +43,9 @@ pub(crate) struct Plan {
     /// Whether a client moves replicas and leaders, and removes brokers.
     #[serde(default)]
     pub(crate) operator: bool,
+    /// The metadata node that a client replaces with a [new one](Self::spare_node).
+    #[serde(default)]
+    pub(crate) replaced_node: Option<u16>,
     /// Whether a client sends requests that impersonate servers.
     pub(crate) intruder: bool,
     /// The number of clients that write.
@@ -146,6 +149,8 @@ pub(crate) enum Fault {
     DiskError { after_calls: u64 },
     /// A broker loses power between two calls to its disk, for example during a truncation.
     PowerCutInDiskCall { after_calls: u64 },
+    /// One bit of a committed record changes on the disk of a broker.
+    BitRot,
     /// The connection to the database breaks and cannot be restored.
     LostDatabase { for_ms: u64 },
     /// The wall clock jumps.
@@ -200,7 +205,7 @@ const TRIGGERED_FAULTS: &[MakeFault] = &[
 ];
 
 /// Returns one fault of a kind.
-fn example(make: &MakeFault) -> Fault {
+fn sample_fault(make: &MakeFault) -> Fault {
     make(&mut Rng::with_seed(0), &[])
 }
 
@@ -249,6 +254,7 @@ impl Fault {
             | Self::OldDisk { for_ms } => for_ms,
             Self::Restart
             | Self::ResetConnections
+            | Self::BitRot
             | Self::DiskError { .. }
             | Self::PowerCutInDiskCall { .. }
             | Self::MoveClock { .. } => 0,
@@ -274,6 +280,16 @@ impl Plan {
         }
     }
 
+    /// Returns the id of the metadata node that joins during the run.
+    pub(crate) fn spare_node(&self) -> Option<u16> {
+        self.replaced_node.map(|_| self.nodes + 1)
+    }
+
+    /// Returns the ids of the metadata nodes at the end of the run.
+    pub(crate) fn final_nodes(&self) -> impl Iterator<Item = u16> {
+        (1..=self.nodes).filter(|id| Some(*id) != self.replaced_node).chain(self.spare_node())
+    }
+
     /// Returns the ids of the brokers.
     pub(crate) fn broker_ids(&self) -> RangeInclusive<u16> {
         101..=self.brokers.saturating_add(100)
@@ -285,6 +301,7 @@ impl Plan {
         let are_sessions_kept = faults_of_nodes.all(|planned| planned.fault.keeps_sessions())
             && self.triggered_faults.is_empty()
             && !self.operator
+            && self.replaced_node.is_none()
             && self.session_ms >= SESSION_MS;
         let faults = &self.faults;
         let has_fault = move |id: u16| faults.iter().any(|planned| planned.server == id);
@@ -305,6 +322,11 @@ impl Plan {
     /// Whether the responses of a broker do not reach the clients for a while.
     pub(crate) fn holds_responses_of_broker(&self) -> bool {
         self.faults_of_brokers().any(|fault| matches!(fault, Fault::HoldResponses { .. }))
+    }
+
+    /// Whether records on the disk of a broker are damaged.
+    pub(crate) fn has_bit_rot(&self) -> bool {
+        self.faults_of_brokers().any(|fault| fault == Fault::BitRot)
     }
 
     fn faults_of_brokers(&self) -> impl Iterator<Item = Fault> {
@@ -343,6 +365,7 @@ impl Plan {
             keys: stream(seed, 5).u8(0..3) == 0,
             jobs: brokers > 0 && stream(seed, 6).u8(0..4) == 0,
             operator,
+            replaced_node: stream(seed, 9).choice(1..=nodes).filter(|_| stream(seed, 10).u8(0..6) == 0),
             intruder: random.u8(0..4) == 0,
             writers: random.u16(1..=if brokers > 0 { 2 } else { 6 }),
             readers: random.u16(1..=if brokers > 0 { 1 } else { 3 }),
@@ -376,7 +399,7 @@ impl Plan {
         let are_brokers_steady = self.brokers > 0 && random.u8(0..4) == 0;
         let brokers: Vec<u16> = self.broker_ids().filter(|_| !are_brokers_steady).collect();
         let possible =
-            self.possible(FAULTS).filter(|make| !are_brokers_steady || example(make).keeps_sessions());
+            self.applicable(FAULTS).filter(|make| !are_brokers_steady || sample_fault(make).keeps_sessions());
         let kinds = random.usize(1..=5);
         let kinds = random.choose_multiple(possible, kinds);
         // If all faults affect metadata nodes, frequent faults would prevent any election from
@@ -409,12 +432,7 @@ impl Plan {
         if random.u8(0..4) == 0 {
             self.add_silent_handovers(random, &brokers);
         }
-        // Replace at most one disk, since a second one could hold the last copy of a record.
-        if let Some(server) = random.choice(&brokers).copied().filter(|_| random.u8(0..4) == 0) {
-            let (at_ms, for_ms) = (random.u64(2_000..self.duration_ms), duration(random, 1..=3_000));
-            let fault = if random.bool() { Fault::LostDisk { for_ms } } else { Fault::OldDisk { for_ms } };
-            self.faults.push(PlannedFault { at_ms, server, fault });
-        }
+        self.lose_data_of_one_broker(random, &brokers);
         self.faults.sort_by_key(|planned| planned.at_ms);
         if !are_brokers_steady {
             // With short sessions, more faults last long enough to change the leaders.
@@ -430,7 +448,7 @@ impl Plan {
             Trigger::RoleChanged | Trigger::IsrChanged => self.brokers > 0 && !self.groups,
             Trigger::CoordinatorLoaded | Trigger::GenerationWritten => self.groups,
         };
-        let faults: Vec<MakeFault> = self.possible(TRIGGERED_FAULTS).collect();
+        let faults: Vec<MakeFault> = self.applicable(TRIGGERED_FAULTS).collect();
         let kinds = random.choice([0, 1, 1, 2]).unwrap_or(0);
         for trigger in random.choose_multiple(Trigger::ALL.into_iter().filter(is_possible), kinds) {
             for _ in 0..random.u8(1..=6) {
@@ -443,14 +461,32 @@ impl Plan {
         }
     }
 
-    /// Returns the faults that the servers of this plan can have.
-    fn possible(&self, faults: &'static [MakeFault]) -> impl Iterator<Item = MakeFault> + use<> {
-        let has_logs = self.brokers > 0;
-        faults.iter().copied().filter(move |make| has_logs || !example(make).is_of_logs())
+    /// In some plans, replaces or damages the disk of one broker. A second broker could hold the
+    /// last copy of a record.
+    fn lose_data_of_one_broker(&mut self, random: &mut Rng, brokers: &[u16]) {
+        let Some(server) = random.choice(brokers).copied() else { return };
+        let (end_ms, for_ms) = (self.duration_ms, duration(random, 1..=3_000));
+        let mut add = |at_ms, fault| self.faults.push(PlannedFault { at_ms, server, fault });
+        match random.u8(0..8) {
+            0 => add(random.u64(2_000..end_ms), Fault::LostDisk { for_ms }),
+            1 => add(random.u64(2_000..end_ms), Fault::OldDisk { for_ms }),
+            2 | 3 => {
+                (0..random.u8(1..=10)).for_each(|_| add(random.u64(7_000..end_ms), Fault::BitRot));
+                // A broker asks for a restart if a reopened log lacks acknowledged records.
+                add(end_ms - 1, Fault::Restart);
+            }
+            _ => {}
+        }
     }
 
-    /// Replaces leaders whose responses do not arrive. Their requests have taken effect, but the
-    /// clients repeat them at the next leader.
+    /// Returns the faults that the servers of this plan can have.
+    fn applicable(&self, faults: &'static [MakeFault]) -> impl Iterator<Item = MakeFault> + use<> {
+        let has_logs = self.brokers > 0;
+        faults.iter().copied().filter(move |make| has_logs || !sample_fault(make).is_of_logs())
+    }
+
+    /// Stops brokers whose responses are held back. The requests have taken effect, but the clients
+    /// time out and repeat them at the next leader.
     fn add_silent_handovers(&mut self, random: &mut Rng, brokers: &[u16]) {
         for _ in 0..random.u8(1..=4) {
             let Some(server) = random.choice(brokers).copied() else { return };
@@ -525,7 +561,14 @@ mod tests {
         let fault = |at_ms, server, fault| PlannedFault { at_ms, server, fault };
         let steady = |faults: &[PlannedFault]| {
             let plan = Plan { session_ms: SESSION_MS, triggered_faults: Vec::new(), ..Plan::from_seed(1) };
-            let plan = Plan { nodes: 3, brokers: 3, operator: false, faults: faults.to_vec(), ..plan };
+            let plan = Plan {
+                nodes: 3,
+                brokers: 3,
+                operator: false,
+                replaced_node: None,
+                faults: faults.to_vec(),
+                ..plan
+            };
             plan.steady_brokers().collect::<Vec<_>>()
         };
         let (crash, pause) = (Fault::Crash { for_ms: 10 }, Fault::Pause { for_ms: 10 });

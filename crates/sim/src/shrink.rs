@@ -39,10 +39,11 @@ pub(crate) fn shrink(plan: Plan, failure: &Failure, run: impl Fn(&Plan) -> Repor
         candidate.triggered_faults.remove(position);
         replace(candidate, &mut smallest);
     }
-    let changes: [fn(&mut Plan); 13] = [
+    let changes: [fn(&mut Plan); 14] = [
         |plan| plan.fault_points.clear(),
         |plan| plan.intruder = false,
         |plan| plan.operator = false,
+        |plan| plan.replaced_node = None,
         |plan| plan.segment_ms = None,
         |plan| plan.keys = false,
         |plan| plan.jobs = false,
@@ -55,7 +56,7 @@ pub(crate) fn shrink(plan: Plan, failure: &Failure, run: impl Fn(&Plan) -> Repor
         },
         |plan| plan.writers = 1,
         |plan| plan.readers = 1,
-        |plan| plan.nodes = 3,
+        |plan| (plan.nodes, plan.replaced_node) = (3, plan.replaced_node.map(|id| id.min(3))),
     ];
     for change in changes {
         let mut candidate = smallest.clone();

@@ -1,32 +1,29 @@
 //! [`run`]: executes a plan.
 
-use std::{fs, io, net::Ipv4Addr, path::Path, sync::Arc, time::Duration};
+use std::{fs, io, net::Ipv4Addr, path::Path, sync::Arc};
 
 use commit_log::disk::sim::Fault as DiskFault;
 use fastrand::Rng;
-use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
-use tokio::task::JoinSet;
+use metadata_node::simulation::NodeState;
 
 use crate::{
+    clients,
     cluster::{self, CLIENTS, address},
     coverage,
     durability::SyncedRecords,
     events::{Event, EventLog},
-    groups::{self, GROUPS},
     host::Host,
-    intruder,
     invariants::Invariants,
-    jobs, keys, logs,
+    logs,
     machine::Machine,
     network::Network,
-    operator, panics,
+    panics,
     plan::{Fault, Plan, PlannedFault, longest_calm_ms, stream},
-    records,
     report::{Failure, FailureKind, Report},
     servers::{BrokerServer, DiskContent, MetadataServer, Server},
-    speed, topics,
+    speed,
     triggers::{Logged, Schedule},
-    workload::{Client, History, Phase, Progress},
+    workload::{History, Phase, Progress},
 };
 
 /// After the repair, each step of the recovery must succeed within this time.
@@ -38,6 +35,9 @@ const WRITES_MIN: u64 = 10;
 /// A cluster that is free of faults for this long must acknowledge records, even right after it
 /// starts.
 const CALM_MS: u64 = 10_000;
+
+/// The time at which a spare metadata node starts. The others have formed a cluster by then.
+const SPARE_START_MS: u64 = 2_000;
 
 /// The file that records the simulated time in milliseconds, for detecting and diagnosing a hung
 /// run.
@@ -102,6 +102,13 @@ fn machines(
     for id in 1..=plan.nodes {
         let server = Server::Metadata(Box::new(MetadataServer::new(id, &config, plan)));
         machines.push(Machine::new(id, address(id), network, server));
+    }
+    if let Some(id) = plan.spare_node() {
+        let config = cluster::config_with_nodes(plan, plan.final_nodes());
+        let server = Server::Metadata(Box::new(MetadataServer::new(id, &config, plan)));
+        let mut machine = Machine::new(id, address(id), network, server);
+        machine.crash(0, SPARE_START_MS);
+        machines.push(machine);
     }
     for id in plan.broker_ids() {
         let data_dir = directory.join(format!("broker-{id}"));
@@ -176,60 +183,8 @@ impl<'a> Simulation<'a> {
     }
 
     fn start_clients(&mut self) -> Result<(), Failure> {
-        let urls: Vec<String> = (1..=self.plan.nodes).map(cluster::url).collect();
-        let brokers: Vec<u16> = self.plan.broker_ids().collect();
-        let (history, pause_ms) = (self.history.clone(), self.plan.pause_ms);
-        let Plan { nodes, writers, readers, groups: has_groups, intruder: has_intruder, .. } = *self.plan;
-        let record_pause = Duration::from_millis(self.plan.record_pause_ms);
-        let (rest_writers, has_share_group) = (u32::from(self.plan.rest), self.plan.share_group);
-        let (cluster_id, synced) = (cluster::config(self.plan).cluster_id, self.synced.clone());
-        let (has_keys, has_wrong_clocks) = (self.plan.keys, self.plan.has_wrong_clocks());
-        let (has_jobs, has_operator) = (self.plan.jobs, self.plan.operator);
-        let started = self.clients.start(async move {
-            let mut clients = JoinSet::new();
-            // Each client has its own connections.
-            let metadata =
-                || MetadataClient::new(HttpClient::default(), urls.clone(), MetadataClientOptions::default());
-            let client = || Client::new(metadata(), history.clone(), pause_ms);
-            (1..=writers).for_each(|writer| drop(clients.spawn(client().write(writer))));
-            (0..readers).for_each(|_| drop(clients.spawn(client().read())));
-            if !brokers.is_empty() {
-                clients.spawn(records::write_and_read(
-                    metadata(),
-                    brokers.clone(),
-                    history.clone(),
-                    synced,
-                    record_pause,
-                    rest_writers,
-                ));
-                clients.spawn(topics::create_and_use(metadata(), brokers.clone(), history.clone()));
-            }
-            if has_intruder {
-                clients.spawn(intruder::attack(cluster_id, nodes, brokers.clone()));
-            }
-            if has_operator {
-                clients.spawn(operator::operate(metadata(), brokers.clone(), history.clone()));
-            }
-            if has_keys {
-                clients.spawn(keys::read_and_write(
-                    nodes,
-                    brokers.clone(),
-                    history.clone(),
-                    has_wrong_clocks,
-                ));
-            }
-            if has_jobs {
-                clients.spawn(jobs::enqueue_and_work(brokers.clone(), history.clone(), has_wrong_clocks));
-            }
-            if has_share_group {
-                clients.spawn(groups::share(metadata(), brokers.clone(), history.clone()));
-            }
-            if has_groups {
-                clients.spawn(groups::consume(metadata(), brokers.clone(), history.clone()));
-                clients.spawn(groups::copy(metadata(), brokers, history.clone()));
-            }
-            clients.join_all().await;
-        });
+        let clients = clients::run(self.plan.clone(), self.history.clone(), self.synced.clone());
+        let started = self.clients.start(clients);
         started
             .map_err(|error| self.failure(FailureKind::Simulator, format!("cannot start a runtime: {error}")))
     }
@@ -316,6 +271,7 @@ impl<'a> Simulation<'a> {
             Fault::PowerCutInDiskCall { after_calls } => {
                 machine.server.fail_disk(after_calls, DiskFault::PowerCut);
             }
+            Fault::BitRot => machine.server.damage_record(),
             Fault::LostDatabase { for_ms } => machine.server.disconnect_database(now_ms + for_ms),
             Fault::MoveClock { by_ms } => machine.host.move_clock(by_ms),
             Fault::EmptyDatabase { for_ms } => machine.replace_database(now_ms, now_ms + for_ms),
@@ -352,26 +308,28 @@ impl<'a> Simulation<'a> {
             let progress = simulation.history.progress();
             progress.reads > reads && progress.records.is_some() == has_brokers
         })?;
-        // With brokers, there is one additional client, which creates topics.
-        let groups = usize::from(self.plan.share_group) + if self.plan.groups { GROUPS } else { 0 };
-        let others = [has_brokers, self.plan.keys, self.plan.jobs, self.plan.operator];
-        let clients = groups + others.into_iter().filter(|is_running| *is_running).count();
         self.wait("the other clients did not finish", |simulation| {
-            simulation.history.progress().finished_clients == clients
+            simulation.history.progress().running_clients == 0
         })?;
         self.wait("a replica did not rejoin the ISR", |simulation| {
-            simulation.machines.iter().filter_map(Machine::state).all(|state| state.under_replicated == 0)
+            simulation.final_states().all(|state| state.under_replicated == 0)
         })
     }
 
     /// Whether one node leads, all nodes have applied the same entries, and all brokers are ONLINE.
     fn is_settled(&self) -> bool {
-        let states: Vec<_> = self.machines.iter().filter_map(Machine::state).collect();
+        let states: Vec<_> = self.final_states().collect();
         let applied = states.iter().map(|state| state.applied).max();
         states.len() == usize::from(self.plan.nodes)
             && states.iter().all(|state| state.online_brokers.len() == usize::from(self.plan.brokers))
             && states.iter().all(|state| Some(state.applied) == applied)
             && states.iter().filter(|state| state.is_leader).count() == 1
+    }
+
+    /// Returns the states of the running metadata nodes, except for one that is replaced.
+    fn final_states(&self) -> impl Iterator<Item = NodeState> {
+        let kept = self.machines.iter().filter(|machine| Some(machine.id) != self.plan.replaced_node);
+        kept.filter_map(Machine::state)
     }
 
     /// Runs the cluster until `condition` holds, for at most [`RECOVERY_MS`].

@@ -70,8 +70,8 @@ pub(crate) struct Progress {
     pub(crate) has_records: bool,
     /// The number of acknowledged records, once all records were checked.
     pub(crate) records: Option<usize>,
-    /// The number of clients that have ended without a violation.
-    pub(crate) finished_clients: usize,
+    /// The number of clients that have yet to report their result.
+    pub(crate) running_clients: usize,
 }
 
 impl Progress {
@@ -124,10 +124,16 @@ impl History {
         self.state().progress.records = Some(acknowledged);
     }
 
+    /// Returns the history for a new client, which must call [`Self::client_finished`] at its end.
+    pub(crate) fn add_client(&self) -> Self {
+        self.state().progress.running_clients += 1;
+        self.clone()
+    }
+
     /// Records that a client has finished. An error describes a violated guarantee.
     pub(crate) fn client_finished(&self, result: Result<(), String>) {
         match result {
-            Ok(()) => self.state().progress.finished_clients += 1,
+            Ok(()) => self.state().progress.running_clients -= 1,
             Err(violation) => self.report_violation(violation),
         }
     }

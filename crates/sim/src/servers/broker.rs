@@ -11,10 +11,10 @@ use std::{
 
 use broker::{Broker, Options, Settings};
 use commit_log::disk::sim::{Fault, SimDisk};
-use common::{BrokerId, Mutant};
+use common::{BrokerId, Mutant, Offset, PartitionId};
 use drill::Drill;
 use fastrand::Rng;
-use runtime::StartError;
+use runtime::{StartError, atomic_file};
 use settings::services_json::join_paths;
 
 use super::{
@@ -25,6 +25,7 @@ use crate::{
     durability::SyncedRecords,
     machine::Process,
     plan::{Plan, stream},
+    records::{PARTITIONS, TOPIC},
 };
 
 /// Returns the settings shared by all brokers, with short group sessions and few partitions for
@@ -43,6 +44,10 @@ fn broker_settings(plan: &Plan) -> Vec<String> {
     if let Some(segment_ms) = plan.segment_ms {
         settings
             .extend([format!("log.roll.ms={segment_ms}"), format!("log.cleaner.backoff.ms={segment_ms}")]);
+    }
+    if plan.has_bit_rot() {
+        // Both readers and the scrubber get a chance to find the damage.
+        settings.extend(["log.cache.bytes=0".to_owned(), "log.scrub.interval.ms=5000".to_owned()]);
     }
     settings
 }
@@ -127,6 +132,7 @@ impl BrokerServer {
         let remaining = self.disk.fork();
         if is_power_cut {
             remaining.reboot(self.random.u64(..));
+            self.observer.forget_failed_syncs();
         }
         // Prevent the old process's destructors from writing.
         self.disk.fail_after(0, Fault::PowerCut);
@@ -166,6 +172,32 @@ impl BrokerServer {
         self.disk = copy.unwrap_or_else(empty_disk);
         self.disk.set_full(self.full_until_ms.is_some());
         Ok(())
+    }
+
+    /// Flips a bit in a record below the stored high watermark. In later records, a restarted broker
+    /// cannot tell damage from a torn write; see `docs/guarantees.md`.
+    pub(super) fn damage_record(&mut self) {
+        let partition = PartitionId(self.random.u16(0..PARTITIONS).into());
+        let Some(below) = self.stored_high_watermark(partition) else { return };
+        let Some((path, position)) = self.observer.choose_byte(partition, below, &mut self.random) else {
+            return;
+        };
+        let bit = 1 << self.random.u8(0..8);
+        let flip = |bytes: &mut Vec<u8>| bytes.get_mut(position).into_iter().for_each(|byte| *byte ^= bit);
+        // The broker may have removed the segment.
+        if self.disk.damage(&path, flip).is_ok() {
+            self.observer.expect_losses();
+        }
+    }
+
+    /// Reads the high watermark of a partition of [`TOPIC`] from the files of the broker.
+    fn stored_high_watermark(&self, partition: PartitionId) -> Option<Offset> {
+        let data_dir = &self.settings.data_dir;
+        let metadata =
+            fs::read_to_string(data_dir.join(format!("{TOPIC}-{partition}/partition.metadata"))).ok()?;
+        let prefix = format!("{} {partition} ", metadata.split_whitespace().last()?);
+        let lines = String::from_utf8(atomic_file::read(&data_dir.join("high-watermarks"), 1).ok()??).ok()?;
+        lines.lines().find_map(|line| line.strip_prefix(&prefix))?.parse().ok().map(Offset)
     }
 
     pub(super) fn fill_disk(&mut self, until_ms: u64) {

@@ -18,6 +18,8 @@ pub(crate) struct MetadataServer {
     failed_until_ms: Option<u64>,
     /// The node's own database, kept here while the node uses a substitute.
     own_database: Option<MemoryDatabase>,
+    /// Whether the node is removed from the quorum during the run, after which it refuses to start.
+    is_replaced: bool,
     /// Whether the database has had a fault since the process started.
     may_fail: bool,
 }
@@ -39,6 +41,7 @@ impl MetadataServer {
             slow_until_ms: None,
             failed_until_ms: None,
             own_database: None,
+            is_replaced: plan.replaced_node == Some(id),
             may_fail: false,
         }
     }
@@ -55,7 +58,7 @@ impl MetadataServer {
     }
 
     pub(super) fn may_fail(&self) -> bool {
-        self.may_fail
+        self.may_fail || self.is_replaced
     }
 
     pub(super) fn replace_database(&mut self) {

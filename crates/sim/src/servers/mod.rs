@@ -93,6 +93,13 @@ impl Server {
         }
     }
 
+    /// Damages a committed record on the disk of a broker.
+    pub(crate) fn damage_record(&mut self) {
+        if let Self::Broker(server) = self {
+            server.damage_record();
+        }
+    }
+
     /// Whether the power has failed in a call to the disk.
     pub(crate) fn has_lost_power(&self) -> bool {
         matches!(self, Self::Broker(server) if server.disk().is_off())

@@ -1,7 +1,7 @@
 //! [`ObservedDisk`]: reports which records a broker syncs and truncates.
 //!
 //! Brokers rename and remove the directories of replicas in the real file system. A log must move
-//! with its directory, so that directory contains a file with the log's place on the simulated disk.
+//! with its directory, so a file in that directory names the log's place on the simulated disk.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +12,8 @@ use std::{
 };
 
 use commit_log::disk::{Disk, DiskFile, FileEntry, sim::SimDisk};
-use common::PartitionId;
+use common::{Offset, PartitionId};
+use fastrand::Rng;
 use record_batch::{BatchHeader, HEADER_BYTES};
 
 use crate::{durability::SyncedRecords, records::TOPIC};
@@ -20,8 +21,22 @@ use crate::{durability::SyncedRecords, records::TOPIC};
 /// The file in a real directory that names the corresponding directory of the simulated disk.
 const LINK: &str = "simulated-log";
 
-/// The synced batches of each segment, with their end positions.
-type Segments = BTreeMap<PathBuf, Vec<(u64, BatchHeader)>>;
+/// The state of each segment.
+type Segments = BTreeMap<PathBuf, SyncedSegment>;
+
+#[derive(Debug, Default)]
+struct SyncedSegment {
+    batches: Vec<SyncedBatch>,
+    /// After a failed sync, later syncs succeed but save nothing until the power is cut.
+    has_failed_sync: bool,
+}
+
+#[derive(Debug)]
+struct SyncedBatch {
+    header: BatchHeader,
+    /// The position in the file at which the batch ends.
+    end: u64,
+}
 
 /// The synced batches of [`TOPIC`] on one broker's disk. Clones share the same data.
 #[derive(Debug, Clone)]
@@ -56,6 +71,41 @@ impl DiskObserver {
         self.segments().clear();
     }
 
+    /// Allows the broker to truncate acknowledged records, because its disk has damaged some.
+    pub(super) fn expect_losses(&self) {
+        self.synced.allow_truncations(self.broker);
+    }
+
+    /// Records that the machine has lost its page cache.
+    pub(super) fn forget_failed_syncs(&self) {
+        self.segments().values_mut().for_each(|segment| segment.has_failed_sync = false);
+    }
+
+    /// Returns the segment and the position of a random byte of a partition, below an offset.
+    pub(super) fn choose_byte(
+        &self,
+        partition: PartitionId,
+        below: Offset,
+        random: &mut Rng,
+    ) -> Option<(PathBuf, usize)> {
+        let segments = self.segments();
+        let segments = segments.iter().filter(|(path, _)| partition_of_segment(path) == Some(partition));
+        let all = segments.flat_map(|(path, segment)| segment.batches.iter().map(move |batch| (path, batch)));
+        let batches: Vec<_> = all.filter(|(_, batch)| batch.header.next_offset() <= below).collect();
+        let (path, batch) = random.choice(batches)?;
+        let position = usize::try_from(batch.end).ok()? - random.usize(1..=batch.header.size_bytes());
+        Some((path.clone(), position))
+    }
+
+    /// Reports that the batches of a segment after `size` bytes were removed.
+    fn truncate(&self, path: &Path, partition: PartitionId, size: u64) {
+        let mut segments = self.segments();
+        let Some(segment) = segments.get_mut(path) else { return };
+        while let Some(batch) = segment.batches.pop_if(|batch| batch.end > size) {
+            self.synced.truncate(self.broker, partition, &batch.header);
+        }
+    }
+
     fn segments(&self) -> MutexGuard<'_, Segments> {
         self.segments.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -70,8 +120,9 @@ impl ObservedDisk {
     /// Returns the directory of the simulated disk that corresponds to a real directory. Creates it
     /// at the first use.
     fn linked_dir(&self, dir: &Path) -> io::Result<PathBuf> {
-        if let Ok(linked) = fs::read_to_string(dir.join(LINK)) {
-            return Ok(linked.into());
+        match fs::read_to_string(dir.join(LINK)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            linked => return linked.map(PathBuf::from),
         }
         let name = dir.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_string_lossy();
         let linked = format!("{:016x}/{name}", fastrand::u64(..));
@@ -128,13 +179,21 @@ impl Disk for ObservedDisk {
         let (from, to) = (&self.linked_file(from)?, &self.linked_file(to)?);
         self.disk.rename(from, to)?;
         let mut segments = self.observer.segments();
-        let batches = segments.remove(from).unwrap_or_default();
-        segments.insert(to.to_owned(), batches);
+        let segment = segments.remove(from).unwrap_or_default();
+        segments.insert(to.to_owned(), segment);
         Ok(())
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove(&self.linked_file(path)?)
+        let path = &self.linked_file(path)?;
+        self.disk.remove(path)?;
+        // Retention removes nothing during a run, so only a truncation removes a segment.
+        if let Some(partition) =
+            partition_of_segment(path).filter(|_| path.extension() == Some("log".as_ref()))
+        {
+            self.observer.truncate(path, partition, 0);
+        }
+        Ok(())
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -157,26 +216,26 @@ impl DiskFile for ObservedSegment {
 
     fn truncate(&self, size: u64) -> io::Result<()> {
         self.file.truncate(size)?;
-        let mut segments = self.observer.segments();
-        let batches = segments.entry(self.path.clone()).or_default();
-        while let Some((_, header)) = batches.pop_if(|(end, _)| *end > size) {
-            self.observer.synced.truncate(self.observer.broker, self.partition, &header);
-        }
+        self.observer.truncate(&self.path, self.partition, size);
         Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync()?;
+        let result = self.file.sync();
         let mut segments = self.observer.segments();
-        let batches = segments.entry(self.path.clone()).or_default();
-        let start = batches.last().map_or(0, |(end, _)| *end);
+        let segment = segments.entry(self.path.clone()).or_default();
+        segment.has_failed_sync |= result.is_err();
+        if segment.has_failed_sync {
+            return result;
+        }
+        let start = segment.batches.last().map_or(0, |batch| batch.end);
         let length = usize::try_from(self.file.size()?.saturating_sub(start)).map_err(io::Error::other)?;
         let mut bytes = vec![0; length];
         self.file.read_at(&mut bytes, start)?;
         let mut position = 0;
         while let Some(header) = bytes.get(position..).and_then(first_batch) {
             position += header.size_bytes();
-            batches.push((start + position as u64, header));
+            segment.batches.push(SyncedBatch { header, end: start + position as u64 });
             self.observer.synced.add(self.observer.broker, self.partition, &header);
         }
         Ok(())

@@ -1,0 +1,64 @@
+//! Starts the clients of a plan.
+
+use std::time::Duration;
+
+use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
+use tokio::task::JoinSet;
+
+use crate::{
+    cluster,
+    durability::SyncedRecords,
+    groups, intruder, jobs, keys, operator,
+    plan::Plan,
+    quorum, records, topics,
+    workload::{Client, History},
+};
+
+/// Runs all clients. Some of them never end.
+pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
+    let urls: Vec<String> = (1..=plan.nodes).chain(plan.spare_node()).map(cluster::url).collect();
+    // Each client has its own connections.
+    let metadata =
+        || MetadataClient::new(HttpClient::default(), urls.clone(), MetadataClientOptions::default());
+    let brokers = || plan.broker_ids().collect::<Vec<u16>>();
+    let mut clients = JoinSet::new();
+    let client = || Client::new(metadata(), history.clone(), plan.pause_ms);
+    (1..=plan.writers).for_each(|writer| drop(clients.spawn(client().write(writer))));
+    (0..plan.readers).for_each(|_| drop(clients.spawn(client().read())));
+    if plan.brokers > 0 {
+        let (pause, rest_writers) = (Duration::from_millis(plan.record_pause_ms), u32::from(plan.rest));
+        clients.spawn(records::write_and_read(
+            metadata(),
+            brokers(),
+            history.clone(),
+            synced,
+            pause,
+            rest_writers,
+        ));
+        clients.spawn(topics::create_and_use(metadata(), brokers(), history.add_client()));
+    }
+    if plan.intruder {
+        clients.spawn(intruder::attack(cluster::config(&plan).cluster_id, plan.nodes, brokers()));
+    }
+    if plan.operator {
+        clients.spawn(operator::operate(metadata(), brokers(), history.add_client()));
+    }
+    if let Some((old, new)) = plan.replaced_node.zip(plan.spare_node()) {
+        clients.spawn(quorum::replace_node(metadata(), old, new, history.add_client()));
+    }
+    if plan.keys {
+        let servers = plan.final_nodes().chain(brokers()).collect();
+        clients.spawn(keys::read_and_write(servers, history.add_client(), plan.has_wrong_clocks()));
+    }
+    if plan.jobs {
+        clients.spawn(jobs::enqueue_and_work(brokers(), history.add_client(), plan.has_wrong_clocks()));
+    }
+    if plan.share_group {
+        clients.spawn(groups::share(metadata(), brokers(), history.add_client()));
+    }
+    if plan.groups {
+        clients.spawn(groups::consume(metadata(), brokers(), history.add_client()));
+        clients.spawn(groups::copy(metadata(), brokers(), history.add_client()));
+    }
+    clients.join_all().await;
+}
