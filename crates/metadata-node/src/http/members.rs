@@ -36,7 +36,8 @@ pub(super) async fn list(State(api): State<Arc<Api>>) -> Json<Vec<RaftMember>> {
 /// Add a node to the quorum
 ///
 /// The node must be running with an empty database and an id that was never used. It joins as a
-/// learner, catches up, and then becomes a voter. The response is sent once it is a voter.
+/// learner, catches up, and then becomes a voter. The response is sent once it is a voter. The
+/// request can be repeated.
 #[utoipa::path(
     post, operation_id = "addMember", path = paths::RAFT_MEMBERS, tag = "raft",
     params(WriteQuery), request_body = AddMemberRequest,
@@ -60,13 +61,13 @@ pub(super) async fn add(
 
 /// Remove a node from the quorum
 ///
-/// The node's id cannot be reused.
+/// The node's id cannot be reused. The request can be repeated.
 #[utoipa::path(
     delete, operation_id = "removeMember", path = paths::RAFT_MEMBER, tag = "raft",
     params(WriteQuery, ("id" = NodeId, Path)),
     responses(
         (status = 200, body = MembersResponse),
-        (status = 404, description = "Not a member",
+        (status = 404, description = "The id was never used",
          body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "Another change is in progress",
          body = Problem, content_type = "application/problem+json"),

@@ -18,17 +18,20 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Completes joint memberships while this node leads, until it stops.
 pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
-    let mut metrics = consensus.inner.raft.server_metrics();
-    loop {
-        while needs_completion(&consensus) {
-            if stop.or(complete(&consensus)).await.is_none() {
+    let watch = async {
+        let mut metrics = consensus.inner.raft.server_metrics();
+        loop {
+            while needs_completion(&consensus) {
+                complete(&consensus).await;
+            }
+            if metrics.changed().await.is_err() {
                 return;
             }
         }
-        if !matches!(stop.or(metrics.changed()).await, Some(Ok(()))) {
-            return;
-        }
-    }
+    };
+    stop.or(watch).await;
+    // If the Raft core has failed, the channel closes before the node stops.
+    stop.requested().await;
 }
 
 fn needs_completion(consensus: &Consensus) -> bool {

@@ -48,7 +48,9 @@ impl Consensus {
         let is_voter = known.borrow_watched().membership_config.voter_ids().any(|voter| voter == id);
         match member {
             // Either a learner is being promoted to voter, or an earlier attempt is being retried.
-            Some(member) if member.url == url && (voter || !is_voter) => {}
+            Some(member) if member.url == url && (voter || !is_voter) => {
+                self.check_member(id, member).await?
+            }
             Some(_) => return Err(MembershipError::AlreadyMember(id)),
             None => {
                 let member = self.check_new_member(id, &url).await?;
@@ -56,7 +58,7 @@ impl Consensus {
                 self.change_membership(change).await?;
             }
         }
-        if !is_voter {
+        if id != self.node_id() {
             self.wait_until_caught_up(id, &url).await?;
         }
         if voter {
@@ -74,10 +76,10 @@ impl Consensus {
         let known = self.inner.raft.server_metrics();
         let membership = known.borrow_watched().membership_config.membership().clone();
         if membership.get_node(&id).is_none() {
-            return if self.is_used(id) {
-                Ok(self.status())
-            } else {
-                Err(MembershipError::UnknownMember(id))
+            return match (self.is_used(id), self.is_committed_member(id)) {
+                (false, _) => Err(MembershipError::UnknownMember(id)),
+                (true, true) => Err(MembershipError::InProgress),
+                (true, false) => Ok(self.status()),
             };
         }
         let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
@@ -169,9 +171,31 @@ impl Consensus {
         }
     }
 
-    /// Whether a node with this id is or was a member.
+    /// Whether this id is unavailable for new nodes.
     fn is_used(&self, id: NodeId) -> bool {
         self.inner.applied.read(|applied| applied.used_ids.contains(&id))
+    }
+
+    fn is_committed_member(&self, id: NodeId) -> bool {
+        self.inner.applied.read(|applied| applied.membership.get_node(&id).is_some())
+    }
+
+    /// Checks that a node that is added again is a committed member, and still has its database.
+    async fn check_member(&self, id: NodeId, member: Member) -> Result<(), MembershipError> {
+        if !self.is_committed_member(id) {
+            return Err(MembershipError::InProgress);
+        }
+        if id == self.node_id() {
+            return Ok(());
+        }
+        let (url, recorded) = (member.url.clone(), member.storage_id);
+        let hello = self.inner.peers.client(id, member).hello(HELLO_TIMEOUT).await;
+        let reason = match hello {
+            Ok(hello) if recorded.is_none_or(|recorded| recorded == hello.storage_id) => return Ok(()),
+            Ok(_) => "it has lost its database; remove it, and add it with a new id".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(MembershipError::Unusable { id, url, reason })
     }
 
     /// Checks that the node being added is new, and returns its member record.
@@ -216,7 +240,7 @@ impl Consensus {
                 id,
                 url: url.to_owned(),
                 reason: format!(
-                    "it did not catch up within {} s and remains a learner; repeat the request",
+                    "it did not catch up within {} s; repeat the request",
                     CATCH_UP_TIMEOUT.as_secs()
                 ),
             })

@@ -151,6 +151,9 @@ async fn node_that_lost_its_disk_is_refused() {
     let refused = within("a refusal", &mut node.admitted).await.unwrap();
     assert!(matches!(refused, Err(AdmissionError::LostDisk { .. })), "{refused:?}");
     assert_eq!(quorum.node(wiped).status().last_log_index, 0, "it acknowledged nothing");
+    let added =
+        quorum.node(leader).add_member(NodeId(wiped), quorum.founders[&NodeId(wiped)].clone(), true).await;
+    assert!(matches!(added, Err(MembershipError::Unusable { .. })), "{added:?}");
     quorum.stop(wiped).await;
     quorum.write(Uuid::new_v4()).await.result.unwrap();
 }
