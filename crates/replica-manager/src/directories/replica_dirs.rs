@@ -491,8 +491,7 @@ impl ReplicaDirs {
             }
             return (if is_back { dir.to_owned() } else { retired }, Err(error));
         }
-        // The old directory must not be restored later, because its records will be outdated.
-        let _ = fs::remove_file(retired.join(PARTITION_METADATA)).and_then(|()| sync_dir(&retired));
+        prevent_restore(&retired);
         self.deleted.insert(retired, None);
         let root = self.root_of(&new);
         if let (Some(root), Some(dir)) = (root, self.replicas.get_mut(replica)) {
@@ -602,6 +601,9 @@ impl ReplicaDirs {
                 event = "replica.retired", dir = %dir.display(), now = %renamed.display(),
                 "the topic was deleted or the replica moved; the directory will be removed",
             );
+            if topic_id.is_none() {
+                prevent_restore(&renamed);
+            }
             self.add_deleted(renamed, topic_id);
         }
         Ok(())
@@ -623,6 +625,14 @@ fn read_topic_id(dir: &Path) -> io::Result<Option<TopicId>> {
         }
         Err(error) => Err(with_path(error, &path)),
     }
+}
+
+/// Removes the topic id from a renamed directory whose records will be outdated, so that it is not
+/// [restored](ReplicaDirs::restore) after a restart. Its log could end with records that were never
+/// committed, below the high watermark that a later directory of the replica has stored.
+fn prevent_restore(dir: &Path) {
+    // A disk that fails here will probably not serve this directory again.
+    let _ = fs::remove_file(dir.join(PARTITION_METADATA)).and_then(|()| sync_dir(dir));
 }
 
 /// Whether `dir` contains any file other than the one that stores the topic id.

@@ -63,6 +63,18 @@ fn a_replaced_directory_is_in_the_other_data_directory() {
 }
 
 #[test]
+fn a_replica_that_moves_back_starts_empty_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let (roots, topic) = (roots(dir.path()), orders());
+    write_replica(&roots[0].join("orders-0"), "outdated");
+    let mut dirs = ReplicaDirs::open(&roots).unwrap();
+    dirs.retire_replica(&topic.topic_name, topic.topic_id, PartitionId(0)).unwrap();
+    let mut dirs = ReplicaDirs::open(&roots).unwrap();
+    assert!(dirs.ensure(&topic, ME, &BTreeSet::new()).error.is_none());
+    assert!(!dirs.path(&topic, PartitionId(0)).unwrap().join("0.log").exists());
+}
+
+#[test]
 fn a_replica_stays_if_it_cannot_be_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let roots = roots(dir.path());
