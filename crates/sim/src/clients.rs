@@ -35,30 +35,30 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
             pause,
             rest_writers,
         ));
-        clients.spawn(topics::create_and_use(metadata(), brokers(), history.add_client()));
+        clients.spawn(topics::create_and_use(metadata(), brokers(), history.add_client("topics")));
     }
     if plan.intruder {
         clients.spawn(intruder::attack(cluster::config(&plan).cluster_id, plan.nodes, brokers()));
     }
     if plan.operator {
-        clients.spawn(operator::operate(metadata(), brokers(), history.add_client()));
+        clients.spawn(operator::operate(metadata(), brokers(), history.add_client("operator")));
     }
     if let Some((old, new)) = plan.replaced_node.zip(plan.spare_node()) {
-        clients.spawn(quorum::replace_node(metadata(), old, new, history.add_client()));
+        clients.spawn(quorum::replace_node(metadata(), old, new, history.add_client("quorum")));
     }
     if plan.keys {
         let servers = plan.final_nodes().chain(brokers()).collect();
-        clients.spawn(keys::read_and_write(servers, history.add_client(), plan.has_wrong_clocks()));
+        clients.spawn(keys::read_and_write(servers, history.add_client("keys"), plan.has_wrong_clocks()));
     }
     if plan.jobs {
-        clients.spawn(jobs::enqueue_and_work(brokers(), history.add_client(), plan.has_wrong_clocks()));
+        clients.spawn(jobs::enqueue_and_work(brokers(), history.add_client("jobs"), plan.has_wrong_clocks()));
     }
     if plan.share_group {
-        clients.spawn(groups::share(metadata(), brokers(), history.add_client()));
+        clients.spawn(groups::share(metadata(), brokers(), history.add_client("share group")));
     }
     if plan.groups {
-        clients.spawn(groups::consume(metadata(), brokers(), history.add_client()));
-        clients.spawn(groups::copy(metadata(), brokers(), history.add_client()));
+        clients.spawn(groups::consume(metadata(), brokers(), history.add_client("consumer group")));
+        clients.spawn(groups::copy(metadata(), brokers(), history.add_client("transactions")));
     }
     clients.join_all().await;
 }

@@ -15,6 +15,7 @@ mod coverage;
 mod durability;
 mod entropy;
 mod events;
+mod faults;
 mod groups;
 mod host;
 mod intruder;

@@ -10,7 +10,7 @@ use http_api::{
     reassignments::{ReassignRequest, ReassignmentRequest},
 };
 use metadata_client::{CallError, MetadataClient, api};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     records::REPLICAS,
@@ -22,6 +22,10 @@ const PAUSE_MS: u64 = 2_000;
 
 /// The pause between two checks for the end of the moves.
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
+
+/// The time limit for the moves after the repair. It expires before the simulation's own limit, so
+/// that a failure is reported with its details.
+const TIME_LIMIT: Duration = Duration::from_secs(25);
 
 /// The number of attempts to remove a broker while its replicas move away.
 const REMOVAL_ATTEMPTS: usize = 10;
@@ -36,10 +40,13 @@ pub(crate) async fn operate(metadata: MetadataClient, brokers: Vec<u16>, history
             tracing::debug!("an operation failed: {error}");
         }
     }
-    while !operator.are_moves_finished().await {
+    let deadline = Instant::now() + TIME_LIMIT;
+    let mut result = operator.check_moves().await;
+    while result.is_err() && Instant::now() < deadline {
         sleep(CHECK_PAUSE).await;
+        result = operator.check_moves().await;
     }
-    history.client_finished(Ok(()));
+    history.client_finished(result);
 }
 
 struct Operator {
@@ -59,11 +66,17 @@ impl Operator {
         }
     }
 
-    async fn are_moves_finished(&self) -> bool {
+    /// Checks that no move is in progress.
+    async fn check_moves(&self) -> Result<(), String> {
         let topics = self.metadata.call(&api::latest_topics()).await;
-        topics.is_ok_and(|topics| {
-            topics.iter().flat_map(|it| &it.partitions).all(|it| it.reassignment.is_none())
-        })
+        for topic in topics.map_err(|error| format!("the topics cannot be read: {error}"))? {
+            if let Some(partition) =
+                topic.partitions.iter().find(|partition| partition.reassignment.is_some())
+            {
+                return Err(format!("a move of topic {} did not finish: {partition:?}", topic.topic_name));
+            }
+        }
+        Ok(())
     }
 
     async fn transfer_controller(&self) -> Result<(), CallError> {

@@ -12,13 +12,14 @@ use crate::{
     coverage,
     durability::SyncedRecords,
     events::{Event, EventLog},
+    faults::{Fault, PlannedFault},
     host::Host,
     invariants::Invariants,
     logs,
     machine::Machine,
     network::Network,
     panics,
-    plan::{Fault, Plan, PlannedFault, longest_calm_ms, stream},
+    plan::{Plan, longest_calm_ms, stream},
     report::{Failure, FailureKind, Report},
     servers::{BrokerServer, DiskContent, MetadataServer, Server},
     speed,
@@ -308,9 +309,11 @@ impl<'a> Simulation<'a> {
             let progress = simulation.history.progress();
             progress.reads > reads && progress.records.is_some() == has_brokers
         })?;
-        self.wait("the other clients did not finish", |simulation| {
-            simulation.history.progress().running_clients == 0
-        })?;
+        while let Some(client) = self.history.running_client() {
+            self.wait(&format!("the client `{client}` did not finish"), |simulation| {
+                simulation.history.running_client() != Some(client)
+            })?;
+        }
         self.wait("a replica did not rejoin the ISR", |simulation| {
             simulation.final_states().all(|state| state.under_replicated == 0)
         })

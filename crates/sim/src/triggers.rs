@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::{Fault, PlannedFault};
+use crate::faults::{Fault, PlannedFault};
 
 /// The triggers that were logged since the last call of [`Logged::take`], one per bit.
 static LOGGED: AtomicU32 = AtomicU32::new(0);

@@ -5,7 +5,7 @@
 //! before it began, and at most the last number that was sent.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -38,6 +38,8 @@ pub(crate) enum Phase {
 pub(crate) struct History {
     state: Arc<Mutex<HistoryState>>,
     phase: Arc<watch::Sender<Phase>>,
+    /// The name of the client that uses this clone.
+    client: &'static str,
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +47,8 @@ struct HistoryState {
     /// The numbers that clients write, keyed by user name. Each is stored as that user's quota.
     numbers: BTreeMap<String, Number>,
     progress: Progress,
+    /// The names of the clients that have yet to report their result.
+    running_clients: BTreeSet<&'static str>,
     violation: Option<String>,
 }
 
@@ -70,8 +74,6 @@ pub(crate) struct Progress {
     pub(crate) has_records: bool,
     /// The number of acknowledged records, once all records were checked.
     pub(crate) records: Option<usize>,
-    /// The number of clients that have yet to report their result.
-    pub(crate) running_clients: usize,
 }
 
 impl Progress {
@@ -125,17 +127,22 @@ impl History {
     }
 
     /// Returns the history for a new client, which must call [`Self::client_finished`] at its end.
-    pub(crate) fn add_client(&self) -> Self {
-        self.state().progress.running_clients += 1;
-        self.clone()
+    pub(crate) fn add_client(&self, name: &'static str) -> Self {
+        self.state().running_clients.insert(name);
+        Self { client: name, ..self.clone() }
+    }
+
+    /// Returns the name of a client that has not finished.
+    pub(crate) fn running_client(&self) -> Option<&'static str> {
+        self.state().running_clients.first().copied()
     }
 
     /// Records that a client has finished. An error describes a violated guarantee.
     pub(crate) fn client_finished(&self, result: Result<(), String>) {
-        match result {
-            Ok(()) => self.state().progress.running_clients -= 1,
-            Err(violation) => self.report_violation(violation),
+        if let Err(violation) = result {
+            self.report_violation(violation);
         }
+        self.state().running_clients.remove(self.client);
     }
 
     pub(crate) fn progress(&self) -> Progress {

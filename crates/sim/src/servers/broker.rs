@@ -174,8 +174,8 @@ impl BrokerServer {
         Ok(())
     }
 
-    /// Flips a bit in a record below the stored high watermark. In later records, a restarted broker
-    /// cannot tell damage from a torn write; see `docs/guarantees.md`.
+    /// Flips a bit in a record below the stored high watermark. In later records, a restarted
+    /// broker cannot tell damage from a torn write; see `docs/guarantees.md`.
     pub(super) fn damage_record(&mut self) {
         let partition = PartitionId(self.random.u16(0..PARTITIONS).into());
         let Some(below) = self.stored_high_watermark(partition) else { return };
