@@ -34,6 +34,8 @@ struct SyncedCopy {
     batch: (LeaderEpoch, u32),
     synced_ms: u64,
     truncated_ms: Option<u64>,
+    /// Whether the power failed directly after the sync, see [`SyncedRecords::interrupt_flushes`].
+    is_interrupted: bool,
 }
 
 fn offsets(header: &BatchHeader) -> impl Iterator<Item = Offset> + use<> {
@@ -59,7 +61,7 @@ impl SyncedRecords {
         let mut copies = self.lock();
         let (batch, synced_ms) = ((header.leader_epoch, header.crc), copies.now_ms);
         for offset in offsets(header) {
-            let copy = SyncedCopy { broker, batch, synced_ms, truncated_ms: None };
+            let copy = SyncedCopy { broker, batch, synced_ms, truncated_ms: None, is_interrupted: false };
             copies.by_offset.entry((partition, offset)).or_default().push(copy);
         }
     }
@@ -73,6 +75,16 @@ impl SyncedRecords {
             for copy in all.filter(|copy| copy.broker == broker && copy.batch == batch) {
                 copy.truncated_ms.get_or_insert(now_ms);
             }
+        }
+    }
+
+    /// Records that a broker has lost power. A flush also syncs the index and the directory, so
+    /// recovery may truncate the batches that were synced in this millisecond.
+    pub(crate) fn interrupt_flushes(&self, broker: u16) {
+        let mut copies = self.lock();
+        let now_ms = copies.now_ms;
+        for copy in copies.by_offset.values_mut().flatten() {
+            copy.is_interrupted |= copy.broker == broker && copy.synced_ms == now_ms;
         }
     }
 
@@ -101,7 +113,8 @@ impl SyncedRecords {
         let Some(committed) = replicated.max_by_key(|copy| copy.batch) else {
             return Err(format!("{}, but too few brokers had synced it: {all:?}", record()));
         };
-        let intact = kept().filter(|copy| !copies.damaged_brokers.contains(&copy.broker));
+        let intact =
+            kept().filter(|copy| !copy.is_interrupted && !copies.damaged_brokers.contains(&copy.broker));
         let mut same = intact.filter(|copy| copy.batch == committed.batch);
         match same.find_map(|copy| Some((copy.broker, copy.truncated_ms?))) {
             Some((broker, ms)) => Err(format!("{}, but broker {broker} truncated it at {ms} ms", record())),
@@ -151,6 +164,21 @@ mod tests {
         assert!(synced.check(PARTITION, Offset(5), 30).unwrap_err().contains("103 truncated"));
         synced.allow_truncations(103);
         assert_eq!(synced.check(PARTITION, Offset(5), 30), Ok(()));
+    }
+
+    #[test]
+    fn only_batches_of_an_interrupted_flush_may_be_truncated() {
+        for (power_cut_ms, is_allowed) in [(20, true), (21, false)] {
+            let synced = SyncedRecords::default();
+            synced.add(101, PARTITION, &batch(1));
+            synced.add(102, PARTITION, &batch(1));
+            synced.set_time(20);
+            synced.add(103, PARTITION, &batch(1));
+            synced.set_time(power_cut_ms);
+            synced.interrupt_flushes(103);
+            synced.truncate(103, PARTITION, &batch(1));
+            assert_eq!(synced.check(PARTITION, Offset(5), 10).is_ok(), is_allowed);
+        }
     }
 
     #[test]

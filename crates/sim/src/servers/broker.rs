@@ -132,7 +132,7 @@ impl BrokerServer {
         let remaining = self.disk.fork();
         if is_power_cut {
             remaining.reboot(self.random.u64(..));
-            self.observer.forget_failed_syncs();
+            self.observer.cut_power();
         }
         // Prevent the old process's destructors from writing.
         self.disk.fail_after(0, Fault::PowerCut);

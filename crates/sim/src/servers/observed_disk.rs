@@ -76,8 +76,9 @@ impl DiskObserver {
         self.synced.allow_truncations(self.broker);
     }
 
-    /// Records that the machine has lost its page cache.
-    pub(super) fn forget_failed_syncs(&self) {
+    /// Records that the machine has lost power, and with it its page cache.
+    pub(super) fn cut_power(&self) {
+        self.synced.interrupt_flushes(self.broker);
         self.segments().values_mut().for_each(|segment| segment.has_failed_sync = false);
     }
 
