@@ -1,14 +1,9 @@
 //! [`Quorum`]: several Raft nodes in one process.
 
-use std::{
-    collections::BTreeMap,
-    future::Future,
-    net::{Ipv4Addr, SocketAddr},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{collections::BTreeMap, future::Future, path::PathBuf, sync::Mutex, time::Duration};
 
 use common::{BrokerId, ClusterId, NodeId};
+use local_cluster::ports::ReservedPort;
 use metadata_core::{Command, CommandResult, Proposal};
 use runtime::{TaskHandle, TaskKind, Tasks};
 use tempfile::TempDir;
@@ -47,40 +42,39 @@ pub(super) struct Quorum {
     pub(super) nodes: BTreeMap<u64, Node>,
 }
 
-async fn free_port() -> SocketAddr {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    listener.local_addr().unwrap()
-}
-
-/// Returns a free address for each of `size` nodes.
-pub(super) async fn fresh_addresses(size: u64) -> BTreeMap<NodeId, String> {
-    let mut addresses = BTreeMap::new();
-    for id in 1..=size {
-        addresses.insert(NodeId(id), format!("http://{}", free_port().await));
-    }
-    addresses
+/// Returns a free address for each of `size` nodes. The ports stay reserved until the process ends,
+/// so that no other test or connection takes them while a node is down.
+pub(super) fn fresh_addresses(size: u64) -> BTreeMap<NodeId, String> {
+    static RESERVED: Mutex<Vec<ReservedPort>> = Mutex::new(Vec::new());
+    let reserve = |id| {
+        let port = ReservedPort::find().unwrap();
+        let url = format!("http://127.0.0.1:{}", port.number());
+        RESERVED.lock().unwrap().push(port);
+        (NodeId(id), url)
+    };
+    (1..=size).map(reserve).collect()
 }
 
 impl Quorum {
     /// Creates a quorum without starting its nodes. Their databases are in memory.
-    pub(super) async fn new(size: u64) -> Self {
-        Self::with(Databases::Memory(BTreeMap::new()), size).await
+    pub(super) fn new(size: u64) -> Self {
+        Self::with(Databases::Memory(BTreeMap::new()), size)
     }
 
     /// Creates a quorum with SQLite files.
-    pub(super) async fn with_files(size: u64) -> Self {
-        Self::with(Databases::Files(tempfile::tempdir().unwrap()), size).await
+    pub(super) fn with_files(size: u64) -> Self {
+        Self::with(Databases::Files(tempfile::tempdir().unwrap()), size)
     }
 
-    async fn with(databases: Databases, size: u64) -> Self {
-        let founders = fresh_addresses(size).await;
+    fn with(databases: Databases, size: u64) -> Self {
+        let founders = fresh_addresses(size);
         let timings = Timings::new(100, (200, 300));
         Self { databases, founders, timings, nodes: BTreeMap::new() }
     }
 
     /// Starts a quorum of `size` nodes.
     pub(super) async fn started(size: u64) -> Self {
-        let mut quorum = Self::new(size).await;
+        let mut quorum = Self::new(size);
         for id in 1..=size {
             quorum.start(id).await;
         }

@@ -18,8 +18,7 @@ async fn removed_node_cannot_return_under_its_id() {
     let mut quorum = Quorum::started(3).await;
     let leader = quorum.leader().await;
     quorum.write_many(10).await;
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let url = format!("http://{port}");
+    let url = fresh_addresses(1).into_values().next().unwrap();
     quorum.start_at(4, &url).await;
     let status =
         within("the change", quorum.node(leader).add_member(NodeId(4), url.clone(), true)).await.unwrap();
@@ -62,7 +61,7 @@ async fn membership_change_waits_for_another_one() {
 async fn membership_changes_can_be_repeated() {
     let mut quorum = Quorum::started(3).await;
     let leader = quorum.leader().await;
-    let url = fresh_addresses(1).await.into_values().next().unwrap();
+    let url = fresh_addresses(1).into_values().next().unwrap();
     quorum.start_at(4, &url).await;
     let node = quorum.node(leader);
     for is_voter in [false, false, true, true] {
@@ -167,7 +166,7 @@ async fn quorum_works_after_a_move_to_other_addresses() {
     for id in 1..=3 {
         quorum.stop(id).await;
     }
-    quorum.founders = fresh_addresses(3).await;
+    quorum.founders = fresh_addresses(3);
     for id in 1..=3 {
         quorum.start(id).await;
     }

@@ -141,7 +141,7 @@ async fn restarted_node_never_reports_an_empty_log() {
 /// A leader whose port refuses connections is replaced long before its lease ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_that_is_gone_is_replaced_before_its_lease_ends() {
-    let mut quorum = Quorum::new(3).await;
+    let mut quorum = Quorum::new(3);
     // The ordinary timeouts would take at least six seconds.
     quorum.timings = Timings::new(500, (3000, 4000));
     for id in 1..=3 {
@@ -194,7 +194,7 @@ async fn start_behind_proxies(quorum: &mut Quorum) -> Vec<FaultProxy> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn linearizable_read_survives_a_failed_request_to_the_leader() {
-    let mut quorum = Quorum::new(3).await;
+    let mut quorum = Quorum::new(3);
     quorum.timings = Timings::new(500, (3000, 4000));
     let proxies = start_behind_proxies(&mut quorum).await;
     let leader = quorum.leader().await;
@@ -210,7 +210,7 @@ async fn linearizable_read_survives_a_failed_request_to_the_leader() {
 /// A broken connection proves nothing: the leader still responds, so it is not replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broken_watch_does_not_cause_an_election() {
-    let mut quorum = Quorum::new(3).await;
+    let mut quorum = Quorum::new(3);
     quorum.timings = Timings::new(500, (3000, 4000));
     let proxies = start_behind_proxies(&mut quorum).await;
     let leader = quorum.leader().await;

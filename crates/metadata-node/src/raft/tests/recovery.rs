@@ -24,7 +24,7 @@ fn put(key: &str, value: &str) -> KvProposal {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_database_is_enough_for_a_new_quorum() {
     let cluster_id = ClusterId("test".into());
-    let mut quorum = Quorum::with_files(3).await;
+    let mut quorum = Quorum::with_files(3);
     for id in 1..=3 {
         quorum.start(id).await;
     }
@@ -42,7 +42,7 @@ async fn one_database_is_enough_for_a_new_quorum() {
     let stored = recovery::read(old, cluster_id.clone(), NodeId(2)).await.unwrap();
     assert_eq!((stored.state.broker_count(), stored.last_node), (20, Some(NodeId(3))));
 
-    let urls: Vec<String> = fresh_addresses(2).await.into_values().collect();
+    let urls: Vec<String> = fresh_addresses(2).into_values().collect();
     let seen = stored.state.version();
     let state = stored.state.recover(seen, 5_000, &[]).unwrap().state;
     let create = || {

@@ -4,7 +4,7 @@ use super::harness::Quorum;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_is_far_behind_receives_a_snapshot() {
-    let mut quorum = Quorum::new(3).await;
+    let mut quorum = Quorum::new(3);
     quorum.timings.snapshot_entries = 200;
     quorum.timings.kept_entries = 20;
     for id in 1..=3 {

@@ -45,7 +45,7 @@ async fn refusal(quorum: &Quorum, id: u64) -> ConsensusError {
 /// Stores forged terms in all databases, resets them, and checks that the quorum continues with the
 /// same state.
 async fn recovers(statements: [&'static str; 3], snapshot_every: u64) {
-    let mut quorum = Quorum::with_files(3).await;
+    let mut quorum = Quorum::with_files(3);
     quorum.timings.snapshot_entries = snapshot_every;
     quorum.timings.kept_entries = 3;
     for id in 1..=3 {
@@ -95,7 +95,7 @@ async fn forged_terms_in_the_log_can_be_reset() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn database_that_does_not_exist_is_not_created() {
-    let quorum = Quorum::with_files(1).await;
+    let quorum = Quorum::with_files(1);
     let missing = reset(&quorum, 1).await.unwrap_err().to_string();
     assert!(missing.contains("does not exist"), "{missing}");
     assert!(!quorum.file(1).exists());
