@@ -11,9 +11,10 @@
 //! and no time passes for the state machine. Requests that change nothing are still answered,
 //! unless another broker may be the leader.
 //!
-//! A broker without a session cannot know whether it has been replaced. Before it answers a request
-//! that needs the current state, it commits a barrier. The commit requires all in-sync replicas, so
-//! it succeeds only if none of them follows a newer leader.
+//! An owner cannot know whether it has been replaced while its broker has no session or shuts down,
+//! or while its partition moves. Before it answers a request that needs the current state, it then
+//! commits a barrier. The commit requires all in-sync replicas, so it succeeds only if none of them
+//! follows a newer leader.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -273,8 +274,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         guard: Option<TransactionGuard>,
         reply_to: ReplySender<M>,
     ) -> Result<(), StoreError> {
-        let needs_barrier =
-            M::needs_current_state(&request) && !self.owner.partition.services().has_session();
+        let needs_barrier = M::needs_current_state(&request) && self.owner.partition.may_have_successor();
         let refused = match self.suspension.as_ref().map(|suspension| &suspension.reason) {
             None => None,
             Some(

@@ -94,6 +94,7 @@ impl Partition {
             closed_by_panic: false,
             data_dir_failure: None,
             fetched_in: None,
+            asked_to_leave_in: None,
             confirmed: Vec::new(),
         };
         Self {
@@ -306,6 +307,7 @@ impl Partition {
         let feature_level = self.services.config().feature_level();
         let mut state = self.lock();
         if let Some(leaving) = state.isr_without(self.services.settings.broker_id, feature_level) {
+            state.asked_to_leave_in = Some(leaving.partition_epoch);
             return Some(leaving);
         }
         match state.running() {

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock,
-        atomic::{AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -101,6 +101,7 @@ pub struct Services {
     pub(super) role_changed: Notify,
     /// When the session with the controllers expires, on the monotonic clock.
     session_ends_ms: AtomicI64,
+    is_leaving: AtomicBool,
     metadata_version: AtomicU64,
     clock: MonotonicClock,
     wall_clock: WallClock,
@@ -144,6 +145,7 @@ impl Services {
             log_dirs: LogDirs::default(),
             role_changed: Notify::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
+            is_leaving: AtomicBool::new(false),
             metadata_version: AtomicU64::new(0),
             clock,
             wall_clock: WallClock::new(clock),
@@ -246,6 +248,15 @@ impl Services {
     /// Whether the session with the controllers is still valid.
     pub fn has_session(&self) -> bool {
         self.monotonic_ms() < self.session_ends_ms.load(Ordering::Relaxed)
+    }
+
+    /// Records that the broker is about to ask the controllers to replace it in all partitions.
+    pub fn begin_leaving(&self) {
+        self.is_leaving.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Relaxed)
     }
 
     /// Returns the wall clock. All time-based deletion, expiry and rejection uses this clock.

@@ -262,6 +262,9 @@ async fn without_a_session_offsets_are_read_after_a_barrier() {
     start_session(&partition);
     assert!(reply_to(serving, ask(&requests, fetch_all(), None)).await.is_ok());
     assert_eq!(partition.high_watermark(), Some(Offset(1)), "a session excludes another leader");
+    partition.services().begin_leaving();
+    assert!(reply_to(serving, ask(&requests, fetch_all(), None)).await.is_ok());
+    assert_eq!(partition.high_watermark(), Some(Offset(2)), "a successor is elected during the session");
     let (_, records) = crate::host::load::load(&partition, epoch, new_machine()).await.unwrap();
     assert_eq!(records, 0, "barriers are not replayed");
 }

@@ -174,7 +174,7 @@ impl Partition {
             let epoch = leader.leader_epoch();
             return self.plan_tier_read(&tier, epoch, isolation, from, max_bytes, offsets);
         }
-        if from > positions.log_end() && !self.services.has_session() {
+        if from > positions.log_end() && (!self.services.has_session() || self.services.is_leaving()) {
             // A newer leader may have this offset. OFFSET_OUT_OF_RANGE would reset the consumer.
             return Err(PartitionError::NotLeader);
         }
@@ -391,6 +391,10 @@ mod tests {
         partition.services().set_session(None);
         assert!(matches!(read(5), Err(PartitionError::NotLeader)));
         assert!(read(0).is_ok());
+        partition.services().set_session(Some(Instant::now() + std::time::Duration::from_secs(3_600)));
+        assert!(matches!(read(5), Err(PartitionError::OffsetOutOfRange { .. })));
+        partition.services().begin_leaving();
+        assert!(matches!(read(5), Err(PartitionError::NotLeader)));
     }
 
     /// The latest batches are in memory, and large ones are in two pieces.
