@@ -93,6 +93,11 @@ impl SyncedRecords {
         self.lock().damaged_brokers.insert(broker);
     }
 
+    /// Whether the disk of a broker has had bit rot.
+    pub(crate) fn has_bit_rot(&self, broker: u16) -> bool {
+        self.lock().damaged_brokers.contains(&broker)
+    }
+
     /// Checks a record whose acknowledgement arrived at `at_ms`.
     ///
     /// # Errors

@@ -154,6 +154,16 @@ fn first_batch(bytes: &[u8]) -> Option<BatchHeader> {
     (header.compute_crc(payload) == header.crc).then_some(header)
 }
 
+/// Returns the next undamaged batch from `start` on, and the position at which it ends. The search
+/// continues after damaged bytes only if `skips_damage` is set.
+fn next_batch(bytes: &[u8], start: usize, skips_damage: bool) -> Option<(BatchHeader, usize)> {
+    let last = if skips_damage { bytes.len() } else { start };
+    (start..=last).find_map(|position| {
+        let header = first_batch(bytes.get(position..)?)?;
+        Some((header, position + header.size_bytes()))
+    })
+}
+
 impl Disk for ObservedDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let path = &self.linked_file(path)?;
@@ -234,8 +244,10 @@ impl DiskFile for ObservedSegment {
         let mut bytes = vec![0; length];
         self.file.read_at(&mut bytes, start)?;
         let mut position = 0;
-        while let Some(header) = bytes.get(position..).and_then(first_batch) {
-            position += header.size_bytes();
+        // After a failed sync, recovery copies the segment. The copy includes any bit rot.
+        let has_bit_rot = self.observer.synced.has_bit_rot(self.observer.broker);
+        while let Some((header, end)) = next_batch(&bytes, position, has_bit_rot) {
+            position = end;
             segment.batches.push(SyncedBatch { header, end: start + position as u64 });
             self.observer.synced.add(self.observer.broker, self.partition, &header);
         }
@@ -245,7 +257,20 @@ impl DiskFile for ObservedSegment {
 
 #[cfg(test)]
 mod tests {
+    use record_batch::BatchBuilder;
+
     use super::*;
+
+    #[test]
+    fn batches_after_bit_rot_are_found() {
+        let batch =
+            |offset| BatchBuilder::default().record(0, None, Some(b"x")).build(Offset(offset)).unwrap();
+        let mut bytes = [batch(0), batch(1)].concat();
+        bytes[HEADER_BYTES] ^= 1;
+        assert!(next_batch(&bytes, 0, false).is_none());
+        let (header, end) = next_batch(&bytes, 0, true).unwrap();
+        assert_eq!((header.base_offset, end), (Offset(1), bytes.len()));
+    }
 
     #[test]
     fn a_log_moves_with_its_real_directory() {
