@@ -43,8 +43,9 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     if plan.operator {
         clients.spawn(operator::operate(metadata(), brokers(), history.add_client("operator")));
     }
-    if let Some((old, new)) = plan.replaced_node.zip(plan.spare_node()) {
-        clients.spawn(quorum::replace_node(metadata(), old, new, history.add_client("quorum")));
+    if let Some(nodes) = plan.replaced_node.zip(plan.spare_node()) {
+        let voters = plan.final_nodes().collect();
+        clients.spawn(quorum::replace_node(metadata(), nodes, voters, history.add_client("quorum")));
     }
     if plan.keys {
         let servers = plan.final_nodes().chain(brokers()).collect();
