@@ -111,14 +111,14 @@ fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<&'st
     println!("{records} records, {records_during_faults} of them during faults");
     let (failed, interrupted) = (results.failures.len(), results.interrupted_runs);
     println!("{runs} seeds, {failed} of them failed; {interrupted} runs were interrupted");
+    let missing = coverage::missing(&results.reached);
+    println!("rare situations that no run reached: {missing:?}");
     if let Some((seed, (plan, report))) = results.failures.into_iter().next() {
         finish(args, runner, plan, &report, &format!("--seed {seed}"))?;
     }
     if runs == 0 {
         return Err("no run finished in time".to_owned());
     }
-    let missing = coverage::missing(&results.reached);
-    println!("rare situations that no run reached: {missing:?}");
     Ok(missing)
 }
 
