@@ -204,17 +204,16 @@ fn decide(
     if !founders.contains_key(&id) {
         return Ok(Decision::Wait("no node in the cluster has responded yet".to_owned()));
     }
-    if let Some(hello) = answers.iter().find(|hello| hello.founders != *founders) {
-        return Err(AdmissionError::OtherFounders {
-            reporter: hello.node_id,
-            theirs: hello.founders.clone(),
-            ours: founders.clone(),
-        });
-    }
+    let mismatch = answers.iter().find(|hello| hello.founders != *founders).map(|hello| {
+        let (reporter, theirs) = (hello.node_id, hello.founders.clone());
+        AdmissionError::OtherFounders { reporter, theirs, ours: founders.clone() }
+    });
     let needed = confirmations_needed(voters);
     if answers.len() >= needed {
-        return Ok(Decision::Form);
+        return mismatch.map_or(Ok(Decision::Form), Err);
     }
+    // The cluster may exist, and the nodes that responded may have lost their disks. Nodes that are
+    // added later have other lists than the founders, so a mismatch is not an error yet.
     let missing: Vec<String> = founders
         .iter()
         .filter(|(node, _)| **node != id && answers.iter().all(|hello| hello.node_id != **node))
@@ -222,7 +221,10 @@ fn decide(
         .collect();
     let text =
         format!("a new cluster needs responses from {needed} other nodes; missing: {}", missing.join(", "));
-    Ok(Decision::Wait(text))
+    Ok(Decision::Wait(match mismatch {
+        Some(mismatch) => format!("{text}; {mismatch}"),
+        None => text,
+    }))
 }
 
 /// The number of other voters that must confirm that they are new. With fewer, a majority may have
@@ -528,5 +530,15 @@ mod tests {
             decide(NodeId(1), MINE, &ours, &answers),
             Err(AdmissionError::OtherFounders { .. })
         ));
+    }
+
+    /// A replacement for node 3 exited, because it reached only a node that had lost its disk.
+    #[test]
+    fn new_node_waits_while_it_reaches_only_an_empty_database() {
+        let theirs = founders(3);
+        let mut ours = founders(4);
+        ours.remove(&NodeId(3));
+        let decision = decide(NodeId(4), MINE, &ours, &[hello(1, &theirs)]).unwrap();
+        assert!(matches!(decision, Decision::Wait(reason) if reason.contains("node 1 would form")));
     }
 }
