@@ -22,7 +22,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// limit, so that a failure is reported with its details.
 const TIME_LIMIT: Duration = Duration::from_secs(25);
 
-/// Removes the node `old` and adds the node `new`, in either order. Then checks that the nodes
+/// Removes the node `old` and adds the node `new`, in either order. Then checks that the nodes in
 /// `voters` are the only members.
 pub(crate) async fn replace_node(
     metadata: MetadataClient,
@@ -48,7 +48,7 @@ pub(crate) async fn replace_node(
     history.client_finished(result);
 }
 
-/// Checks that each of the nodes `voters` reports exactly these nodes as members, and as voters.
+/// Checks that each node in `voters` reports exactly these nodes as members, and as voters.
 async fn check_members(http: &HttpClient, voters: &[u16]) -> Result<(), String> {
     for node in voters {
         let members = api::members().send(http, &url(*node)).await;

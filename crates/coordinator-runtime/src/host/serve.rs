@@ -11,10 +11,10 @@
 //! and no time passes for the state machine. Requests that change nothing are still answered,
 //! unless another broker may be the leader.
 //!
-//! An owner cannot know whether it has been replaced while its broker has no session or shuts down,
-//! or while its partition moves. Before it answers a request that needs the current state, it then
-//! commits a barrier. The commit requires all in-sync replicas, so it succeeds only if none of them
-//! follows a newer leader.
+//! An owner may have been replaced without its knowledge, for example while its broker has no
+//! session or its partition moves. Before it answers a request that needs the current state, it
+//! then commits a barrier. The commit requires all in-sync replicas, so it succeeds only if none of
+//! them follows a newer leader.
 
 use std::{
     collections::{BTreeMap, VecDeque},

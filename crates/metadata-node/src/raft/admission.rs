@@ -213,7 +213,7 @@ fn decide(
         return mismatch.map_or(Ok(Decision::Form), Err);
     }
     // The cluster may exist, and the nodes that responded may have lost their disks. Nodes that are
-    // added later have other lists than the founders, so a mismatch is not an error yet.
+    // added later list different founders, so a mismatch is not an error yet.
     let missing: Vec<String> = founders
         .iter()
         .filter(|(node, _)| **node != id && answers.iter().all(|hello| hello.node_id != **node))
