@@ -101,23 +101,31 @@ impl Log {
         options: LogOptions,
     ) -> Result<(Self, RecoveryReport), LogError> {
         files.disk().create_dir(dir).map_err(DiskError::during("create", dir))?;
-        let recovery = LogRecovery::new(dir, Arc::clone(&files))?;
-        recovery.recover_all(options).inspect_err(|error| {
-            if let LogError::Disk(error) = error {
-                mark_fenced(&files, dir, error);
-            }
-        })
+        Self::recover(dir, &files, options)
     }
 
     /// Like [`open`](Self::open), but returns an error if the directory does not exist. A missing
     /// directory means that its disk was removed, and creating an empty log would hide that.
-    pub fn reopen(
+    pub fn open_existing(
         dir: &Path,
         files: Arc<OpenFiles>,
         options: LogOptions,
     ) -> Result<(Self, RecoveryReport), LogError> {
         files.disk().list(dir).map_err(DiskError::during("list", dir))?;
-        Self::open(dir, files, options)
+        Self::recover(dir, &files, options)
+    }
+
+    fn recover(
+        dir: &Path,
+        files: &Arc<OpenFiles>,
+        options: LogOptions,
+    ) -> Result<(Self, RecoveryReport), LogError> {
+        let recovery = LogRecovery::new(dir, Arc::clone(files))?;
+        recovery.recover_all(options).inspect_err(|error| {
+            if let LogError::Disk(error) = error {
+                mark_fenced(files, dir, error);
+            }
+        })
     }
 }
 

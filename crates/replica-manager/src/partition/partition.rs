@@ -137,18 +137,16 @@ impl Partition {
 
     /// Opens the log in `dir` and assumes the role that the desired state specifies.
     /// `high_watermark` is the last one that was stored. If the disk does not accept writes, the
-    /// log is opened for reads.
+    /// log is opened for reads. The directory must exist.
     ///
     /// Blocks. After a crash, the log is scanned from its recovery point.
     pub(super) fn open(self: &Arc<Self>, dir: &Path, high_watermark: Offset) {
         let opening = self.opening();
-        let open = match self.lock().stage {
-            Stage::Opening => Log::open,
-            Stage::Failed(_) => Log::reopen,
-            Stage::Running(_) | Stage::Removed => return,
-        };
+        if matches!(self.lock().stage, Stage::Running(_) | Stage::Removed) {
+            return;
+        }
         let options = log_options(&self.lock().desired.config, TAIL_BYTES);
-        let opened = open(dir, Arc::clone(&self.services.files), options.clone());
+        let opened = Log::open_existing(dir, Arc::clone(&self.services.files), options.clone());
         let opened = match opened {
             Ok((log, recovered)) => Ok((log, recovered, None)),
             Err(error) => self.open_read_only(dir, options, error),

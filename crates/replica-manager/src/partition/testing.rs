@@ -6,7 +6,10 @@ use cluster_link::{
     broker_config::{BrokerConfig, LiveConfig},
     image::MetadataImage,
 };
-use commit_log::{OpenFiles, disk::sim::SimDisk};
+use commit_log::{
+    OpenFiles,
+    disk::{Disk, sim::SimDisk},
+};
 use common::{BrokerEpoch, BrokerId, ClusterId, MetadataVersion, Offset, PartitionId, TopicId, TopicName};
 use http_api::{ClusterMetadata, Delta, DeltaSet};
 use metadata_core::{Event, command::FEATURE_LEVEL_MAX};
@@ -81,6 +84,9 @@ pub fn partition(
     let metadata = PartitionMetadata { partition, online };
     let config = Arc::new(TopicConfig::new(settings));
     let partition = Arc::new(Partition::new(name, DesiredState { metadata, config }, services));
-    partition.open(Path::new("orders-0"), Offset(0));
+    let dir = Path::new("orders-0");
+    // If the test has broken the disk, the partition reports the error.
+    let _ = disk.create_dir(dir);
+    partition.open(dir, Offset(0));
     partition
 }

@@ -202,7 +202,7 @@ impl Partition {
             // A checkpoint in progress must not write to the reopened log's files.
             running.log.cancel_jobs();
         }
-        match Log::reopen(&dir, Arc::clone(&self.services.files), options) {
+        match Log::open_existing(&dir, Arc::clone(&self.services.files), options) {
             Ok((log, _)) => self.replace_log(log),
             Err(error) => {
                 let was_logged = self.record_disk_error(&mut self.lock(), error.to_string());

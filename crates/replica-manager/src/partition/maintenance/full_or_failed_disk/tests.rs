@@ -111,6 +111,14 @@ fn a_removed_disk_is_not_an_empty_log() {
 }
 
 #[test]
+fn a_directory_that_disappears_before_the_first_open_is_not_created_again() {
+    let partition = leader(&SimDisk::new(), &[]);
+    assert_eq!(produce(&partition), Ok(0));
+    partition.relocate(|_| ("unmounted/orders-0".into(), Ok(()))).expect("the log is open");
+    assert!(produce(&partition).is_err() && partition.storage_error().is_some());
+}
+
+#[test]
 fn pauses_between_attempts_grow_up_to_a_bound() {
     let mut retry = ReopenSchedule::default();
     let mut attempts = Vec::new();
