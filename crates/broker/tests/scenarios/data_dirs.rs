@@ -1,7 +1,7 @@
 //! A broker with several data directories: each replica is in one of them, can move to another one,
 //! and does not depend on the disks of the others.
 
-use std::{fs, net::TcpStream, path::Path};
+use std::{fs, path::Path};
 
 use broker::Settings;
 use common::{BrokerId, TopicName};
@@ -48,6 +48,14 @@ fn values(broker: &BrokerFixture, partition: i32) -> Vec<String> {
 /// Returns the partition of a topic whose replica is in this data directory.
 fn partition_in(dir: &Path, topic: &str) -> Option<i32> {
     (0..2).find(|partition| dir.join(format!("{topic}-{partition}")).exists())
+}
+
+/// Waits until each data directory has a log of the topic `copies`. The broker creates a replica's
+/// directory some time before its log.
+async fn wait_for_copies(dirs: [&Path; 2]) {
+    let has_log =
+        |dir: &&Path| (0..2).any(|partition| dir.join(format!("copies-{partition}/checkpoint")).exists());
+    eventually("both directories have a log", async || dirs.iter().all(has_log)).await;
 }
 
 /// The partitions that Kafka clients see in this data directory.
@@ -111,7 +119,7 @@ async fn a_failed_disk_affects_only_its_own_partitions() {
 
     // The broker serves clients, but is not ready while a replica has no disk.
     let broker = BrokerFixture::start(settings(&quorum, root.path())).await;
-    eventually("clients can connect", async || TcpStream::connect(broker.kafka_address()).is_ok()).await;
+    broker.wait_for_listener().await;
     produce_when_possible(&broker, 1 - lost, "without the disk").await;
     eventually("the other partition reports its disk", async || {
         produce(&broker, lost, "lost").error_code == ErrorCode::KAFKA_STORAGE_ERROR
@@ -133,11 +141,7 @@ async fn replicas_of_a_failed_disk_are_created_again_on_another_one() {
     quorum.register_broker(102);
     quorum.create_topic("copies", 2, &[102, 101]);
     let failed_dir = root.path().join("b");
-    eventually("both directories have a replica", async || {
-        partition_in(&root.path().join("a"), "copies").is_some()
-            && partition_in(&failed_dir, "copies").is_some()
-    })
-    .await;
+    wait_for_copies([&root.path().join("a"), &failed_dir]).await;
     let lost = partition_in(&failed_dir, "copies").unwrap();
     broker.stop().await.unwrap();
     break_disk(&failed_dir);
@@ -171,10 +175,7 @@ async fn check_later_failure(failed: &str, other: &str) {
     }
     quorum.create_topic("copies", 2, &[102, 101]);
     let [other_dir, failed_dir] = [other, failed].map(|name| root.path().join(name));
-    eventually("both directories have a replica", async || {
-        partition_in(&other_dir, "copies").is_some() && partition_in(&failed_dir, "copies").is_some()
-    })
-    .await;
+    wait_for_copies([&other_dir, &failed_dir]).await;
     let lost = format!("copies-{}", partition_in(&failed_dir, "copies").unwrap());
     let kept = partition_in(&failed_dir, "orders").unwrap();
     break_disk(&failed_dir);
@@ -193,6 +194,7 @@ async fn check_later_failure(failed: &str, other: &str) {
     let broker = BrokerFixture::start(settings(&quorum, root.path())).await;
     eventually("the outdated copy is renamed", async || !failed_dir.join(&lost).exists()).await;
     assert!(other_dir.join(&lost).exists());
+    broker.wait_for_listener().await;
     eventually("the last replica has its records", async || values(&broker, kept) == ["before"]).await;
     broker.stop().await.unwrap();
 }
@@ -206,10 +208,7 @@ async fn a_first_directory_that_returns_alone_is_an_older_copy() {
     quorum.register_broker(102);
     quorum.create_topic("copies", 2, &[102, 101]);
     let [first, other] = ["a", "b"].map(|name| root.path().join(name));
-    eventually("both directories have a replica", async || {
-        partition_in(&first, "copies").is_some() && partition_in(&other, "copies").is_some()
-    })
-    .await;
+    wait_for_copies([&first, &other]).await;
     let lost = format!("copies-{}", partition_in(&first, "copies").unwrap());
     break_disk(&first);
     eventually("the replica exists on the other disk", async || other.join(&lost).exists()).await;
@@ -245,7 +244,7 @@ async fn a_restored_topic_waits_for_its_missing_disk() {
     let broker = BrokerFixture::start(settings(&quorum, root.path())).await;
     eventually("the topic is deleted", async || partition_in(&other_dir, "orders").is_none()).await;
     quorum.apply(Command::RestoreTopic { topic_id, topic_name }).result.unwrap();
-    eventually("clients can connect", async || TcpStream::connect(broker.kafka_address()).is_ok()).await;
+    broker.wait_for_listener().await;
     eventually("the other partition is restored", async || values(&broker, 1 - lost) == ["before"]).await;
     eventually("the partition waits for its disk", async || {
         produce(&broker, lost, "lost").error_code == ErrorCode::KAFKA_STORAGE_ERROR

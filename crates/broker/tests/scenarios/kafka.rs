@@ -123,7 +123,7 @@ async fn clients_cannot_connect_before_the_metadata_lists_the_broker() {
     assert!(!is_ready(&broker.readiness().await));
 
     quorum.elect(1);
-    eventually("clients can connect", async || TcpStream::connect(broker.kafka_address()).is_ok()).await;
+    broker.wait_for_listener().await;
     assert_eq!(brokers(&mut Client::new(&broker)), (vec![101], 101));
     eventually("the broker is ready", async || is_ready(&broker.readiness().await)).await;
     broker.stop().await.unwrap();

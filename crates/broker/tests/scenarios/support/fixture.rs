@@ -1,6 +1,7 @@
 //! A broker that runs in the process of the test.
 
 use std::{
+    net::TcpStream,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -93,6 +94,11 @@ impl BrokerFixture {
         let broker = Self::start(settings).await;
         eventually("the broker is ready", async || broker.readiness().await.ready).await;
         broker
+    }
+
+    /// Waits until Kafka clients can connect, which is also possible if the broker is not ready.
+    pub(crate) async fn wait_for_listener(&self) {
+        eventually("clients can connect", async || TcpStream::connect(self.kafka_address()).is_ok()).await;
     }
 
     pub(crate) fn url(&self) -> &str {
