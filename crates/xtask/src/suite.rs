@@ -1,7 +1,7 @@
 //! Runs cargo commands, and runs the whole test suite with a single summary.
 
 use std::{
-    env,
+    env, fmt,
     io::{BufRead, BufReader},
     path::Path,
     process::{Command, Stdio},
@@ -92,7 +92,7 @@ pub fn test(extra: &[String]) -> Result<(), String> {
         suites.arg("--short");
         results.push(run_counted(suites, &mut totals));
     }
-    println!("\ntotal: {} passed, {} failed, {} skipped", totals.passed, totals.failed, totals.ignored);
+    println!("\n{totals}");
     results.into_iter().collect::<Result<Vec<()>, String>>()?;
     if totals.passed == 0 { Err("no test ran".to_owned()) } else { Ok(()) }
 }
@@ -115,7 +115,7 @@ pub fn s3() -> Result<(), String> {
     }
     let mut totals = Totals::default();
     let results = S3_LONG.map(|tests| run_counted(test_on_s3(tests), &mut totals));
-    println!("\ntotal: {} passed, {} failed, {} skipped", totals.passed, totals.failed, totals.ignored);
+    println!("\n{totals}");
     results.into_iter().collect()
 }
 
@@ -185,16 +185,25 @@ fn cargo_path() -> std::ffi::OsString {
     env::var_os("CARGO").unwrap_or_else(|| "cargo".into())
 }
 
-/// Sums of all `test result:` lines.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// The number of lines that the summary repeats for each failure, and their maximum length.
+const FAILURE_LINES: usize = 4;
+const FAILURE_LINE_CHARS: usize = 300;
+
+/// Sums of all `test result:` lines, and the start of each failure's message. The summary repeats
+/// the messages, because they are hard to find in the output and CI systems shorten it.
+#[derive(Debug, Default)]
 struct Totals {
     passed: u64,
     failed: u64,
     ignored: u64,
+    failures: Vec<String>,
+    /// The number of further lines that belong to the last failure.
+    lines_to_keep: usize,
 }
 
 impl Totals {
     fn add(&mut self, line: &str) {
+        self.add_failure(line);
         let Some(counts) = line.strip_prefix("test result: ") else { return };
         for part in counts.split(['.', ';']) {
             let mut words = part.split_whitespace();
@@ -206,6 +215,28 @@ impl Totals {
                 _ => {}
             }
         }
+    }
+
+    /// Keeps the first lines of a panic. The test harness prints only those of failed tests.
+    fn add_failure(&mut self, line: &str) {
+        if line.starts_with("thread '") && line.contains(" panicked at ") {
+            self.lines_to_keep = FAILURE_LINES;
+        } else if line.is_empty() || line.starts_with("note: run with") {
+            self.lines_to_keep = 0;
+        }
+        if self.lines_to_keep > 0 {
+            self.lines_to_keep -= 1;
+            self.failures.push(line.chars().take(FAILURE_LINE_CHARS).collect());
+        }
+    }
+}
+
+impl fmt::Display for Totals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for line in &self.failures {
+            writeln!(f, "{line}")?;
+        }
+        write!(f, "total: {} passed, {} failed, {} skipped", self.passed, self.failed, self.ignored)
     }
 }
 
@@ -221,6 +252,16 @@ mod tests {
             "test result: ok. 12 passed; 0 failed; 1 ignored; 0 measured; 3 filtered out; finished in 0.11s",
         );
         totals.add("test result: FAILED. 3 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.0s");
-        assert_eq!(totals, Totals { passed: 15, failed: 2, ignored: 1 });
+        assert_eq!(totals.to_string(), "total: 15 passed, 2 failed, 1 skipped");
+    }
+
+    #[test]
+    fn the_summary_repeats_the_start_of_each_failure() {
+        let first = "thread 'a' (7) panicked at a.rs:1:2:\nno leader\n";
+        let second = "thread 'b' (8) panicked at b.rs:3:4:\none\ntwo\nthree\n";
+        let output = format!("---- a stdout ----\nlog\n{first}\n---- b stdout ----\n{second}four\n");
+        let mut totals = Totals::default();
+        output.lines().for_each(|line| totals.add(line));
+        assert_eq!(totals.to_string(), format!("{first}{second}total: 0 passed, 0 failed, 0 skipped"));
     }
 }
