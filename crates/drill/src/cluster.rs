@@ -13,9 +13,10 @@ use local_cluster::{
 };
 use metadata_client::api;
 use nix::sys::signal::Signal;
+use settings::services_json::TimingProfile;
 use tempfile::TempDir;
 
-use crate::{error::DrillError, object_store::ObjectStore, run::patient_client, topics};
+use crate::{error::DrillError, object_store::ObjectStore, run::patient_client, timeouts::Timeouts, topics};
 
 /// How long a process may take to exit.
 const EXIT_DEADLINE: Duration = Duration::from_secs(15);
@@ -101,6 +102,14 @@ impl DrillCluster {
     pub fn observer(&self) -> Result<Observer, DrillError> {
         let nodes = self.members()?.into_iter().filter(|member| member.role == Role::Metadata);
         Ok(Observer::new(nodes.map(|member| (NodeId(member.id), member.url)).collect()))
+    }
+
+    /// The timeouts of the clients. `dmq up` uses the profile `local` by default.
+    pub(crate) fn timeouts(&self) -> Timeouts {
+        match self {
+            Self::Temporary { cluster, .. } => Timeouts::of(cluster.config().profile),
+            Self::Running(_) => Timeouts::of(TimingProfile::Local),
+        }
     }
 
     /// The ids of all brokers.

@@ -21,6 +21,7 @@
 //! | `rest_client` | requests to any broker, repeated until their result is known |
 //! | `topics` | the ends of topics, and the deletion of those of drills and benchmarks |
 //! | `retry` | repeats a check until a deadline |
+//! | `timeouts` | how long clients wait for a metadata node |
 //! | [`report`] | verdict, timings and violations |
 //! | [`bench`] | benchmarks |
 //!
@@ -48,6 +49,7 @@ mod rest_client;
 mod retry;
 mod run;
 mod shares;
+mod timeouts;
 mod topic_content;
 mod topics;
 

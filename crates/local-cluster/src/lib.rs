@@ -39,5 +39,5 @@ pub use observe::{Leadership, Observer};
 pub use process::{Member, Process, ProcessError, Role};
 pub use ready::{NotReadyError, wait_until_ready};
 pub use skewed_clock::SkewedClock;
-pub use spec::{BrokerTimings, ClusterSpec, Database, RaftTimings};
+pub use spec::{BrokerTimings, ClusterSpec, Database};
 pub use wait::{WaitError, wait_for};

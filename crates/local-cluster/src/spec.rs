@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use common::{BrokerId, ClusterId, Endpoint};
 use settings::services_json::{
     AuthorizationMode, BrokerEntry, ClusterConfig, DatabaseUrl, MetadataNodeEntry, SecurityConfig,
-    SecurityMode, join_paths,
+    SecurityMode, TimingProfile, join_paths,
 };
 
 use crate::certificates::ADMIN;
@@ -30,8 +30,8 @@ pub struct ClusterSpec {
     pub absent_brokers: Vec<BrokerId>,
     /// The databases of the metadata nodes.
     pub database: Database,
-    /// Timings of the quorum; `None` for the defaults of `services.json`.
-    pub raft: Option<RaftTimings>,
+    /// Timings of the quorum.
+    pub profile: TimingProfile,
     /// Timings of the brokers; `None` for the defaults of `services.json`.
     pub broker: Option<BrokerTimings>,
     /// Whether fault proxies are placed in front of the metadata nodes and of the brokers' Kafka
@@ -66,15 +66,6 @@ pub enum Database {
     },
 }
 
-/// Timings of the quorum.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RaftTimings {
-    /// Heartbeat interval.
-    pub heartbeat_ms: u64,
-    /// Minimum and maximum election timeout.
-    pub election_timeout_ms: (u64, u64),
-}
-
 /// Timings of the brokers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerTimings {
@@ -97,7 +88,7 @@ impl ClusterSpec {
             brokers: 3,
             absent_brokers: Vec::new(),
             database: Database::Sqlite,
-            raft: None,
+            profile: TimingProfile::Local,
             broker: None,
             fault_proxies: false,
             skewed_clocks: false,
@@ -141,12 +132,7 @@ impl ClusterSpec {
             ..BrokerEntry::local(*id, *port, Some(*kafka_port))
         };
         config.brokers = brokers.iter().zip(["a", "b", "c"].iter().cycle()).map(broker).collect();
-        if let Some(raft) = self.raft {
-            let (shortest, longest) = raft.election_timeout_ms;
-            config.raft.heartbeat = Duration::from_millis(raft.heartbeat_ms);
-            config.raft.election_timeout_min = Duration::from_millis(shortest);
-            config.raft.election_timeout_max = Duration::from_millis(longest);
-        }
+        (config.profile, config.raft) = (self.profile, self.profile.raft());
         if let Some(broker) = self.broker {
             config.broker.heartbeat = Duration::from_millis(broker.heartbeat_ms);
             config.broker.session_timeout = Duration::from_millis(broker.session_timeout_ms);

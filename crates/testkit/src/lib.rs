@@ -16,7 +16,7 @@ pub mod volume;
 
 pub use cluster::{Cluster, DEADLINE, Storage, eventually, wait_until};
 pub use local_cluster::{
-    BrokerTimings, ClusterSpec, Database, Fault, FaultProxy, Leadership, Observer, RaftTimings, SkewedClock,
+    BrokerTimings, ClusterSpec, Database, Fault, FaultProxy, Leadership, Observer, SkewedClock,
 };
 pub use s3_server::{S3Server, S3ServerError};
 pub use simulated_storage::simulated_storage;

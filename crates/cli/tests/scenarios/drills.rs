@@ -5,17 +5,25 @@
 use std::{
     path::Path,
     process::{Command, Stdio},
+    sync::LazyLock,
+    thread::available_parallelism,
     time::Duration,
 };
 
 use drill::{Drill, DrillCluster, DrillOptions, report::Verdict};
-use testkit::{Database, Storage, postgres::PostgresServer};
+use testkit::{Database, Storage, cluster::PROFILE, postgres::PostgresServer};
+use tokio::sync::Semaphore;
 
 use crate::{dmq, on_both_databases};
 
 /// The pause of a client between two requests. With the defaults, the requests use most of the CPU
 /// time of two cores.
-const WRITE_PAUSE_MS: u32 = 40;
+const WRITE_PAUSE_MS: u32 = 80;
+
+/// One permit for each drill that may run. A drill needs two cores: with less, heartbeats arrive too
+/// late, and the checks report failures that the drill did not cause.
+static CORES: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))));
 
 /// The URLs of empty databases for this number of metadata nodes.
 fn postgres_urls(nodes: u64) -> Vec<String> {
@@ -26,11 +34,12 @@ fn postgres_urls(nodes: u64) -> Vec<String> {
 /// Runs drills one after the other on a temporary cluster of this size, each with its number of
 /// repetitions. Prints the report of the first drill that fails.
 async fn assert_all_pass(drills: &[(Drill, usize)], nodes: u64, brokers: u64, storage: Storage) {
+    let _cores = CORES.acquire().await.unwrap();
     let first = drills[0].0;
     let started = DrillCluster::temporary(|spec| {
         first.configure(spec);
         spec.program = dmq().to_owned();
-        (spec.nodes, spec.brokers) = (nodes, brokers);
+        (spec.nodes, spec.brokers, spec.profile) = (nodes, brokers, PROFILE);
         if storage == Storage::Postgres {
             spec.database = Database::Postgres { urls: postgres_urls(nodes) };
         }
@@ -62,10 +71,13 @@ fn assert_complete(report: &str, times: usize) {
 
 /// Runs `dmq drill` with a cluster of its own. Prints the whole report if the drill fails.
 async fn assert_passes(drill: &'static str, times: usize, args: &'static [&'static str], storage: Storage) {
+    let _cores = CORES.acquire().await.unwrap();
     let run = tokio::task::spawn_blocking(move || {
         let mut command = Command::new(dmq());
         command.args(["drill", "run", drill, "--ephemeral", "--times", &times.to_string(), "-o", "json"]);
-        command.args(["--pause-ms", &WRITE_PAUSE_MS.to_string()]).args(args);
+        command
+            .args(["--pause-ms", &WRITE_PAUSE_MS.to_string(), "--raft-profile", PROFILE.as_str()])
+            .args(args);
         if storage == Storage::Postgres {
             command.args(["--databases", &postgres_urls(3).join(",")]);
         }
@@ -79,12 +91,13 @@ async fn assert_passes(drill: &'static str, times: usize, args: &'static [&'stat
     assert_complete(&report, times);
 }
 
-/// The failed checks of a report, with their examples.
+/// The error of a report, and its failed checks with their examples.
 fn failed_checks(report: &str) -> String {
     let report: serde_json::Value = serde_json::from_str(report).unwrap_or_default();
     let checks = report["checks"].as_object().into_iter().flatten();
     let failed = checks.filter(|(_, check)| check["failed"] != 0);
-    failed.map(|(what, check)| format!("FAILED {what}: {check}\n")).collect()
+    let error = report["error"].as_str().map(|error| format!("ERROR {error}\n"));
+    error.into_iter().chain(failed.map(|(what, check)| format!("FAILED {what}: {check}\n"))).collect()
 }
 
 // Scenario 4: failover after SIGKILL of the leader. Scenario 5: the old controller, resumed or
@@ -204,7 +217,8 @@ async fn upgrade() {
 async fn a_failed_drill_keeps_the_history_of_its_records() {
     let run = tokio::task::spawn_blocking(|| {
         let args = ["drill", "run", "kill-while-moving", "--ephemeral", "-o", "json"];
-        Command::new(dmq()).args(args).stdin(Stdio::null()).output().unwrap()
+        let profile = ["--raft-profile", PROFILE.as_str()];
+        Command::new(dmq()).args(args).args(profile).stdin(Stdio::null()).output().unwrap()
     });
     let output = run.await.unwrap();
     let report = String::from_utf8_lossy(&output.stdout);

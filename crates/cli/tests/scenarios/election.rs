@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use common::{NodeId, Term};
 use http_api::{query::RaftEventsQuery, raft::RaftEventKind};
 use metadata_client::api;
-use testkit::{Cluster, Storage, cluster};
+use settings::services_json::TimingProfile;
+use testkit::{Cluster, ClusterSpec, Storage, cluster};
 
 use crate::{dmq, on_both_databases};
 
@@ -15,7 +16,9 @@ const ELECTIONS: usize = 3;
 on_both_databases!(one_leader_per_term);
 
 async fn one_leader_per_term(storage: Storage) {
-    let mut cluster = Cluster::start(dmq(), storage, |spec| spec.brokers = 0).await;
+    // Without brokers and clients, the load is low enough for the default timings.
+    let configure = |spec: &mut ClusterSpec| (spec.brokers, spec.profile) = (0, TimingProfile::Local);
+    let mut cluster = Cluster::start(dmq(), storage, configure).await;
     let mut leaders: BTreeMap<Term, NodeId> = BTreeMap::new();
     let mut last = Term(0);
     for _ in 0..ELECTIONS {

@@ -11,11 +11,14 @@ use super::controller::check_successor;
 use crate::{
     cluster::node_name,
     error::DrillError,
-    run::{DEADLINE, DrillRun, REFUSAL_DEADLINE},
+    run::{DEADLINE, DrillRun},
 };
 
 /// Number of metadata writes while a follower is paused.
 const WRITES_DURING_PAUSE: usize = 200;
+
+/// How long writes may fail after a majority of the nodes responds again.
+const RESUME_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Selects a majority of the nodes, which includes the leader only if `with_leader` is set.
 fn majority(run: &DrillRun<'_>, leader: NodeId, with_leader: bool) -> Vec<NodeId> {
@@ -101,7 +104,7 @@ async fn check_survivor(run: &mut DrillRun<'_>, leader: &Leadership) -> Result<(
     let read = observer.call(leader.id, &api::topics()).await;
     run.check("reads continue without a quorum", read.is_ok(), || format!("{read:?}"));
     let url = format!("{}{}?consistency=linearizable", leader.url, paths::TOPICS);
-    let reply = observer.http().send(HttpRequest::get(url).timeout(REFUSAL_DEADLINE)).await;
+    let reply = observer.http().send(HttpRequest::get(url).timeout(run.cluster.timeouts().refusal)).await;
     let is_refused = reply.as_ref().is_ok_and(|reply| reply.status.as_u16() == 503);
     run.check("linearizable reads are refused with 503", is_refused, || format!("{reply:?}"));
     let ready = observer.http().send(HttpRequest::get(format!("{}{}", leader.url, paths::READYZ))).await;
@@ -133,7 +136,7 @@ pub(crate) async fn restore(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     run.measure_outage("writes go on after the restart", restarted, None).await?;
     // On a busy machine, a process can take seconds to start.
     let outage = run.metadata.history().longest_gap(listening).unwrap_or(Duration::ZERO);
-    run.check("writes resume within 5 s", outage < REFUSAL_DEADLINE, || format!("{outage:?}"));
+    run.check("writes resume within 5 s", outage < RESUME_DEADLINE, || format!("{outage:?}"));
     run.cluster.wait_until_ready().await?;
     run.leader().await.map(drop)
 }

@@ -11,6 +11,7 @@ const LOAD: KeyLoad = KeyLoad {
     register_clients: 3,
     pause: Duration::from_millis(200),
     retry_pause: Duration::from_millis(50),
+    ..KeyLoad::DRILL
 };
 
 /// A few clients of a counter and of registers. Dropping it stops them.

@@ -22,13 +22,11 @@ use http_api::{
 use metadata_client::{Call, CallError, HttpClient, api};
 use serde::de::DeserializeOwned;
 use serde_json::value::{RawValue, to_raw_value};
+use settings::services_json::TimingProfile;
 use tokio::{task::JoinSet, time::Instant};
 
 use super::history::{Action, CounterHistory, Operation, PlainReads, RegisterHistories};
-use crate::error::DrillError;
-
-/// Timeout of one attempt. Another process may respond faster than a paused one.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
+use crate::{error::DrillError, timeouts::Timeouts};
 
 /// The number of operations per register. It is limited because long histories take longer to
 /// check.
@@ -45,6 +43,8 @@ pub(crate) struct KeyLoad {
     pub(crate) pause: Duration,
     /// Pause between two attempts.
     pub(crate) retry_pause: Duration,
+    /// Timeout of one attempt.
+    pub(crate) attempt_timeout: Duration,
 }
 
 impl KeyLoad {
@@ -54,6 +54,7 @@ impl KeyLoad {
         register_clients: 4,
         pause: Duration::from_millis(20),
         retry_pause: Duration::from_millis(5),
+        attempt_timeout: Timeouts::of(TimingProfile::Local).key_attempt,
     };
 }
 
@@ -179,7 +180,7 @@ impl WorkloadState {
 
     /// Sends a request to randomly chosen processes, one at a time, until its result is known.
     async fn call<T: DeserializeOwned>(&self, call: Call<T>) -> Result<T, NoResult> {
-        let call = call.timeout(ATTEMPT_TIMEOUT);
+        let call = call.timeout(self.load.attempt_timeout);
         loop {
             let Some(process) = fastrand::choice(&self.processes) else { return Err(NoResult::Stopped) };
             match call.send(&self.http, process).await {

@@ -1,8 +1,8 @@
 //! The metadata workload: writers that create topics, change settings and delete topics during a
 //! drill, and record the result of each write.
 //!
-//! Each writer is its own client with short timeouts: it gives a node 400 ms, then tries the next
-//! one, and pauses 5 ms between attempts. Outages are therefore measured to within a few
+//! Each writer is its own client with a [short timeout](crate::timeouts), after which it tries the
+//! next node. By default, it pauses 5 ms between attempts, so outages are measured to within a few
 //! milliseconds. Half of the writers send an idempotency key and retry a write until its result is
 //! known. The others do not retry after an uncertain result, which stays unknown.
 
@@ -22,13 +22,9 @@ use serde::de::DeserializeOwned;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::history::{CompletedWrite, MetadataHistory, REGISTER, Write, WriteOutcome};
+use crate::timeouts;
 
 const WRITERS: usize = 4;
-
-const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(400);
-
-/// Pause between two attempts at a write.
-const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// Default pause between two writes of a writer. A drill measures outages, not throughput.
 const WRITE_PAUSE: Duration = Duration::from_millis(5);
@@ -61,12 +57,13 @@ struct WorkloadState {
     tag: String,
     /// Pause between two writes of a writer.
     pause: Duration,
+    attempt_timeout: Duration,
 }
 
 impl MetadataWorkload {
     /// Starts writing to these nodes. `pause` replaces the default pause between two writes of a
     /// writer.
-    pub(crate) fn start(nodes: Vec<String>, pause: Option<Duration>) -> Self {
+    pub(crate) fn start(nodes: Vec<String>, pause: Option<Duration>, attempt_timeout: Duration) -> Self {
         let (acknowledged, progress) = watch::channel(0);
         let state = Arc::new(WorkloadState {
             http: HttpClient::default(),
@@ -77,6 +74,7 @@ impl MetadataWorkload {
             acknowledged,
             tag: uuid::Uuid::new_v4().simple().to_string().chars().take(8).collect(),
             pause: pause.unwrap_or(WRITE_PAUSE),
+            attempt_timeout,
         });
         let mut writers = JoinSet::new();
         for id in 0..WRITERS {
@@ -188,7 +186,7 @@ impl Writer {
         T: DeserializeOwned,
     {
         tokio::time::sleep(self.state.pause).await;
-        let mut call = call.timeout(ATTEMPT_TIMEOUT);
+        let mut call = call.timeout(self.state.attempt_timeout);
         if !self.has_keys {
             call.idempotency_key = None;
         }
@@ -219,7 +217,7 @@ impl Writer {
                 };
                 break (node, begun, outcome);
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(timeouts::retry_pause(self.state.pause)).await;
         };
         let acknowledged = match outcome {
             WriteOutcome::Acknowledged(id) => Some(id),

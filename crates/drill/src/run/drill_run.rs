@@ -50,7 +50,7 @@ impl<'a> DrillRun<'a> {
         let observer = cluster.observer()?;
         let leader = observer.wait_for_leader(DEADLINE).await.map_err(DrillError::failed)?;
         let first_version = observer.call(leader.id, &api::cluster()).await?.version;
-        let metadata = MetadataWorkload::start(observer.urls(), pause);
+        let metadata = MetadataWorkload::start(observer.urls(), pause, cluster.timeouts().topic_attempt);
         if !metadata.wait_for_writes(WARM_UP_WRITES, DEADLINE).await {
             return Err(DrillError::failed("no write was acknowledged before the first fault"));
         }

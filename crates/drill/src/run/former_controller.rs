@@ -7,7 +7,7 @@ use http_api::{CreateTopicRequest, ErrorCode, Problem, headers, paths};
 use local_cluster::Leadership;
 use metadata_client::{HttpRequest, HttpResponse};
 
-use super::{DrillRun, REFUSAL_DEADLINE};
+use super::DrillRun;
 use crate::{
     error::DrillError,
     metadata::history::{CompletedWrite, Write, WriteOutcome},
@@ -26,9 +26,9 @@ impl DrillRun<'_> {
             ..CreateTopicRequest::default()
         };
         let url = format!("{}{}", self.observer.url(node), paths::TOPICS);
+        let request = HttpRequest::post_json(url, &request).timeout(self.cluster.timeouts().refusal);
         let begun = Instant::now();
-        let reply =
-            self.observer.http().send(HttpRequest::post_json(url, &request).timeout(REFUSAL_DEADLINE)).await;
+        let reply = self.observer.http().send(request).await;
         let outcome = match &reply {
             Ok(reply) if reply.status.is_success() => match reply.json::<http_api::TopicInfo>() {
                 Ok(topic) => WriteOutcome::Acknowledged(topic.topic_id),
@@ -56,14 +56,14 @@ impl DrillRun<'_> {
         leader: &Leadership,
     ) -> Result<(), DrillError> {
         let begun = Instant::now();
-        let brokers = self.cluster.brokers()?;
+        let (brokers, deadline) = (self.cluster.brokers()?, self.cluster.timeouts().refusal);
         loop {
             let write = self.try_write(former).await;
             self.check_not_accepted("the former controller acknowledges no write", &write);
             let mut replies = vec![write];
             if let Some(broker) = brokers.first() {
                 let url = format!("{}{}", self.observer.url(former), paths::heartbeat(*broker));
-                let heartbeat = HttpRequest::new(http::Method::POST, url).timeout(REFUSAL_DEADLINE);
+                let heartbeat = HttpRequest::new(http::Method::POST, url).timeout(deadline);
                 let reply = self.observer.http().send(heartbeat).await.map_err(|error| error.to_string());
                 self.check_not_accepted("the former controller accepts no heartbeat", &reply);
                 replies.push(reply);
@@ -73,7 +73,7 @@ impl DrillRun<'_> {
                 self.check(NAMES_SUCCESSOR, true, String::new);
                 return Ok(());
             }
-            if begun.elapsed() > REFUSAL_DEADLINE {
+            if begun.elapsed() > deadline {
                 let detail = || replies.iter().map(describe).collect::<Vec<_>>().join("; ");
                 self.check(NAMES_SUCCESSOR, false, detail);
                 return Ok(());

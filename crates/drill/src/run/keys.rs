@@ -12,6 +12,7 @@ use crate::{
     error::DrillError,
     keys::workload::{KeyLoad, KeyWorkload},
     progress::progress,
+    timeouts,
 };
 
 /// The name of a timing: the longest time between two acknowledged additions.
@@ -49,7 +50,9 @@ pub(super) async fn start(
         return Ok(None);
     }
     let processes = cluster.members()?.into_iter().map(|member| member.url).collect();
-    let load = KeyLoad { pause: pause.unwrap_or(KeyLoad::DRILL.pause), ..KeyLoad::DRILL };
+    let pause = pause.unwrap_or(KeyLoad::DRILL.pause);
+    let (retry_pause, attempt_timeout) = (timeouts::retry_pause(pause), cluster.timeouts().key_attempt);
+    let load = KeyLoad { pause, retry_pause, attempt_timeout, ..KeyLoad::DRILL };
     Ok(Some(KeyWorkload::start(processes, load)))
 }
 

@@ -37,6 +37,3 @@ pub(crate) use self::{
 
 /// Deadline for everything that should take a second at most. A drill that reaches it has failed.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
-
-/// How long a node that cannot write may take to refuse a request.
-pub(crate) const REFUSAL_DEADLINE: Duration = Duration::from_secs(5);

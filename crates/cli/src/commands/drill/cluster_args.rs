@@ -2,9 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{
+    Args,
+    builder::{PossibleValuesParser, TypedValueParser},
+};
 use drill::{Drill, DrillCluster};
 use local_cluster::{ClusterSpec, Database};
+use settings::services_json::TimingProfile;
 
 use crate::{
     commands::up::CLUSTER_DIRECTORY, connection::ConnectionArgs, exit::Failure, output::say,
@@ -42,6 +46,16 @@ pub(crate) struct TemporaryClusterArgs {
         hide_env_values = true
     )]
     databases: Vec<String>,
+    /// Election timeouts of the temporary cluster, as `raft.profile` in services.json. Use `remote`
+    /// on a slow or busy machine
+    #[arg(long, value_name = "NAME", default_value = "local", requires = "ephemeral", value_parser = profile_parser())]
+    raft_profile: TimingProfile,
+}
+
+fn profile_parser() -> impl TypedValueParser<Value = TimingProfile> {
+    let (local, remote) = (TimingProfile::Local, TimingProfile::Remote);
+    PossibleValuesParser::new([local.as_str(), remote.as_str()])
+        .map(move |name| if name == remote.as_str() { remote } else { local })
 }
 
 impl ClusterArgs {
@@ -103,6 +117,7 @@ impl TemporaryClusterArgs {
         let cluster = DrillCluster::temporary(|spec| {
             spec.nodes = self.nodes;
             spec.brokers = self.brokers;
+            spec.profile = self.raft_profile;
             if !self.databases.is_empty() {
                 spec.database = Database::Postgres { urls: self.databases.clone() };
             }
