@@ -131,7 +131,9 @@ def leader_killed(topic):
         assert received, f"{len(values)} of {len(sent)} records"
         values += [int(record.value) for record in received]
     assert values == list(range(len(sent))), "records"
-    assert consumer.end_offsets([only]) == {only: len(sent)}
+    # The restarted broker may become the leader again at any time. `end_offsets` would then time out, because
+    # kafka-python 3.0.12 repeats a refused ListOffsets request without refreshing its metadata.
+    assert consumer.highwater(only) == len(sent), "no further records"
     admin.delete_topics([topic])
 
 
