@@ -221,7 +221,7 @@ impl Totals {
     fn add_failure(&mut self, line: &str) {
         if line.starts_with("thread '") && line.contains(" panicked at ") {
             self.lines_to_keep = FAILURE_LINES;
-        } else if line.is_empty() || line.starts_with("note: run with") {
+        } else if line.is_empty() || line.starts_with("note: run with") || line == "stack backtrace:" {
             self.lines_to_keep = 0;
         }
         if self.lines_to_keep > 0 {
