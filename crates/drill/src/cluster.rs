@@ -13,6 +13,7 @@ use local_cluster::{
 };
 use metadata_client::api;
 use nix::sys::signal::Signal;
+use runtime::services_json::{self, UP_SERVICES_FILE};
 use settings::services_json::TimingProfile;
 use tempfile::TempDir;
 
@@ -104,12 +105,18 @@ impl DrillCluster {
         Ok(Observer::new(nodes.map(|member| (NodeId(member.id), member.url)).collect()))
     }
 
-    /// The timeouts of the clients. `dmq up` uses the profile `local` by default.
-    pub(crate) fn timeouts(&self) -> Timeouts {
+    /// The timing profile of the metadata nodes, or the default one if it cannot be read.
+    pub(crate) fn profile(&self) -> TimingProfile {
         match self {
-            Self::Temporary { cluster, .. } => Timeouts::of(cluster.config().profile),
-            Self::Running(_) => Timeouts::of(TimingProfile::Local),
+            Self::Temporary { cluster, .. } => cluster.config().profile,
+            Self::Running(control) => services_json::load(&control.directory().join(UP_SERVICES_FILE))
+                .map_or(TimingProfile::Local, |config| config.profile),
         }
+    }
+
+    /// The timeouts that suit the cluster's profile.
+    pub(crate) fn timeouts(&self) -> Timeouts {
+        Timeouts::of(self.profile())
     }
 
     /// The ids of all brokers.

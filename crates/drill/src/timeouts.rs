@@ -22,6 +22,8 @@ pub(crate) struct Timeouts {
     /// How long a node that cannot write may take to refuse a request. The node waits for a leader
     /// for up to 2 s, or 6 s with the profile `remote`.
     pub(crate) refusal: Duration,
+    /// How long writes may fail after a majority of the nodes responds again.
+    pub(crate) recovery: Duration,
 }
 
 impl Timeouts {
@@ -32,11 +34,13 @@ impl Timeouts {
                 topic_attempt: Duration::from_millis(400),
                 key_attempt: Duration::from_millis(500),
                 refusal: Duration::from_secs(5),
+                recovery: Duration::from_secs(5),
             },
             TimingProfile::Remote => Self {
                 topic_attempt: Duration::from_millis(1_500),
                 key_attempt: Duration::from_millis(1_500),
                 refusal: Duration::from_secs(9),
+                recovery: Duration::from_secs(10),
             },
         }
     }

@@ -264,6 +264,11 @@ impl ControlClient {
         Ok(controller)
     }
 
+    /// The directory of the cluster.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
     /// Whether a `dmq up` runs the cluster in `directory`.
     pub fn is_running(directory: &Path) -> bool {
         std::os::unix::net::UnixStream::connect(directory.join(SOCKET)).is_ok()

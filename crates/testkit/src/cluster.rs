@@ -25,8 +25,8 @@ const START_DEADLINE: Duration = Duration::from_secs(60);
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// The timings of the quorum in tests. Debug builds of several clusters share the cores, and a
-/// process can wait longer for a core than the 200 ms of the default election timeout. The resulting
-/// elections add more load, until the cluster makes no progress.
+/// process can wait longer for a core than the 200 ms of the default election timeout. The
+/// resulting elections add more load, until the cluster makes no progress.
 pub const PROFILE: TimingProfile = TimingProfile::Remote;
 
 /// The databases of the metadata nodes.

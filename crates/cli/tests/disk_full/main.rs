@@ -70,6 +70,7 @@ impl TestCluster {
     /// Starts a cluster in which one broker stores its data on the small volume.
     async fn start(directory: &Path, volume: &Path) -> Self {
         let mut spec = ClusterSpec::new(env!("CARGO_BIN_EXE_dmq"), directory.join("cluster"));
+        spec.profile = testkit::cluster::PROFILE;
         // A follower that cannot write leaves the ISR soon.
         spec.settings.push("replica.lag.time.max.ms=2000".to_owned());
         let mut cluster = LocalCluster::prepare(spec).await.unwrap();

@@ -159,7 +159,7 @@ async fn controllers_survive_a_full_disk() {
         }
     };
     let mut spec = ClusterSpec::new(PROGRAM, directory.path().join("cluster"));
-    spec.brokers = 1;
+    (spec.brokers, spec.profile) = (1, testkit::cluster::PROFILE);
     let mut cluster = LocalCluster::prepare(spec).await.unwrap();
     for id in 1..=3 {
         let data = volume.path().join(format!("metadata-{id}"));

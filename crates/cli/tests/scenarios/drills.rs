@@ -20,10 +20,10 @@ use crate::{dmq, on_both_databases};
 /// time of two cores.
 const WRITE_PAUSE_MS: u32 = 80;
 
-/// One permit for each drill that may run. A drill needs two cores: with less, heartbeats arrive too
-/// late, and the checks report failures that the drill did not cause.
+/// One permit for each drill that may run. A drill needs two cores: with less, heartbeats arrive
+/// too late, and the checks report failures that the drill did not cause.
 static CORES: LazyLock<Semaphore> =
-    LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))));
+    LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, |cores| cores.get().max(2) / 2)));
 
 /// The URLs of empty databases for this number of metadata nodes.
 fn postgres_urls(nodes: u64) -> Vec<String> {
@@ -215,6 +215,7 @@ async fn upgrade() {
 // With three brokers, this drill ends early, after its clients have written records.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_drill_keeps_the_history_of_its_records() {
+    let _cores = CORES.acquire().await.unwrap();
     let run = tokio::task::spawn_blocking(|| {
         let args = ["drill", "run", "kill-while-moving", "--ephemeral", "-o", "json"];
         let profile = ["--raft-profile", PROFILE.as_str()];

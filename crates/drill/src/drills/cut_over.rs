@@ -54,7 +54,11 @@ pub(crate) async fn move_and_return(run: &mut DrillRun<'_>) -> Result<(), DrillE
     let topic = MovedTopic { name, partitions: run.record_partitions() };
     let old = kafka_addresses(&run.observer).await?;
     progress!("starting another cluster");
-    let other = DrillCluster::temporary(|spec| (spec.program, spec.nodes, spec.brokers) = (program, 1, 1));
+    let profile = run.cluster.profile();
+    let other = DrillCluster::temporary(|spec| {
+        (spec.program, spec.profile) = (program, profile);
+        (spec.nodes, spec.brokers) = (1, 1);
+    });
     let other = Box::pin(other).await?;
     let observer = other.observer()?;
     let new = kafka_addresses(&observer).await?;

@@ -17,9 +17,6 @@ use crate::{
 /// Number of metadata writes while a follower is paused.
 const WRITES_DURING_PAUSE: usize = 200;
 
-/// How long writes may fail after a majority of the nodes responds again.
-const RESUME_DEADLINE: Duration = Duration::from_secs(5);
-
 /// Selects a majority of the nodes, which includes the leader only if `with_leader` is set.
 fn majority(run: &DrillRun<'_>, leader: NodeId, with_leader: bool) -> Vec<NodeId> {
     let mut nodes: Vec<NodeId> = run.observer.nodes().collect();
@@ -136,7 +133,8 @@ pub(crate) async fn restore(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     run.measure_outage("writes go on after the restart", restarted, None).await?;
     // On a busy machine, a process can take seconds to start.
     let outage = run.metadata.history().longest_gap(listening).unwrap_or(Duration::ZERO);
-    run.check("writes resume within 5 s", outage < RESUME_DEADLINE, || format!("{outage:?}"));
+    let limit = run.cluster.timeouts().recovery;
+    run.check("writes resume in time", outage < limit, || format!("{outage:?}; the limit is {limit:?}"));
     run.cluster.wait_until_ready().await?;
     run.leader().await.map(drop)
 }
