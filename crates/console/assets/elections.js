@@ -13,7 +13,7 @@ import { ceiling } from './charts.js';
 const LENGTH_MAX_US = 5e6;
 
 /**
- * The elections with a result, newest first. An election begins when a node notices that the leader
+ * The elections with a result, highest term first. An election begins when a node notices that the leader
  * is gone, and ends when the new leader has committed its first entry.
  * @param {RaftEvent[]} events In the order of their times. @returns {Election[]}
  */
@@ -31,7 +31,7 @@ export function elections(events) {
     });
     end = i + 1;
   });
-  return found.reverse();
+  return found.sort((a, b) => b.term - a.term);
 }
 
 /** @param {RaftEvent} event */

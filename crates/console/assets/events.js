@@ -2,7 +2,7 @@
 /** Events in words: changes of the metadata, elections, and consumer groups. One incident is one event. */
 import { call, path } from './api.js';
 import { app, resource } from './state.js';
-import { count, logText, names, ranges, utc } from './format.js';
+import { count, interleave, logText, names, ranges, utc } from './format.js';
 import { elections, milliseconds } from './elections.js';
 
 /** A change of the metadata. @typedef {{version: number, time: number, author: string, kind: string, subject: string, before: any, after: any}} Entry */
@@ -119,8 +119,8 @@ export function eventSource() {
     /** All events since `from`, the newest first. @param {Entry[]} entries @param {Event[]} [others] @returns {Event[]} */
     merge(entries, others = [], from = 0) {
       if (!described.has(entries)) described.set(entries, metadataEvents(entries));
-      const further = [...(raft.data ?? []).map(it => it.event), ...others].filter(it => it.time >= from);
-      return [...described.get(entries) ?? [], ...further].sort((a, b) => b.time - a.time);
+      const further = [(raft.data ?? []).map(it => it.event), others].map(events => events.filter(it => it.time >= from));
+      return interleave([described.get(entries) ?? [], ...further], (a, b) => b.time - a.time);
     },
   };
 }

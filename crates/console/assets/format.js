@@ -82,6 +82,15 @@ export const address = url => url?.replace(/^\w+:\/\//, '');
 /** @param {string} text */
 export const capital = text => text.charAt(0).toUpperCase() + text.slice(1);
 
+/**
+ * Merges lists by time. The items of each list keep their order, because times can go backwards.
+ * @template T @param {T[][]} lists @param {(a: T, b: T) => number} byTime @returns {T[]}
+ */
+export function interleave(lists, byTime) {
+  const slots = lists.flatMap(list => { const items = list.values(); return list.map(item => ({ item, items })); });
+  return slots.sort((a, b) => byTime(a.item, b.item)).map(({ items }) => /** @type {T} */ (items.next().value));
+}
+
 /** `0–3, 7`. @param {number[]} numbers */
 export function ranges(numbers) {
   const sorted = [...numbers].sort((a, b) => a - b);

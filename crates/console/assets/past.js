@@ -42,14 +42,20 @@ export function topicChanges(then, now) {
 
 /**
  * The most important events near a moment, the oldest first. Those of the following minute come before earlier ones.
- * @param {import('./events.js').Event[]} events @param {number} at
+ * @param {import('./events.js').Event[]} events The newest first. @param {number} at
  */
 export function eventsNear(events, at) {
   const rank = (/** @type {import('./events.js').Event} */ it) => (it.time >= at ? 0 : 3) + ['bad', 'warn', 'ok'].indexOf(it.state);
   const near = events.filter(it => !it.isRoutine && Math.abs(it.time - at) < NEAR_MS);
   near.sort((a, b) => rank(a) - rank(b) || Math.abs(a.time - at) - Math.abs(b.time - at));
-  return near.slice(0, NEAR_MAX).sort((a, b) => a.time - b.time);
+  return near.slice(0, NEAR_MAX).sort((a, b) => events.indexOf(b) - events.indexOf(a));
 }
+
+/**
+ * The index of the last event before a moment, or -1. For changes, the version decides.
+ * @param {import('./events.js').Event[]} events The newest first. @param {number} version @param {number} at
+ */
+export const lastEvent = (events, version, at) => events.findIndex(it => (it.entry ? it.entry.version <= version : it.time <= at));
 
 /** @param {any[]} brokers @param {ReturnType<typeof topicChanges>} topics @param {number} at */
 const statePanel = (brokers, topics, at) => html`<h3>Brokers</h3><table><tbody>${brokers.map(it => html`<tr><td><a data-row href=${`/brokers/${it.brokerId}?at=${at}`}><b>${it.brokerId}</b></a></td>
@@ -84,7 +90,7 @@ export function pastPage(search) {
       const online = brokers.filter((/** @type {any} */ it) => it.status === 'ONLINE').length;
       const offline = topics.flatMap((/** @type {any} */ it) => it.partitions).filter((/** @type {any} */ it) => it.leader == null).length;
       const events = source.merge(data.entries, groups.data ?? []), near = eventsNear(events, shown);
-      const last = events.findIndex(it => it.time <= shown), place = last < 0 ? events.length : last;
+      const last = lastEvent(events, restored, shown), place = last < 0 ? events.length : last;
       return html`<section class="answer">${acts}<h1>At ${when()}, ${online} of ${count(brokers.length, 'broker')} were online${offline ? ` and ${count(offline, 'partition')} had no leader` : ''}.</h1>
           ${near.length ? html`<ul class="problems" aria-label="Events near this time">${near.map(it => html`<li><span class="dim">${moment(it.time)}</span><p>${eventText(it)} <span class="dim">${it.note}</span></p></li>`)}</ul>`
             : html`<p>Nothing failed or changed within a minute of this time.</p>`}</section>

@@ -7,7 +7,7 @@ import { bytes, count, decode, duration, exact, exactTime, moment, shell, utc } 
 import { mark } from './charts.js';
 import { produce, start } from './actions.js';
 import { readersOf } from './readers.js';
-import { filterOf, MATCHES_MAX, partitionOfKey, search as searchTopic } from './search.js';
+import { filterOf, MATCHES_MAX, newestFirst, partitionOfKey, search as searchTopic } from './search.js';
 
 /** The number of records in the table. */
 const ROWS = 100;
@@ -38,9 +38,6 @@ function contentOf(row) {
   }
   return content;
 }
-
-/** Newest first. @param {Row[]} rows */
-export const newestFirst = rows => [...rows].sort((a, b) => b.timestamp - a.timestamp || b.partition - a.partition || b.offset - a.offset).slice(0, ROWS);
 
 /** JSON with line breaks. Numbers keep their text, such as `12.50`. @param {string} text */
 export function pretty(text) {
@@ -107,8 +104,8 @@ export function records(topic, search) {
     const pages = await Promise.allSettled(ids.map(id => (from === 'newest' ? readNewest(id, each) : readFrom(id, position(), each))));
     const failed = pages.filter(page => page.status === 'rejected');
     if (failed.length === pages.length && failed[0]) throw failed[0].reason;
-    const all = pages.flatMap(page => (page.status === 'fulfilled' ? page.value.records : []));
-    rows = from === 'newest' ? newestFirst(all) : all.sort((a, b) => a.timestamp - b.timestamp).slice(0, ROWS);
+    const all = newestFirst(pages.flatMap(page => (page.status === 'fulfilled' ? page.value.records : [])));
+    rows = (from === 'newest' ? all : all.reverse()).slice(0, ROWS);
     // The first record of a topic opens by itself.
     if (rows.length === 1 && from === 'newest' && !found.data) selected = idOf(rows[0]);
     return { missing: ids.filter((_, i) => pages[i].status === 'rejected') };
@@ -157,7 +154,7 @@ export function records(topic, search) {
     source = new EventSource(path`/api/v1/topics/${topic}/stream` + query({ partition, format: 'base64' }));
     source.onmessage = event => {
       if (!event.data) return;
-      rows = newestFirst([JSON.parse(event.data), ...rows]);
+      rows = newestFirst([JSON.parse(event.data), ...rows]).slice(0, ROWS);
       app.update();
     };
     app.update();

@@ -1,6 +1,7 @@
 // @ts-check
 /** Searches a topic backwards from its end. Each step reads a small part. Brokers limit the rate. */
 import { call, path, query } from './api.js';
+import { interleave } from './format.js';
 
 /** Number of offsets in a step. A response has at most 1 MiB of batches, so a step can need several. */
 const STEP = 5000;
@@ -23,6 +24,16 @@ export function partitionOfKey(key, partitions) {
   if (tail) hash = Math.imul(hash, m);
   hash = Math.imul(hash ^ (hash >>> 13), m);
   return ((hash ^ (hash >>> 15)) & 0x7fffffff) % partitions;
+}
+
+/**
+ * Sorts records, the newest first. Producers set the timestamps, so within a partition the offset decides.
+ * @template {{partition: number, offset: number, timestamp: number}} T @param {T[]} records @returns {T[]}
+ */
+export function newestFirst(records) {
+  const ids = [...new Set(records.map(it => it.partition))].sort((a, b) => b - a);
+  const partitions = ids.map(id => records.filter(it => it.partition === id).sort((a, b) => b.offset - a.offset));
+  return interleave(partitions, (a, b) => b.timestamp - a.timestamp);
 }
 
 /** @typedef {{scanned: number, total: number, matches: any[], partitions: number[], isComplete: boolean}} Progress */
@@ -61,7 +72,7 @@ export async function search({ topic, partitions, key, text, signal, report }) {
       next = page.nextOffset;
     }
     part.end = begin;
-    matches.sort((a, b) => b.timestamp - a.timestamp || b.offset - a.offset);
+    matches = newestFirst(matches);
     progress(false);
   }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::{Json, extract::State, http::HeaderMap};
 use futures_util::future::join_all;
 use http_api::{paths, raft::RaftEvent};
+use itertools::Itertools as _;
 use runtime::http::{NoQueryParams, ProblemResponse};
 
 use crate::{
@@ -17,8 +18,8 @@ use crate::{
 /// The maximum number of events in a response.
 const EVENTS_MAX: usize = 2_000;
 
-/// `GET /api/v1/raft/events`. Nodes that do not respond are omitted. Events are ordered by each
-/// node's own clock.
+/// `GET /api/v1/raft/events`. Nodes that do not respond are omitted. The events of different nodes
+/// are ordered by each node's own clock.
 pub(crate) async fn get(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
@@ -34,10 +35,12 @@ async fn read(upstream: &Upstream, login: &Login, url: &str) -> Vec<RaftEvent> {
     upstream.get(login, url, paths::RAFT_EVENTS, READ_TIMEOUT).await.unwrap_or_default()
 }
 
-/// Sorts the events of all nodes by time, and returns the most recent ones.
+/// Merges the events of all nodes by time, and returns the most recent ones. The events of a node
+/// keep their order, even if its clock was set back.
 fn merge(nodes: Vec<Vec<RaftEvent>>) -> Vec<RaftEvent> {
-    let mut events: Vec<RaftEvent> = nodes.into_iter().flatten().collect();
-    events.sort_by_key(|event| (event.time_us, event.node_id, event.id));
+    let merged =
+        nodes.into_iter().kmerge_by(|one, other| (one.time_us, one.node_id) < (other.time_us, other.node_id));
+    let mut events: Vec<RaftEvent> = merged.collect();
     let skipped = events.len().saturating_sub(EVENTS_MAX);
     events.split_off(skipped)
 }
@@ -52,6 +55,12 @@ mod tests {
     fn event(node: u64, id: u64, time_us: u64) -> RaftEvent {
         let (node_id, kind) = (NodeId(node), RaftEventKind::VoteRequested);
         RaftEvent { id, time_us, node_id, term: Term(1), kind, peer: None, reason: None }
+    }
+
+    #[test]
+    fn the_events_of_a_node_keep_their_order_if_its_clock_goes_backwards() {
+        let merged = merge(vec![vec![event(1, 1, 30), event(1, 2, 10)], vec![event(2, 1, 20)]]);
+        assert_eq!(merged.iter().map(|event| event.time_us).collect::<Vec<_>>(), [20, 30, 10]);
     }
 
     #[test]

@@ -4,7 +4,6 @@
 mod processes;
 
 use std::{
-    cmp::Reverse,
     collections::BTreeMap,
     fs::File,
     io::{self, Read as _, Seek as _, SeekFrom},
@@ -23,6 +22,7 @@ use http_api::{
     ErrorCode, Problem,
     logs::{LOGS_LIMIT_MAX, LogLevel, LogLine, LogsQuery},
 };
+use itertools::Itertools as _;
 use runtime::http::{ProblemResponse, QueryParams};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -109,12 +109,12 @@ impl LogQuery {
 }
 
 impl Logs {
-    /// Sorts the lines by time, and keeps the newest ones.
-    fn newest_first(mut self) -> Self {
-        self.processes.sort();
-        self.lines.sort_by_key(|one| Reverse(one.line.time));
-        self.lines.truncate(LINES_MAX as usize);
-        self
+    /// Adds the lines of a process by time, and keeps the newest lines to bound memory. `lines`
+    /// start with the newest. They keep their order, even if the clock of the process was set back.
+    fn add(&mut self, lines: impl IntoIterator<Item = ProcessLine>) {
+        let known = std::mem::take(&mut self.lines).into_iter();
+        let merged = known.merge_by(lines, |one, other| one.line.time >= other.line.time);
+        self.lines = merged.take(LINES_MAX as usize).collect();
     }
 }
 
@@ -129,10 +129,11 @@ fn read(directory: &Path, query: &LogQuery, recent: &LogsQuery) -> io::Result<Lo
         if query.process.as_deref().is_none_or(|wanted| wanted == process) {
             let lines = parse(&read_end(&path)?).into_iter().rev();
             let selected = lines.filter(|line| recent.selects(line) && query.has_text(line));
-            logs.lines.extend(selected.map(|line| ProcessLine { process: process.to_owned(), line }));
+            logs.add(selected.map(|line| ProcessLine { process: process.to_owned(), line }));
         }
     }
-    Ok(logs.newest_first())
+    logs.processes.sort();
+    Ok(logs)
 }
 
 /// Returns the last complete lines of a file.
@@ -225,6 +226,19 @@ mod tests {
         assert_eq!(found, [(LogLevel::Warn, slow), (LogLevel::Info, started)]);
         assert_eq!(lines[1].time - lines[0].time, 877);
         assert_eq!((lines[0].target.as_str(), lines[1].event.as_deref()), ("broker", Some("up")));
+    }
+
+    #[test]
+    fn the_lines_of_a_process_keep_their_order_if_its_clock_goes_backwards() {
+        let line = |second: u32| ProcessLine {
+            process: String::new(),
+            line: parse_text(&format!("2026-12-01T10:00:0{second}Z  INFO a: {second}")).unwrap(),
+        };
+        let mut logs = Logs::default();
+        logs.add([3, 4, 1].map(line));
+        logs.add([5, 2].map(line));
+        let messages: Vec<&str> = logs.lines.iter().map(|one| one.line.message.as_str()).collect();
+        assert_eq!(messages, ["5", "3", "4", "2", "1"]);
     }
 
     #[test]

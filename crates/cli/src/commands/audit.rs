@@ -21,9 +21,6 @@ use crate::{
 /// Number of entries to show if neither `--count` nor `--since` is given.
 const COUNT_DEFAULT: u32 = 20;
 
-/// Number of extra entries to read, because the log is not strictly ordered by time.
-const UNSORTED_MAX: i64 = 500;
-
 /// `dmq audit` does the same as `dmq audit tail`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -81,10 +78,10 @@ impl TailArgs {
         // A missing start offset means that all entries are older than `--since`.
         let start = start.unwrap_or(end);
         let count = count.or_else(|| since.is_none().then_some(COUNT_DEFAULT));
-        let (from, omitted) = first_entry(start, end, count);
+        let from = first_entry(start, end, count);
         let mut consumer = Consumer::new(cluster, ConsumerOptions::default());
         consumer.assign([(partition(), StartAt::Offset(from))]).await?;
-        let mut timeline = Timeline::without_first(omitted);
+        let mut timeline = Timeline::default();
         let mut next = from;
         while follow || next < end {
             let fetched = consumer.next().await?;
@@ -100,12 +97,10 @@ impl TailArgs {
     }
 }
 
-/// Returns the offset from which to read in order to get the latest `count` entries, and how many
-/// of the oldest entries read to omit.
-fn first_entry(start: Offset, end: Offset, count: Option<u32>) -> (Offset, u64) {
-    let Some(count) = count.map(i64::from) else { return (start, 0) };
-    let from = start.max(Offset(end.0.saturating_sub(count.saturating_add(UNSORTED_MAX))));
-    (from, u64::try_from((end - from).saturating_sub(count)).unwrap_or_default())
+/// Returns the offset of the first of the latest `count` entries. They are selected by offset, so
+/// that a wrong clock cannot hide one of them.
+fn first_entry(start: Offset, end: Offset, count: Option<u32>) -> Offset {
+    count.map_or(start, |count| start.max(Offset(end.0.saturating_sub(i64::from(count)))))
 }
 
 fn partition() -> TopicPartition {
@@ -181,13 +176,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn more_entries_are_read_than_requested() {
+    fn the_latest_entries_are_those_at_the_end_of_the_log() {
         let first = |start, end, count| first_entry(Offset(start), Offset(end), count);
-        assert_eq!(first(0, 1_000, None), (Offset(0), 0));
-        assert_eq!(first(0, 1_000, Some(20)), (Offset(480), 500));
-        assert_eq!(first(900, 1_000, Some(20)), (Offset(900), 80));
-        assert_eq!(first(990, 1_000, Some(20)), (Offset(990), 0));
-        assert_eq!(first(0, 1_000, Some(u32::MAX)), (Offset(0), 0));
+        assert_eq!(first(0, 1_000, None), Offset(0));
+        assert_eq!(first(0, 1_000, Some(20)), Offset(980));
+        assert_eq!(first(0, 1_000, Some(0)), Offset(1_000));
+        assert_eq!(first(990, 1_000, Some(20)), Offset(990));
+        assert_eq!(first(0, 1_000, Some(u32::MAX)), Offset(0));
     }
 
     #[test]

@@ -184,7 +184,7 @@ impl HistoryArgs {
     async fn fetch(&self, client: &MetadataClient) -> Result<(Vec<HistoryEntry>, bool), Failure> {
         let limit = usize::try_from(self.limit()).unwrap_or(usize::MAX);
         // Routine changes are filtered out on the client. So are times, because the client can stop
-        // at the first event that is too old.
+        // at the first page that is too old.
         let page_size = if self.all { (self.limit() + 1).min(HISTORY_LIMIT_MAX) } else { HISTORY_LIMIT_MAX };
         let mut query = HistoryQuery {
             topic: self.topic.clone(),
@@ -202,7 +202,7 @@ impl HistoryArgs {
             let mut page = client.call(&api::history(&query)).await?;
             let is_enough = found.len() + page.iter().filter(|entry| self.selects(entry)).count() > limit;
             let next = if is_enough { None } else { split_page(&mut page, page_size) };
-            let next = next.filter(|_| page.last().is_some_and(|entry| self.is_in_time(entry)));
+            let next = next.filter(|_| self.is_page_in_time(&page));
             let next = next.filter(|_| self.all || pages < PAGES_MAX);
             has_routine |= !self.all && page.iter().any(|entry| is_routine(entry) && self.is_in_time(entry));
             found.extend(page.into_iter().filter(|entry| self.selects(entry)));
@@ -216,6 +216,12 @@ impl HistoryArgs {
 
     fn selects(&self, entry: &HistoryEntry) -> bool {
         self.is_in_time(entry) && (self.all || !is_routine(entry))
+    }
+
+    /// Whether earlier pages may have more results. Times can go backwards, so one old entry does
+    /// not end the search.
+    fn is_page_in_time(&self, page: &[HistoryEntry]) -> bool {
+        page.iter().any(|entry| self.is_in_time(entry))
     }
 
     fn is_in_time(&self, entry: &HistoryEntry) -> bool {
@@ -373,16 +379,28 @@ mod tests {
         assert!(since("soon").is_err());
     }
 
-    #[test]
-    fn the_limit_is_higher_with_a_start() {
+    fn parse(options: &[&str]) -> HistoryArgs {
         #[derive(clap::Parser)]
         struct Parser {
             #[command(flatten)]
             args: HistoryArgs,
         }
+        <Parser as clap::Parser>::try_parse_from(["history"].iter().chain(options)).unwrap().args
+    }
+
+    #[test]
+    fn a_change_with_an_old_time_does_not_end_the_search() {
+        let args = HistoryArgs { since: Some(Moment::Time(5)), ..parse(&[]) };
+        let mut changes = page(&[9, 8, 7]);
+        changes[2].time = 1;
+        assert!(args.is_page_in_time(&changes));
+        assert!(!args.is_page_in_time(&page(&[4, 3, 2])));
+    }
+
+    #[test]
+    fn the_limit_is_higher_with_a_start() {
         let truncate = |options: &[&str], count: u64| {
-            let words = ["history"].iter().chain(options);
-            let args = <Parser as clap::Parser>::try_parse_from(words).unwrap().args;
+            let args = parse(options);
             let mut history = page(&(0..count).collect::<Vec<_>>());
             (args.truncate(&mut history), history.len())
         };

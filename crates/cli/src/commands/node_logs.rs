@@ -4,6 +4,7 @@ use std::io::{self, Write};
 
 use clap::Args;
 use http_api::logs::{LogLevel, LogLine, LogsQuery};
+use itertools::Itertools as _;
 use metadata_client::api;
 use serde::Serialize;
 use serde_json::Value;
@@ -56,18 +57,24 @@ impl NodeLogsArgs {
         }
         let from = since.map(i64::unsigned_abs);
         let query = LogsQuery { level, event, from, to: None, limit: Some(limit) };
-        let mut lines = Vec::new();
+        let mut lines = LogLines(Vec::new());
         for url in urls {
-            lines.extend(api::logs(&query).send(client.http(), &url).await?);
+            lines = lines.merge(api::logs(&query).send(client.http(), &url).await?);
         }
-        lines.sort_by_key(|line| line.time);
-        connection.output.emit(&LogLines(lines))
+        connection.output.emit(&lines)
     }
 }
 
 #[derive(Serialize)]
 #[serde(transparent)]
 struct LogLines(Vec<LogLine>);
+
+impl LogLines {
+    /// Adds the lines of a process by time. They keep their order, even if its clock was set back.
+    fn merge(self, lines: Vec<LogLine>) -> Self {
+        Self(self.0.into_iter().merge_by(lines, |one, other| one.time <= other.time).collect())
+    }
+}
 
 impl Render for LogLines {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -88,6 +95,20 @@ mod tests {
     fn a_level_is_a_name() {
         assert_eq!(parse_level("warn"), Ok(LogLevel::Warn));
         assert!(parse_level("loud").is_err());
+    }
+
+    #[test]
+    fn the_lines_of_a_process_keep_their_order_if_its_clock_goes_backwards() {
+        let line = |time| LogLine {
+            time,
+            level: LogLevel::Info,
+            target: String::new(),
+            event: None,
+            message: String::new(),
+            fields: [].into(),
+        };
+        let merged = LogLines([10, 30, 20].map(line).into()).merge([15, 40].map(line).into());
+        assert_eq!(merged.0.iter().map(|line| line.time).collect::<Vec<_>>(), [10, 15, 30, 20, 40]);
     }
 
     #[test]

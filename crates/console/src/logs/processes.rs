@@ -9,6 +9,7 @@ use http_api::{
     logs::{LogLine, LogsQuery},
     paths,
 };
+use itertools::Itertools as _;
 
 use super::{LINES_MAX, LogQuery, Logs, ProcessLine};
 use crate::{
@@ -44,22 +45,20 @@ pub(super) async fn read(
     let all = processes(&observed);
     let is_selected = |name: &String| query.process.as_ref().is_none_or(|wanted| wanted == name);
     let selected: Vec<&Process> = all.iter().filter(|process| is_selected(&process.name)).collect();
-    let names = all.iter().map(|process| process.name.clone()).collect();
+    let names = all.iter().map(|process| process.name.clone()).sorted().collect();
     let (mut logs, mut last_error) = (Logs { processes: names, ..Logs::default() }, None);
     for some in selected.chunks(CONCURRENT_PROCESSES) {
         let requests =
             some.iter().map(|process| read_process(&console.upstream, &login, process, &path, query));
         for (process, lines) in some.iter().zip(join_all(requests).await) {
             match lines {
-                Ok(lines) => logs.lines.extend(lines),
+                Ok(lines) => logs.add(lines),
                 Err(error) => {
                     logs.missing.push(process.name.clone());
                     last_error = Some(error);
                 }
             }
         }
-        // Trim after each response to bound memory, because a cluster can have many processes.
-        logs = logs.newest_first();
     }
     match last_error {
         Some(error) if logs.missing.len() == selected.len() => Err(error.into()),

@@ -12,11 +12,11 @@ const { forecast } = await import('../../assets/group.js');
 const { pretty } = await import('../../assets/records.js');
 const { entries } = await import('../../assets/quorum.js');
 const { summarize } = await import('../../assets/report.js');
-const { partitionOfKey, search } = await import('../../assets/search.js');
+const { newestFirst, partitionOfKey, search } = await import('../../assets/search.js');
 const { guarantees, headline, verdict } = await import('../../assets/drills.js');
 const { elections, lanes, messages } = await import('../../assets/elections.js');
-const { metadataEvents, rebalanceEvent } = await import('../../assets/events.js');
-const { eventsNear } = await import('../../assets/past.js');
+const { eventSource, metadataEvents, rebalanceEvent } = await import('../../assets/events.js');
+const { eventsNear, lastEvent } = await import('../../assets/past.js');
 const { paths } = await import('../../assets/failover.js');
 const { subjectOf } = await import('../../assets/palette.js');
 const { keyPath, valueJson } = await import('../../assets/keys.js');
@@ -193,6 +193,26 @@ test('a minute is explained by its failures', () => {
   const event = (seconds, state, isRoutine = false) => ({ time: seconds * 1000, state, isRoutine });
   const events = [event(70, 'bad'), event(50, 'bad'), event(9, 'ok'), event(5, 'ok'), event(2, 'ok'), event(1, 'ok', true), event(-5, 'bad')];
   assert.deepEqual(eventsNear(events, 0).map(it => it.time / 1000), [2, 5, 50]);
+});
+
+test('changes are in the order of their versions if their times go backwards', () => {
+  const entry = (version, time) => ({ version, time, author: 'controller:1', kind: 'BROKER_REMOVED', subject: '', before: null, after: { brokerId: version } });
+  const rebalance = { time: 3000, state: 'ok', isRoutine: true };
+  const events = eventSource().merge([entry(8, 4000), entry(7, 2000), entry(6, 2001)], [rebalance]);
+  assert.deepEqual(events.map(it => it.version), [8, undefined, 7, 6]);
+  assert.deepEqual(eventsNear(events, 0).map(it => it.version), [6, 7, 8]);
+  assert.equal(events[lastEvent(events, 6, 2001)].version, 6);
+});
+
+test('the records of a partition are in the order of their offsets if their timestamps go backwards', () => {
+  const record = (partition, offset, timestamp) => ({ partition, offset, timestamp });
+  const sorted = newestFirst([record(0, 1, 30), record(0, 2, 10), record(1, 1, 20), record(1, 2, 40)]);
+  assert.deepEqual(sorted.map(it => `${it.partition}:${it.offset}`), ['1:2', '0:2', '1:1', '0:1']);
+});
+
+test('elections are in the order of their terms if the clocks of the nodes differ', () => {
+  const committed = (timeUs, term) => ({ id: 1, timeUs, nodeId: term, term, kind: 'TERM_COMMITTED' });
+  assert.deepEqual(elections([committed(10, 3), committed(20, 2)]).map(it => it.term), [3, 2]);
 });
 
 test('times and questions are understood', () => {

@@ -7,7 +7,7 @@ use common::{
     BackOff, BrokerId, ClusterMember, LeaderEpoch, MetadataVersion, Offset, PartitionId,
     topic_name::AUDIT_TOPIC,
 };
-use http_api::audit::AuditEntry;
+use http_api::{HistoryEntry, audit::AuditEntry};
 use metadata_client::MetadataClient;
 use record_batch::{BatchBuilder, BuildError};
 use replica_manager::partition::{Partition, PartitionError, Partitions};
@@ -58,9 +58,19 @@ struct Progress {
     version: MetadataVersion,
     /// No further changes exist up to this version.
     checked: MetadataVersion,
-    /// Changes older than this are not copied, because retention would delete their entries
-    /// immediately.
+    /// An empty log starts with the first change since this time, because earlier ones are beyond
+    /// its retention.
     since_ms: u64,
+}
+
+impl Progress {
+    /// Returns the changes that belong in the log. After the first one, all changes do, so that a
+    /// wrong clock leaves no gap.
+    fn select<'a>(&mut self, changes: &'a [HistoryEntry]) -> &'a [HistoryEntry] {
+        let Some(first) = changes.iter().position(|change| change.time >= self.since_ms) else { return &[] };
+        self.since_ms = 0;
+        changes.get(first..).unwrap_or_default()
+    }
 }
 
 impl AuditWriter {
@@ -171,7 +181,7 @@ impl AuditWriter {
                 progress.checked = newest;
                 return Ok(());
             };
-            let recent = changes.iter().filter(|change| change.time >= progress.since_ms);
+            let recent = progress.select(&changes).iter();
             let entries: Vec<AuditEntry> =
                 recent.map(|change| AuditEntry::of_change(change, &self.process)).collect();
             append(partition, epoch, &entries, last).await?;
@@ -208,4 +218,32 @@ async fn append(
         ack.await.unwrap_or(Err(PartitionError::Unknown))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_changes_before_the_first_recent_one_are_omitted() {
+        let change = |time: &u64| HistoryEntry {
+            version: MetadataVersion(1),
+            time: *time,
+            author: String::new(),
+            request_id: None,
+            kind: String::new(),
+            subject: String::new(),
+            before: Default::default(),
+            after: Default::default(),
+        };
+        let mut progress =
+            Progress { version: MetadataVersion(0), checked: MetadataVersion(0), since_ms: 100 };
+        let mut select = |times: &[u64]| {
+            let changes: Vec<HistoryEntry> = times.iter().map(change).collect();
+            progress.select(&changes).iter().map(|change| change.time).collect::<Vec<_>>()
+        };
+        assert_eq!(select(&[10, 20]), [0; 0]);
+        assert_eq!(select(&[30, 100, 40]), [100, 40]);
+        assert_eq!(select(&[50, 110]), [50, 110]);
+    }
 }

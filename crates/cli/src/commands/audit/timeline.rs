@@ -1,37 +1,54 @@
-//! Sorts the entries of the audit log by time.
+//! Sorts the entries of the audit log by time, but keeps changes in the order of their versions.
+//!
+//! The time of a change does not show when it took effect. A controller reads its clock before it
+//! appends the command to the Raft log, so concurrent commands can overtake each other. The clock
+//! can also be set back, and the next controller has another one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
+use http_api::audit::AuditActivity;
 use serde_json::Value;
 
 /// How far out of order an entry's timestamp can be in the log, except after an outage. Processes
 /// send their entries every five seconds.
 const DELAY_MAX_MS: u64 = 60_000;
 
+/// A position in the output.
+#[derive(Debug)]
+enum Slot {
+    /// A login or a refused request. Only its time relates it to the entries of other processes.
+    Entry(Vec<u8>),
+    /// The oldest change that is still waiting, regardless of its own time.
+    NextChange,
+}
+
 /// Entries that are held back because older entries may still follow in the log.
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
     /// Keyed by timestamp and sequence number, because timestamps are not unique.
-    waiting: BTreeMap<(u64, u64), Vec<u8>>,
+    slots: BTreeMap<(u64, u64), Slot>,
+    /// One change for each [`Slot::NextChange`]. The log contains changes in the order of their
+    /// versions.
+    changes: VecDeque<Vec<u8>>,
     /// The number of entries added so far.
     added: u64,
-    /// The number of entries to omit. They are older than the requested ones.
-    omitted: u64,
     newest_ms: u64,
 }
 
 impl Timeline {
-    /// Creates a timeline that skips the `omitted` oldest entries.
-    pub(super) fn without_first(omitted: u64) -> Self {
-        Self { omitted, ..Self::default() }
-    }
-
-    /// Adds an entry: a JSON-encoded event.
+    /// Adds the next entry of the log: a JSON-encoded event.
     pub(super) fn add(&mut self, entry: &[u8]) {
         let event: Value = serde_json::from_slice(entry).unwrap_or_default();
         let time_ms = event.get("time").and_then(Value::as_u64).unwrap_or_default();
+        let activity = event.get("activity_name").and_then(Value::as_str);
+        let slot = if activity == Some(AuditActivity::Change.name()) {
+            self.changes.push_back(entry.to_owned());
+            Slot::NextChange
+        } else {
+            Slot::Entry(entry.to_owned())
+        };
         self.newest_ms = self.newest_ms.max(time_ms);
-        self.waiting.insert((time_ms, self.added), entry.to_owned());
+        self.slots.insert((time_ms, self.added), slot);
         self.added += 1;
     }
 
@@ -41,23 +58,38 @@ impl Timeline {
         let later = if is_end {
             BTreeMap::new()
         } else {
-            self.waiting.split_off(&(self.newest_ms.saturating_sub(DELAY_MAX_MS), 0))
+            self.slots.split_off(&(self.newest_ms.saturating_sub(DELAY_MAX_MS), 0))
         };
-        let mut ready = Vec::new();
-        for entry in std::mem::replace(&mut self.waiting, later).into_values() {
-            if self.omitted > 0 {
-                self.omitted -= 1;
-            } else {
-                ready.push(entry);
-            }
-        }
+        let ready = std::mem::replace(&mut self.slots, later).into_values();
         ready
+            .filter_map(|slot| match slot {
+                Slot::Entry(entry) => Some(entry),
+                Slot::NextChange => self.changes.pop_front(),
+            })
+            .collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use common::MetadataVersion;
+    use http_api::{HistoryEntry, audit::AuditEntry};
+
     use super::*;
+
+    fn add_change(timeline: &mut Timeline, version: u64, time: u64) {
+        let change = HistoryEntry {
+            version: MetadataVersion(version),
+            time,
+            author: "User:admin".to_owned(),
+            request_id: None,
+            kind: "TOPIC_CREATED".to_owned(),
+            subject: "topic:orders".to_owned(),
+            before: Value::Null,
+            after: Value::Null,
+        };
+        timeline.add(AuditEntry::of_change(&change, "broker-101").to_ocsf().to_string().as_bytes());
+    }
 
     fn add(timeline: &mut Timeline, times: &[u64]) {
         for time in times {
@@ -83,12 +115,27 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_entries_are_omitted() {
-        let mut timeline = Timeline::without_first(2);
-        add(&mut timeline, &[4, 1, 3, 2, 4]);
-        assert_eq!(take(&mut timeline, true), [3, 4, 4]);
-        add(&mut timeline, &[5]);
-        assert_eq!(take(&mut timeline, true), [5]);
+    fn changes_keep_their_order_if_their_times_go_backwards() {
+        let mut timeline = Timeline::default();
+        add_change(&mut timeline, 6, 2_001);
+        add_change(&mut timeline, 7, 2_000);
+        add_change(&mut timeline, 8, 4_000);
+        add(&mut timeline, &[3_000, 1_000]);
+        assert_eq!(take(&mut timeline, true), [1_000, 2_001, 2_000, 3_000, 4_000]);
+    }
+
+    #[test]
+    fn a_change_with_a_much_older_time_does_not_overtake_waiting_changes() {
+        let mut timeline = Timeline::default();
+        add_change(&mut timeline, 6, 900_000);
+        assert_eq!(take(&mut timeline, false), [0; 0]);
+        add_change(&mut timeline, 7, 1_000);
+        assert_eq!(take(&mut timeline, false), [900_000]);
+        assert_eq!(take(&mut timeline, true), [1_000]);
+        // With `--follow`, entries continue to arrive after the end.
+        add_change(&mut timeline, 8, 500);
+        add_change(&mut timeline, 9, 400);
+        assert_eq!(take(&mut timeline, true), [500, 400]);
     }
 
     #[test]
