@@ -26,7 +26,7 @@ if ! "$venv/bin/python" -c "import schemathesis" 2>/dev/null; then
 fi
 
 if [ -z "$url" ]; then
-    cargo build --quiet --package metadata-node
+    [ -n "${DMQ:-}" ] || cargo xtask build
     dir=$(mktemp -d)
     port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
     url=http://127.0.0.1:$port
@@ -35,7 +35,7 @@ if [ -z "$url" ]; then
  "services": {"metadata-services": [{"id": 1, "host": "127.0.0.1", "port": $port, "url": "$url", "database": "sqlite:raft.db"}],
               "storage-services": [{"id": 101, "host": "127.0.0.1", "port": 1, "url": "http://127.0.0.1:1", "kafkaPort": 2, "dataDir": "broker-101"}]}}
 JSON
-    target/debug/metadata-node --id 1 --services "$dir/services.json" --data-dir "$dir" >"$dir/log" 2>&1 &
+    "${DMQ:-target/checked/dmq}" metadata-node --id 1 --services "$dir/services.json" --data-dir "$dir" >"$dir/log" 2>&1 &
     node=$!
     finish() {
         code=$?

@@ -34,13 +34,33 @@ configure() {
     [ -e "$dir/services.json" ] && return
     mkdir -p "$dir"
     python3 - "$dir/services.json" <<'PY'
-import json, os, socket, sys
+import fcntl, json, os, socket, sys, tempfile
+
+
+def free_ports(count):
+    """Returns ports below the ephemeral range, so that no outgoing connection takes one while its
+    server is down. A counter in a file keeps concurrent clusters apart."""
+    with open(os.path.join(tempfile.gettempdir(), f"dmq-next-port-{os.getuid()}"), "a+") as counter:
+        fcntl.flock(counter, fcntl.LOCK_EX)
+        counter.seek(0)
+        first, ports = int(counter.read() or 0), []
+        for number in range(first, first + 4000):
+            port = 10000 + number % 4000
+            with socket.socket() as probe:
+                try:
+                    probe.bind(("127.0.0.1", port))
+                except OSError:
+                    continue
+            ports.append(port)
+            if len(ports) == count:
+                counter.truncate(0)
+                counter.write(str(number + 1))
+                return ports
+    sys.exit("no free ports from 10000 to 13999")
+
 
 ids = [int(id) for id in os.environ.get("BROKER_IDS", "101,102,103").split(",")]
-sockets = [socket.socket() for _ in range(3 + 2 * len(ids))]
-for bound in sockets:
-    bound.bind(("127.0.0.1", 0))
-ports = [bound.getsockname()[1] for bound in sockets]
+ports = free_ports(3 + 2 * len(ids))
 if kafka_ports := os.environ.get("KAFKA_PORTS"):
     ports[3 + len(ids):] = map(int, kafka_ports.split(","))
 host = os.environ.get("BROKER_HOST", "127.0.0.1")

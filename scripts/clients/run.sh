@@ -1,21 +1,22 @@
 #!/usr/bin/env bash
 # Tests Kafka clients of other projects with a new cluster. See README.md in this directory.
 #
-# usage: scripts/clients/run.sh [--install] [CLIENT...]
+# usage: scripts/clients/run.sh [--install | --list] [CLIENT...]
 #
-# The clients are kcat, librdkafka, kafka-python, aiokafka, java, console-tools, kafkajs and franz-go.
-# Without a name, all of them run. With --install, the script only installs them.
+# Without a name, all clients run. With --install, the script only installs them. --list only prints
+# their names.
 #
 # BOOTSTRAP=HOST:PORT[,...] uses a running cluster, whose brokers are not killed. Needs python3 with
-# venv, and for some clients: kcat (installed with apt-get as root), java and mvn, node and npm, go.
+# venv, and for some clients: kcat, java and mvn, node and npm, go.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 here=$PWD/scripts/clients
 build=$PWD/target/clients
-install_only=''
-[ "${1:-}" != --install ] || { install_only=1 && shift; }
+mode=''
+case ${1:-} in --install | --list) mode=$1 && shift ;; esac
 clients=("$@")
 [ $# -gt 0 ] || clients=(kcat librdkafka kafka-python aiokafka java console-tools kafkajs franz-go)
+[ "$mode" != --list ] || exec echo "${clients[*]}"
 mkdir -p "$build"
 
 # venv NAME PACKAGE...: creates a Python environment with these packages.
@@ -28,9 +29,7 @@ venv() {
     touch "$dir/complete"
 }
 
-install_kcat() {
-    command -v kcat >/dev/null || { apt-get update -qq && apt-get install -qq --yes kcat; } >/dev/null
-}
+install_kcat() { command -v kcat >/dev/null || { echo "kcat is not installed" >&2; exit 1; }; }
 run_kcat() { "$here/kcat.sh" "$@"; }
 
 install_librdkafka() { venv librdkafka confluent-kafka==2.16.1; }
@@ -69,36 +68,13 @@ run_kafkajs() { NODE_PATH=$build/kafkajs/node_modules KAFKAJS_NO_PARTITIONER_WAR
 install_franz-go() { (cd "$here/franz-go" && go build -o "$build/franz-go" .); }
 run_franz-go() { "$build/franz-go" "$@"; }
 
-# needs COMMAND...: whether all of them are installed.
-needs() {
-    local command
-    for command in "$@"; do
-        command -v "$command" >/dev/null || { missing=$command; return 1; }
-    done
-}
-needs_kcat() { needs kcat || [ "$(id -u)" = 0 ]; }
-needs_librdkafka() { needs python3; }
-needs_kafka-python() { needs python3; }
-needs_aiokafka() { needs python3; }
-needs_java() { needs java mvn; }
-needs_console-tools() { needs java mvn; }
-needs_kafkajs() { needs node npm; }
-needs_franz-go() { needs go; }
-
-passed=0 failed=0 skipped=0
-ready=()
 for client in "${clients[@]}"; do
-    if "needs_$client"; then
-        "install_$client"
-        ready+=("$client")
-    else
-        echo "test client $client ... skipped: $missing is not installed"
-        skipped=$((skipped + 1))
-    fi
+    "install_$client"
 done
-[ -z "$install_only" ] || exit 0
+[ "$mode" != --install ] || exit 0
+passed=0 failed=0
 if [ -z "${BOOTSTRAP:-}" ]; then
-    [ -n "${DMQ:-}" ] || { cargo build --quiet && export DMQ=target/debug/dmq; }
+    [ -n "${DMQ:-}" ] || { cargo xtask build && export DMQ=target/checked/dmq; }
     dir=$(mktemp -d)
     # Groups start at once instead of waiting for more members, and members heartbeat more often.
     export DMQ_SET=${DMQ_SET:-group.initial.rebalance.delay.ms=0,group.consumer.heartbeat.interval.ms=200}
@@ -114,7 +90,7 @@ else
     unset KILL_LEADER
     echo "no leader is killed in the existing cluster at $BOOTSTRAP"
 fi
-for client in "${ready[@]}"; do
+for client in "${clients[@]}"; do
     begun=$(date +%s%N)
     if "run_$client" "$BOOTSTRAP" "check-$client-$begun" >"$build/$client.log" 2>&1; then
         echo "test client $client ... ok, $((($(date +%s%N) - begun) / 1000000)) ms"
@@ -125,7 +101,5 @@ for client in "${ready[@]}"; do
         failed=$((failed + 1))
     fi
 done
-# The format of cargo's test runner. `cargo xtask test` adds up these lines.
-[ "$failed" = 0 ] && word=ok || word=FAILED
-echo "test result: $word. $passed passed; $failed failed; $skipped ignored"
+echo "$passed passed, $failed failed"
 [ "$failed" = 0 ]

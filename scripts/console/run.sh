@@ -3,7 +3,7 @@
 #
 # usage: scripts/console/run.sh [--install]
 #
-# With --install, the script only installs what the tests need. DMQ is the path of an existing
+# With --install, the script only installs the npm packages of the tests. DMQ is the path of an existing
 # binary; without it, the script builds one.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -11,22 +11,9 @@ here=$PWD/scripts/console
 build=$PWD/target/console
 mkdir -p "$build"
 
-skip() {
-    echo "test console in Chromium ... skipped: $1"
-    echo "test result: ok. 0 passed; 0 failed; 1 ignored"
-    exit 0
-}
-
-missing=()
-command -v node >/dev/null || missing+=(nodejs)
-command -v npm >/dev/null || missing+=(npm)
-command -v chromium >/dev/null || missing+=(chromium)
-if [ ${#missing[@]} -gt 0 ]; then
-    { [ "$(id -u)" = 0 ] && grep --quiet --no-messages '^ID=debian$' /etc/os-release; } ||
-        skip "${missing[*]} must be installed"
-    { apt-get update -qq && apt-get install -qq --yes --no-install-recommends "${missing[@]}"; } \
-        >"$build/apt.log" 2>&1 || { tail -30 "$build/apt.log" >&2; exit 1; }
-fi
+for program in node npm chromium; do
+    command -v "$program" >/dev/null || { echo "$program is not installed" >&2; exit 1; }
+done
 # npm writes the second file at the end of an installation.
 if ! cmp --quiet "$here/package-lock.json" "$build/package-lock.json" ||
     [ ! -e "$build/node_modules/.package-lock.json" ]; then
@@ -35,7 +22,7 @@ if ! cmp --quiet "$here/package-lock.json" "$build/package-lock.json" ||
 fi
 [ "${1:-}" != --install ] || exit 0
 
-[ -n "${DMQ:-}" ] || { cargo build --quiet --package cli && export DMQ=$PWD/target/debug/dmq; }
+[ -n "${DMQ:-}" ] || { cargo xtask build && export DMQ=$PWD/target/checked/dmq; }
 dir=$(mktemp -d)
 failed=1
 finish() {
@@ -59,7 +46,5 @@ failed=$(grep -c '^not ok ' "$log" || true)
 [ "$status" = 0 ] || [ "$failed" -gt 0 ] || failed=1
 [ $((passed + failed)) -gt 0 ] || failed=1
 [ "$failed" = 0 ] || sed 's/^/    /' "$log"
-# The format of cargo's test runner. `cargo xtask test` adds up these lines.
-[ "$failed" = 0 ] && word=ok || word=FAILED
-echo "test result: $word. $passed passed; $failed failed; 0 ignored"
+echo "$passed passed, $failed failed"
 [ "$failed" = 0 ]

@@ -28,19 +28,15 @@ rm -rf "$out"
 mkdir -p "$build" "$out"
 failed=''
 if [ -z "${DMQ:-}" ]; then
-    cargo build --quiet --package cli
-    export DMQ=$PWD/target/debug/dmq
+    cargo xtask build
+    export DMQ=$PWD/target/checked/dmq
 fi
 
-# needs COMMAND...: ends the suite if a command is missing. The short selection counts as skipped.
+# needs COMMAND...: fails if a command is missing.
 needs() {
     local command
     for command in "$@"; do
-        command -v "$command" >/dev/null && continue
-        [ -n "$short" ] || { echo "test suite $suite ... FAILED: $command is not installed"; exit 1; }
-        echo "test suite $suite ... skipped: $command is not installed"
-        echo "test result: ok. 0 passed; 0 failed; 1 ignored"
-        exit 0
+        command -v "$command" >/dev/null || { echo "test suite $suite ... FAILED: $command is not installed"; exit 1; }
     done
 }
 

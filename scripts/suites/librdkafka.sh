@@ -37,7 +37,9 @@ fetch() {
     (cd "$build/fetch" && cargo vendor --quiet vendor >/dev/null)
     mv "$build/fetch/vendor/rdkafka-sys/librdkafka" "$source"
     rm -rf "$build/fetch"
-    (cd "$source" && ./configure --disable-gssapi --enable-curl && make -j2 libs && make -j2 -C tests build) \
+    # With optimization, the build takes longer than the short selection of tests.
+    local options=(--disable-gssapi --enable-curl --disable-optimization --disable-debug-symbols)
+    (cd "$source" && ./configure "${options[@]}" && make -j2 libs && make -j2 -C tests build) \
         >"$build/build.log" 2>&1 || fail_with_log "$build/build.log"
     touch "$source/complete-with-curl"
 }

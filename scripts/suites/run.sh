@@ -2,20 +2,20 @@
 # Runs the test suites of Kafka clients and writes docs/compatibility-report.md. See README.md in
 # this directory.
 #
-# usage: scripts/suites/run.sh [--install] [--short] [SUITE...]     without a name, all suites
+# usage: scripts/suites/run.sh [--install | --list] [--short] [SUITE...]     without a name, all suites
 #
 # --short runs only the tests marked `short` in allow/ and writes no report. --install downloads and
-# builds the tests, but does not run them. DMQ is the path of an
-# existing binary; without it, the script builds one. The suites run one after the other, because
-# some tests fail if they have to wait for a CPU core.
+# builds the tests, but does not run them. --list only prints the names of the suites. DMQ is the
+# path of an existing binary; without it, the script builds one.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 here=$PWD/scripts/suites
 export PYTHONDONTWRITEBYTECODE=1
-short='' suites=()
+short='' list='' suites=()
 for word in "$@"; do
     case $word in
     --short) short=--short ;;
+    --list) list=1 ;;
     --install) export INSTALL_ONLY=1 DMQ=none ;;
     *) suites+=("$word") ;;
     esac
@@ -23,14 +23,19 @@ done
 [ ${#suites[@]} -gt 0 ] ||
     suites=(librdkafka librdkafka-share confluent-kafka node-rdkafka franz-go kafka-go kafka-python aiokafka kafkajs java
         streams)
+selected=()
+for name in "${suites[@]}"; do
+    # A suite has one list, or one for each way to run it.
+    [ -z "$short" ] || grep --quiet --no-messages '^short ' "$here/allow/$name"*.txt || continue
+    selected+=("$name")
+done
+[ -z "$list" ] || exec echo "${selected[*]}"
 if [ -z "${DMQ:-}" ]; then
-    cargo build --quiet --package cli
-    export DMQ=$PWD/target/debug/dmq
+    cargo xtask build
+    export DMQ=$PWD/target/checked/dmq
 fi
 failed=0
-[ -n "${INSTALL_ONLY:-}" ] || python3 "$here/test_judge.py" || failed=1
-for name in "${suites[@]}"; do
-    [ -z "$short" ] || grep --quiet --no-messages '^short ' "$here/allow/$name"*.txt || continue
+for name in "${selected[@]}"; do
     "$here/$name.sh" $short || failed=1
 done
 exit $failed

@@ -1,14 +1,14 @@
 //! Hosts replicated state machines on the partitions of internal topics: consumer groups,
 //! transactions, the states of share groups and job queues. `OVERVIEW.md` explains the model.
 //!
-//! - [`state_machine`]: the interface that a state machine implements.
-//! - [`host`]: the tasks that load, serve and replicate it.
-//! - [`topic`]: the internal topics. [`topic_creator`] creates them.
-//! - [`groups`]: consumer groups on `__consumer_offsets`.
-//! - [`transactions`]: transactions on `__transaction_state`.
-//! - [`share_states`]: the states of share groups on `__share_group_state`.
-//! - [`jobs`]: job queues on `__jobs`.
-//! - [`audit`]: the audit log on `__audit`, which needs no state machine.
+//! - `state_machine`: the interface that a state machine implements.
+//! - `host`: the tasks that load, serve and replicate it.
+//! - `topic`: the internal topics. `topic_creator` creates them.
+//! - `groups`: consumer groups on `__consumer_offsets`.
+//! - `transactions`: transactions on `__transaction_state`.
+//! - `share_states`: the states of share groups on `__share_group_state`.
+//! - `jobs`: job queues on `__jobs`.
+//! - `audit`: the audit log on `__audit`, which needs no state machine.
 
 mod audit;
 mod groups;

@@ -23,7 +23,7 @@
 //! | `retry` | repeats a check until a deadline |
 //! | `timeouts` | how long clients wait for a metadata node |
 //! | [`report`] | verdict, timings and violations |
-//! | [`bench`] | benchmarks |
+//! | [`mod@bench`] | benchmarks |
 //!
 //! Simulations use the workloads of `records`, `groups`, `copies`, `keys` and `jobs`, too.
 //!

@@ -1,6 +1,7 @@
 //! Small files that a crash cannot damage, such as checkpoints and the identity of a broker.
 //!
-//! [`replace`] writes arbitrary content. [`write`] adds a header that lets [`read`] detect damage.
+//! [`replace`] writes arbitrary content. [`write()`] adds a header that lets [`read`] detect
+//! damage.
 //!
 //! # Format
 //!

@@ -1,31 +1,19 @@
-//! An S3 server behaves like all other storages. Skipped if none is installed.
+//! An S3 server behaves like all other storages.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a panic here is a failed test")]
 
-use std::process::ExitCode;
-
 use object_storage::{ObjectStorage, PART_BYTES, StorageError};
-use testkit::{
-    S3Server, S3ServerError,
-    skippable::{self, TestResult},
-};
+use testkit::S3Server;
 
-fn main() -> ExitCode {
-    skippable::main("s3_server", || {
-        let server = match S3Server::start() {
-            Ok(server) => server,
-            Err(error @ S3ServerError::NotInstalled) => return TestResult::Skipped(error.to_string()),
-            Err(error) => panic!("{error}"),
-        };
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        for directory in ["", "a/prefix"] {
-            assert_eq!(runtime.block_on(open(&server, directory, &[]).check("check")), Ok(()));
-        }
-        let refused = runtime.block_on(open(&server, "", &[("AWS_SECRET_ACCESS_KEY", "wrong")]).get("a"));
-        assert!(matches!(refused, Err(StorageError::Refused { .. })), "{refused:?}");
-        runtime.block_on(Box::pin(check_lost_upload(&server)));
-        TestResult::Passed
-    })
+#[tokio::test]
+async fn objects_are_stored_on_s3() {
+    let server = S3Server::start().unwrap_or_else(|error| panic!("{error}"));
+    for directory in ["", "a/prefix"] {
+        assert_eq!(open(&server, directory, &[]).check("check").await, Ok(()));
+    }
+    let refused = open(&server, "", &[("AWS_SECRET_ACCESS_KEY", "wrong")]).get("a").await;
+    assert!(matches!(refused, Err(StorageError::Refused { .. })), "{refused:?}");
+    Box::pin(check_lost_upload(&server)).await;
 }
 
 /// AutoMQ#3418: an upload that the server has lost fails, and a new one succeeds.

@@ -2,20 +2,20 @@
 //!
 //! | request | file |
 //! |---|---|
-//! | `POST /api/v1/storage/metadata` | [`push`] |
-//! | `GET /api/v1/storage/status` | [`status`] |
-//! | `GET /api/v1/storage/logs`, `GET /api/v1/storage/snapshot` | [`recovery`] |
-//! | `POST /api/v1/audit` | [`audit`] |
-//! | `GET /readyz`, `GET /metrics`, `GET /openapi.json` | [`health`] |
-//! | `/api/v1/topics/{topic}/...`: records | [`records`] |
-//! | `/api/v1/groups...`: consumer groups | [`groups`] |
-//! | `/api/v1/queues...`: job queues | [`jobs`] |
-//! | `/api/v1/kv/...`: the key-value store, at the metadata nodes | [`kv`] |
-//! | `GET /api/v1/connections` | [`connections`] |
-//! | `GET /api/v1/logs` | [`logs`] |
+//! | `POST /api/v1/storage/metadata` | `push` |
+//! | `GET /api/v1/storage/status` | `status` |
+//! | `GET /api/v1/storage/logs`, `GET /api/v1/storage/snapshot` | `recovery` |
+//! | `POST /api/v1/audit` | `audit` |
+//! | `GET /readyz`, `GET /metrics`, `GET /openapi.json` | `health` |
+//! | `/api/v1/topics/{topic}/...`: records | `records` |
+//! | `/api/v1/groups...`: consumer groups | `groups` |
+//! | `/api/v1/queues...`: job queues | `jobs` |
+//! | `/api/v1/kv/...`: the key-value store, at the metadata nodes | `kv` |
+//! | `GET /api/v1/connections` | `connections` |
+//! | `GET /api/v1/logs` | `logs` |
 //! | `GET /livez` | `runtime::http` |
 //!
-//! [`quotas`] limits clients to their quotas.
+//! `quotas` limits clients to their quotas.
 //!
 //! The [`router`] contains all routes. Their OpenAPI description is generated from the handlers.
 //! Every response has a 2xx status or is a problem. Only `/readyz` and requests that depend on

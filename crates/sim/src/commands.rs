@@ -1,7 +1,7 @@
 //! The commands: run one plan, search for failures, test known bugs.
 
 use std::{
-    env, fs,
+    fs,
     num::NonZero,
     path::Path,
     process::Command,
@@ -14,7 +14,7 @@ use common::Mutant;
 use crate::{
     Args, child,
     child::Runner,
-    coverage, mutants,
+    coverage, kinds, mutants,
     plan::Plan,
     report::{FailureKind, Report},
     search::{Search, SearchResults},
@@ -86,9 +86,13 @@ fn random_seed() -> u64 {
 fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<&'static str>, String> {
     let default = if args.nightly { NIGHTLY_SECONDS } else { SEARCH_SECONDS };
     let seconds = args.seconds.or_else(|| args.seeds.is_none().then_some(default));
+    let first_seed = args.first_seed.unwrap_or_else(random_seed);
+    let count = args.seeds.unwrap_or(u64::MAX);
+    let selected = args.all_kinds.then(|| kinds::seeds_with_all_kinds(first_seed, count));
+    let span = selected.iter().flatten().map(|seed| seed.wrapping_sub(first_seed) + 1).max();
     let search = Search {
-        first_seed: args.first_seed.unwrap_or_else(random_seed),
-        seeds: args.seeds.unwrap_or(u64::MAX),
+        first_seed,
+        seeds: span.unwrap_or(count),
         time: seconds.map(Duration::from_secs),
         repeats_first: true,
         keeps_going: args.keep_going,
@@ -102,7 +106,7 @@ fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<&'st
         }
         Some(report)
     };
-    let results = search.run(|plan| !args.small || plan.is_small(), run);
+    let results = search.run(|plan| selected.as_ref().is_none_or(|seeds| seeds.contains(&plan.seed)), run);
     let SearchResults { runs, writes, reads, records, records_during_faults, elections, .. } = results;
     for (kind, speed) in &results.speeds {
         println!("{kind}: {speed}");
@@ -151,7 +155,7 @@ fn finish(args: &Args, runner: Runner, plan: Plan, report: &Report, replay: &str
     println!("{:>7} ms  {:?}: {}", failure.at_ms, failure.kind, failure.message);
     println!("options: {:?}", Plan { faults: Vec::new(), triggered_faults: Vec::new(), ..plan.clone() });
     let repeat = if failure.kind == FailureKind::NotReproducible { " --repeat 10" } else { "" };
-    let (commit, command) = (commit(), command());
+    let commit = commit();
     let mutant = runner.mutant.map_or_else(String::new, |mutant| format!(" --mutant {mutant:?}"));
     if args.shrink && repeat.is_empty() {
         let seed = plan.seed;
@@ -162,17 +166,9 @@ fn finish(args: &Args, runner: Runner, plan: Plan, report: &Report, replay: &str
         let written = fs::create_dir_all(PLANS).and_then(|()| fs::write(&path, json));
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         println!("{} faults are necessary", smallest.faults.len() + smallest.triggered_faults.len());
-        return Err(format!("reproduce in {commit}: {command} --plan {}{mutant}", path.display()));
+        return Err(format!("reproduce in {commit}: cargo xtask sim --plan {}{mutant}", path.display()));
     }
-    Err(format!("reproduce in {commit}: {command} {replay}{repeat}{mutant}"))
-}
-
-/// Returns the command that builds and runs this program. Cargo's `dev` profile builds into the
-/// `debug` directory.
-fn command() -> &'static str {
-    let program = env::current_exe().unwrap_or_default();
-    let is_dev = program.parent().is_some_and(|directory| directory.ends_with("debug"));
-    if is_dev { "cargo xtask sim --profile dev" } else { "cargo xtask sim" }
+    Err(format!("reproduce in {commit}: cargo xtask sim {replay}{repeat}{mutant}"))
 }
 
 /// Returns the commit of the source code. The suffix `-dirty` indicates uncommitted changes.

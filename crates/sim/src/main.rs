@@ -22,6 +22,7 @@ mod intruder;
 mod invariants;
 mod jobs;
 mod keys;
+mod kinds;
 mod logs;
 mod machine;
 mod mutants;
@@ -54,9 +55,9 @@ struct Args {
     /// The seed at which a search begins [default: a random one]
     #[arg(long, value_name = "SEED")]
     first_seed: Option<u64>,
-    /// Skip the seeds whose plans have groups, jobs or many requests
-    #[arg(long)]
-    small: bool,
+    /// After these seeds, test later ones until each kind of cluster, client and fault has occurred
+    #[arg(long, requires = "seeds", conflicts_with = "seconds")]
+    all_kinds: bool,
     /// Continue a search after a failure, and print a line for each run
     #[arg(long)]
     keep_going: bool,

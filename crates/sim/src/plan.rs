@@ -113,15 +113,6 @@ impl Plan {
         }
     }
 
-    /// Whether the run has so few requests that it is also fast without optimization.
-    pub(crate) fn is_small(&self) -> bool {
-        match self.kind() {
-            PlanKind::Metadata => self.nodes == 3 && self.pause_ms >= 200,
-            PlanKind::Records => self.record_pause_ms >= 50,
-            PlanKind::Groups => false,
-        }
-    }
-
     /// Returns the id of the metadata node that joins during the run.
     pub(crate) fn spare_node(&self) -> Option<u16> {
         self.replaced_node.map(|_| self.nodes + 1)
@@ -392,10 +383,10 @@ mod tests {
     }
 
     #[test]
-    fn plans_with_jobs_have_brokers_and_are_not_small() {
+    fn plans_with_jobs_have_brokers() {
         let plans: Vec<Plan> = (0..500).map(Plan::from_seed).filter(|plan| plan.jobs).collect();
         assert!(plans.iter().any(|plan| !plan.has_wrong_clocks()));
-        assert!(plans.iter().all(|plan| plan.brokers > 0 && !plan.is_small()));
+        assert!(plans.iter().all(|plan| plan.brokers > 0));
     }
 
     #[test]

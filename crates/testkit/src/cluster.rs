@@ -13,21 +13,16 @@ use common::{NodeId, Partition};
 pub use local_cluster::process::{broker_name, node_name};
 use local_cluster::{ClusterSpec, Database, Leadership, LocalCluster, Observer, wait_for};
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
-use settings::services_json::{ClusterConfig, TimingProfile};
+use settings::services_json::ClusterConfig;
 use tempfile::TempDir;
 
 use crate::postgres::PostgresServer;
 
-/// How long a cluster with debug builds may take to start on a busy machine.
+/// How long a cluster may take to start on a busy machine.
 const START_DEADLINE: Duration = Duration::from_secs(60);
 
 /// Deadline for conditions that should take a second at most.
 pub const DEADLINE: Duration = Duration::from_secs(30);
-
-/// The timings of the quorum in tests. Debug builds of several clusters share the cores, and a
-/// process can wait longer for a core than the 200 ms of the default election timeout. The
-/// resulting elections add more load, until the cluster makes no progress.
-pub const PROFILE: TimingProfile = TimingProfile::Remote;
 
 /// The databases of the metadata nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +92,6 @@ impl Cluster {
             Err(error) => panic!("cannot create a temporary directory: {error}"),
         };
         let mut spec = ClusterSpec::new(program, directory.path());
-        spec.profile = PROFILE;
         configure(&mut spec);
         if storage == Storage::Postgres {
             let server = PostgresServer::shared();

@@ -4,16 +4,17 @@
 //! A failed test keeps the directory of its cluster and prints the end of all logs. Helpers never
 //! sleep for a fixed time and never retry a failed test.
 
+mod binary;
 pub mod cluster;
 pub mod identity_provider;
 pub mod postgres;
 pub mod s3_server;
 mod simulated_storage;
-pub mod skippable;
 pub mod span_collector;
 pub mod sql;
 pub mod volume;
 
+pub use binary::dmq;
 pub use cluster::{Cluster, DEADLINE, Storage, eventually, wait_until};
 pub use local_cluster::{
     BrokerTimings, ClusterSpec, Database, Fault, FaultProxy, Leadership, Observer, SkewedClock,

@@ -1,8 +1,7 @@
 //! A private S3 server for tests: MinIO on a free port, with one bucket. It is stopped, and its
 //! files are removed, when the test process ends for any reason.
 //!
-//! `cargo xtask test` installs it in `target/minio`. Tests that need it use [`crate::skippable`],
-//! because not every machine can install it.
+//! `cargo xtask verify` installs it in `target/tools`.
 
 use std::{
     fs,
@@ -20,8 +19,8 @@ use nix::{
     unistd::Pid,
 };
 
-/// The directory in which `cargo xtask test` installs the server.
-const INSTALLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/minio/bin/minio");
+/// The directory in which `cargo xtask verify` installs the server.
+const INSTALLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/tools/minio/bin/minio");
 
 /// The only bucket. The server uses the directories in its data directory as buckets.
 const BUCKET: &str = "tests";
@@ -52,7 +51,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, thiserror::Error)]
 pub enum S3ServerError {
     /// The program is not installed.
-    #[error("MinIO is not installed; `cargo xtask test` installs it if it finds micromamba, mamba or conda")]
+    #[error("MinIO is not installed; `cargo xtask verify` installs it")]
     NotInstalled,
     /// The server did not become ready.
     #[error("MinIO did not become ready within {} s; its log: {log}", READY_TIMEOUT.as_secs())]

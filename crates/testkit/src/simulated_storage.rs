@@ -1,8 +1,8 @@
 //! The simulated object storage of a test, in memory or on an S3 server.
 //!
 //! With `DMQ_TEST_STORAGE=s3`, the same tests send their requests to an S3 server, and inject the
-//! same faults. `cargo xtask s3` runs them in this way. Each request blocks the test, so that its
-//! paused time does not advance.
+//! same faults. `cargo xtask long s3` runs them in this way. Each request blocks the test, so that
+//! its paused time does not advance.
 
 use std::{
     env,

@@ -34,7 +34,7 @@ impl AbortedTransaction {
     }
 }
 
-/// Aborted transactions, sorted by the offset of their marker. See the [module](self).
+/// Aborted transactions, sorted by the offset of their marker.
 #[derive(Debug, Clone, Default)]
 pub struct AbortedTransactions {
     chunks: Vec<Chunk>,

@@ -14,7 +14,7 @@ use common::Offset;
 use record_batch::{Batch, HEADER_BYTES};
 
 use crate::{
-    TestOutcome,
+    NAME,
     image::Image,
     writer::{self, Honesty},
 };
@@ -47,12 +47,12 @@ struct Ack {
 
 /// Runs the cycles, after verifying that the test detects a writer that acknowledges records too
 /// early.
-pub(crate) fn run(cycles: u32, seed: u64) -> TestOutcome {
+pub(crate) fn run(cycles: u32, seed: u64) -> Result<(), String> {
     let memory = Path::new("/dev/shm");
     let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
     let image = match dir.as_ref().map_err(ToString::to_string).and_then(|dir| Image::create(dir.path())) {
         Ok(image) => image,
-        Err(reason) => return TestOutcome::Skipped(format!("needs root and loop devices: {reason}")),
+        Err(reason) => return Err(format!("needs root and loop devices: {reason}")),
     };
     let mut random = Random::new(seed);
     let started = Instant::now();
@@ -67,9 +67,9 @@ pub(crate) fn run(cycles: u32, seed: u64) -> TestOutcome {
                 expected.unacknowledged_kept,
                 expected.cut_bytes
             );
-            TestOutcome::Passed
+            Ok(())
         }
-        Err(reason) => TestOutcome::Failed(format!("seed {seed}: {reason}")),
+        Err(reason) => Err(format!("seed {seed}: {reason}")),
     }
 }
 
@@ -113,8 +113,10 @@ fn write_until_power_cut(
 ) -> Result<Vec<Ack>, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let mut writer = Command::new(program)
-        .args([writer::FLAG, dir.to_str().unwrap_or_default(), &cycle.to_string(), honesty.as_arg()])
-        .stdout(Stdio::piped())
+        .args(["--exact", NAME])
+        .env(writer::VARIABLE, format!("{cycle} {} {}", honesty.as_arg(), dir.display()))
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
         .spawn()
         .map_err(|error| format!("cannot start the writer: {error}"))?;
     let acks = read_acks(&mut writer, image, 1 + random.below(ACKS_MAX));
@@ -128,7 +130,7 @@ fn write_until_power_cut(
 /// Cuts the power after this number of acknowledgements. Later ones are ignored, because a sync can
 /// succeed while ext4 shuts down, although the data does not survive.
 fn read_acks(writer: &mut Child, image: &Image, cut_after: usize) -> Result<Vec<Ack>, String> {
-    let mut output = BufReader::new(writer.stdout.take().ok_or("the writer has no output")?);
+    let mut output = BufReader::new(writer.stderr.take().ok_or("the writer has no output")?);
     let mut acks = Vec::new();
     let mut line = String::new();
     // Acknowledgements in the buffer were sent before the power cut.

@@ -9,8 +9,7 @@
 //! The log must open without damage, contain all acknowledged records, and contain all records that
 //! an earlier start found.
 //!
-//! The test needs root and loop devices. Otherwise, it is reported as skipped. With `--required`,
-//! as in `cargo xtask power-cut --cycles 200`, this is a failure.
+//! The test needs root and loop devices. `cargo xtask long power-cut` runs more cycles.
 
 #[path = "../support/group_commit.rs"]
 mod group_commit;
@@ -19,71 +18,22 @@ mod cycle;
 mod image;
 mod writer;
 
-use std::process::ExitCode;
+use std::env;
 
-/// Number of power cuts in the test suite.
+/// Number of power cuts, unless `DMQ_POWER_CUTS` is set.
 const CYCLES: u32 = 5;
 
-/// The name of the only test.
-const NAME: &str = "acknowledged_records_survive_power_cuts";
+/// The name of the test, which also runs as the writer process.
+const NAME: &str = "acknowledged_records_survive_power_cuts_as_root";
 
-enum TestOutcome {
-    Passed,
-    Failed(String),
-    Skipped(String),
-}
-
-fn main() -> ExitCode {
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    if args.first().is_some_and(|arg| arg == writer::FLAG) {
-        return writer::run(&args);
+#[test]
+fn acknowledged_records_survive_power_cuts_as_root() -> Result<(), String> {
+    if let Ok(arguments) = env::var(writer::VARIABLE) {
+        return writer::run(&arguments);
     }
-    let value_of = |flag: &str| {
-        let at = args.iter().position(|arg| arg == flag)?;
-        args.get(at + 1).cloned()
+    let number = |name: &str, default: u32| match env::var(name) {
+        Ok(text) => text.parse().map_err(|_| format!("{name} is `{text}`; expected a whole number")),
+        Err(_) => Ok(default),
     };
-    let cycles = value_of("--cycles").map_or(Ok(CYCLES), |cycles| cycles.parse());
-    let seed = value_of("--seed").map_or(Ok(1), |seed| seed.parse());
-    let (Ok(cycles), Ok(seed)) = (cycles, seed) else {
-        eprintln!("usage: power_cut [--cycles N] [--seed N] [--required]");
-        return ExitCode::FAILURE;
-    };
-    if args.iter().any(|arg| arg == "--list") {
-        println!("{NAME}: test");
-        return ExitCode::SUCCESS;
-    }
-    // `cargo test FILTER` passes the filter to each test binary.
-    let filtered_out = args.first().is_some_and(|arg| !arg.starts_with('-') && !NAME.contains(arg.as_str()));
-    if filtered_out {
-        println!("\ntest result: ok. 0 passed; 0 failed; 0 ignored; 0 measured; 1 filtered out\n");
-        return ExitCode::SUCCESS;
-    }
-    let required = args.iter().any(|arg| arg == "--required");
-    let outcome = match cycle::run(cycles, seed) {
-        TestOutcome::Skipped(reason) if required => TestOutcome::Failed(reason),
-        outcome => outcome,
-    };
-    report(&outcome)
-}
-
-/// Prints the result in the format of `cargo test`, so that it is counted correctly.
-fn report(outcome: &TestOutcome) -> ExitCode {
-    println!("\nrunning 1 test");
-    match outcome {
-        TestOutcome::Passed => {
-            println!("test {NAME} ... ok");
-            println!("\ntest result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out\n");
-            ExitCode::SUCCESS
-        }
-        TestOutcome::Skipped(reason) => {
-            println!("test {NAME} ... ignored, {reason}");
-            println!("\ntest result: ok. 0 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out\n");
-            ExitCode::SUCCESS
-        }
-        TestOutcome::Failed(reason) => {
-            println!("test {NAME} ... FAILED\n{reason}");
-            println!("\ntest result: FAILED. 0 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out\n");
-            ExitCode::FAILURE
-        }
-    }
+    cycle::run(number("DMQ_POWER_CUTS", CYCLES)?, number("DMQ_POWER_CUT_SEED", 1)?.into())
 }

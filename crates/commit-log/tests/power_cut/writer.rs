@@ -3,7 +3,6 @@
 use std::{
     io::{self, Write as _},
     path::Path,
-    process::ExitCode,
     sync::Arc,
 };
 
@@ -14,9 +13,9 @@ use record_batch::{BatchBuilder, Compression, ProducerId, ProducerStamp};
 
 use crate::group_commit::GroupCommit;
 
-/// The first argument of the writer process. The others are the directory of the log, the number of
-/// the cycle, and `honest` or `lying`.
-pub(crate) const FLAG: &str = "--power-cut-writer";
+/// The environment variable that turns the test into the writer process. It contains the number of
+/// the cycle, `honest` or `lying`, and the directory of the log.
+pub(crate) const VARIABLE: &str = "DMQ_POWER_CUT_WRITER";
 
 pub(crate) const THREADS: u32 = 4;
 
@@ -61,17 +60,13 @@ pub(crate) fn batch(cycle: u32, thread: u32, count: u32) -> Bytes {
 }
 
 /// Appends until the disk fails or the process is killed.
-pub(crate) fn run(args: &[String]) -> ExitCode {
-    let [_, dir, cycle, honesty] = args else { return ExitCode::FAILURE };
-    let Ok(cycle) = cycle.parse() else { return ExitCode::FAILURE };
+pub(crate) fn run(arguments: &str) -> Result<(), String> {
+    let invalid = || format!("{VARIABLE} is invalid: `{arguments}`");
+    let words: Vec<&str> = arguments.splitn(3, ' ').collect();
+    let [cycle, honesty, dir] = words[..] else { return Err(invalid()) };
+    let cycle = cycle.parse().map_err(|_| invalid())?;
     let opened = Log::open(Path::new(dir), Arc::new(OpenFiles::default()), options());
-    let log = match opened {
-        Ok((log, _)) => GroupCommit::new(log),
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::FAILURE;
-        }
-    };
+    let log = GroupCommit::new(opened.map_err(|error| error.to_string())?.0);
     let honest = honesty == Honesty::Honest.as_arg();
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
@@ -80,7 +75,7 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
             scope.spawn(move || write(log, cycle, thread, honest));
         }
     });
-    ExitCode::SUCCESS
+    Ok(())
 }
 
 fn write(log: &GroupCommit, cycle: u32, thread: u32, honest: bool) -> Result<(), LogError> {
@@ -93,8 +88,9 @@ fn write(log: &GroupCommit, cycle: u32, thread: u32, honest: bool) -> Result<(),
             log.wait_durable(appended.last_offset + 1)?;
         }
         // A short write to a pipe is atomic, so a line is either complete or missing.
+        // The test harness writes to the standard output.
         let line = format!("{} {thread} {count}\n", appended.base_offset);
-        if io::stdout().lock().write_all(line.as_bytes()).is_err() {
+        if io::stderr().lock().write_all(line.as_bytes()).is_err() {
             break;
         }
     }

@@ -120,7 +120,7 @@ fn records(output: &Value) -> Vec<Value> {
 }
 
 #[test]
-fn documented_reader_returns_the_same_records() {
+fn documented_reader_returns_the_same_records_with_python() {
     for close in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let log = create_log(dir.path(), close);

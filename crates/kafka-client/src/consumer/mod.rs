@@ -5,12 +5,12 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`handle`] | [`Consumer`]: assignment, positions and the records to return |
-//! | [`assigned_partition`] | the state of a partition |
-//! | [`leaders`] | connections and fetch sessions, and what to fetch next |
-//! | [`responses`] | applies fetch responses to the partitions |
-//! | [`fetch`] | encodes requests and decodes responses; no I/O |
-//! | [`fetched_records`] | the records of one response and partition |
+//! | `handle` | [`Consumer`]: assignment, positions and the records to return |
+//! | `assigned_partition` | the state of a partition |
+//! | `leaders` | connections and fetch sessions, and what to fetch next |
+//! | `responses` | applies fetch responses to the partitions |
+//! | `fetch` | encodes requests and decodes responses; no I/O |
+//! | `fetched_records` | the records of one response and partition |
 
 mod assigned_partition;
 mod error;

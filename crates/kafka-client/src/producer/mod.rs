@@ -2,15 +2,15 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`handle`] | [`Producer`], which accepts records |
-//! | [`partitioner`] | chooses the partition of a record |
-//! | [`accumulator`] | the queues of all partitions |
-//! | [`queue`] | the batches of one partition: order, retries, sequence numbers; no I/O |
-//! | [`sender`] | the task that sends batches to the partition leaders |
-//! | [`request`] | encodes requests and decodes responses |
-//! | [`batch_status`] | what an error code means for a batch |
-//! | [`delivery`] | passes the result of a batch to the senders of its records |
-//! | [`transactions`] | [`TransactionalProducer`], which groups records into transactions |
+//! | `handle` | [`Producer`], which accepts records |
+//! | `partitioner` | chooses the partition of a record |
+//! | `accumulator` | the queues of all partitions |
+//! | `queue` | the batches of one partition: order, retries, sequence numbers; no I/O |
+//! | `sender` | the task that sends batches to the partition leaders |
+//! | `request` | encodes requests and decodes responses |
+//! | `batch_status` | what an error code means for a batch |
+//! | `delivery` | passes the result of a batch to the senders of its records |
+//! | `transactions` | [`TransactionalProducer`], which groups records into transactions |
 
 mod accumulator;
 mod batch_status;

@@ -12,16 +12,16 @@
 //!       maintenance/  retention, compaction, scrub, repair, rebuild, failed disks
 //! ```
 //!
-//! - [`partition`] is one replica, [`state`] is the data behind its lock, and [`table`] finds a
+//! - `partition` is one replica, `state` is the data behind its lock, and `table` finds a
 //!   replica by name or id.
-//! - [`reconciler`] is the task that makes the replicas match the cluster metadata.
-//! - [`serve`] has one file per operation: produce, fetch, offsets, follow.
-//! - [`durability`] syncs the logs and moves their recovery points.
-//! - [`maintenance`] has the periodic work and the handling of damaged logs and failed disks.
-//! - [`tier`] copies old records to object storage, and reads them there.
-//! - [`revision`] detects without the lock that a replica has not changed.
-//! - [`history`] has the latest events of all replicas.
-//! - [`services`] holds what all replicas share, [`options`] derives log options from topic
+//! - `reconciler` is the task that makes the replicas match the cluster metadata.
+//! - `serve` has one file per operation: produce, fetch, offsets, follow.
+//! - `durability` syncs the logs and moves their recovery points.
+//! - `maintenance` has the periodic work and the handling of damaged logs and failed disks.
+//! - `tier` copies old records to object storage, and reads them there.
+//! - `revision` detects without the lock that a replica has not changed.
+//! - `history` has the latest events of all replicas.
+//! - `services` holds what all replicas share, `options` derives log options from topic
 //!   settings.
 //!
 //! The rules are in other crates: `replica` decides which records are committed and which replicas

@@ -7,13 +7,13 @@
 //! link to the controller --last success--> session --> does the session with the controllers last?
 //! ```
 //!
-//! - [`router`] assigns each partition to the fetcher of its leader.
-//! - [`fetcher`] is the connection to one leader: fetch, append, wait for the disk, fetch again.
-//!   [`fetched_partitions`] holds the state of its partitions, [`messages`] converts requests and
+//! - `router` assigns each partition to the fetcher of its leader.
+//! - `fetcher` is the connection to one leader: fetch, append, wait for the disk, fetch again.
+//!   `fetched_partitions` holds the state of its partitions, `messages` converts requests and
 //!   responses. [`kafka_client::FetchSession`] omits what the leader already knows.
-//! - [`isr`] sends ISR changes as compare-and-set operations, many partitions in one request.
-//! - [`repair`] fetches records that bit rot has damaged on this disk.
-//! - [`session`] tracks the session with the controllers.
+//! - `isr` sends ISR changes as compare-and-set operations, many partitions in one request.
+//! - `repair` fetches records that bit rot has damaged on this disk.
+//! - `session` tracks the session with the controllers.
 //!
 //! The crate `replica` decides how a response changes the log. A fetch confirms that all records
 //! below its offset are durable on this broker. A partition is therefore fetched only after its

@@ -32,7 +32,7 @@ const LAYERS: &[&[&str]] = &[
 ];
 
 /// Only tests may depend on these crates, which may depend on any crate.
-const DEVELOPMENT_ONLY: &[&str] = &["testkit", "xtask", "fuzz", "sim"];
+const DEVELOPMENT_ONLY: &[&str] = &["testkit", "xtask", "fuzz", "sim", "system-tests"];
 
 /// A pure crate must not depend on these crates, directly or indirectly: runtimes, sockets,
 /// databases, randomness.

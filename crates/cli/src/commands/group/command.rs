@@ -65,7 +65,7 @@ pub(crate) enum GroupCommand {
 pub(crate) struct ResetArgs {
     /// ID of the group
     group: String,
-    /// New position: earliest, latest, offset=N, shift=-100, time=<Unix milliseconds>, or a time:
+    /// New position: earliest, latest, offset=N, shift=-100, time=UNIX_MILLISECONDS, or a time:
     /// 15m (ago), yesterday, or 2026-12-01T10:00 (local time; add Z for UTC)
     #[arg(long, value_name = "WHERE", value_parser = parse_target, allow_hyphen_values = true)]
     to: ResetTo,

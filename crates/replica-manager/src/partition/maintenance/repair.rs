@@ -53,7 +53,7 @@ impl Partition {
     }
 
     /// Returns the first range of missing records that can be restored. `None` for a compacted log,
-    /// which is [rebuilt](super::rebuild) instead.
+    /// which is rebuilt instead.
     pub fn missing_range(&self) -> Option<Range<Offset>> {
         let mut state = self.lock();
         let compacted = state.desired.config.cleanup_policy.compact;

@@ -1,0 +1,55 @@
+//! Kafka clients of other projects: our tests in `scripts/clients`, and a selection of their own in
+//! `scripts/suites`. Each script starts its own cluster.
+
+use crate::scripts::{directory, run_with_dmq};
+
+/// Defines one test for each name, which runs `$run` with the name that the scripts use.
+macro_rules! tests {
+    ($run:ident: $($name:ident),+) => {
+        const NAMES: &[&str] = &[$(stringify!($name)),+];
+        $(
+            #[test]
+            fn $name() {
+                $run(&stringify!($name).replace('_', "-"));
+            }
+        )+
+    };
+}
+
+mod smoke {
+    use super::run_with_dmq;
+
+    fn run(client: &str) {
+        run_with_dmq("clients/run.sh", &[client]);
+    }
+
+    tests!(run: kcat, librdkafka, kafka_python, aiokafka, java, console_tools, kafkajs, franz_go);
+
+    #[test]
+    fn each_client_has_a_test() {
+        assert_eq!(run_with_dmq("clients/run.sh", &["--list"]).trim(), NAMES.join(" ").replace('_', "-"));
+    }
+}
+
+mod suites {
+    use super::{directory, run_with_dmq};
+
+    fn run(suite: &str) {
+        run_with_dmq(&format!("suites/{suite}.sh"), &["--short"]);
+    }
+
+    tests!(run: librdkafka, confluent_kafka, franz_go, kafka_python, aiokafka, kafkajs, java);
+
+    #[test]
+    fn each_suite_with_a_short_selection_has_a_test() {
+        let listed = run_with_dmq("suites/run.sh", &["--short", "--list"]);
+        assert_eq!(listed.trim(), NAMES.join(" ").replace('_', "-"));
+    }
+
+    #[test]
+    fn results_are_compared_with_the_lists() {
+        let mut python = std::process::Command::new("python3");
+        let status = python.arg("-B").arg(directory().join("suites/test_judge.py")).status().unwrap();
+        assert!(status.success(), "{status}");
+    }
+}

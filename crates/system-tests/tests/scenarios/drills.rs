@@ -1,0 +1,225 @@
+//! Scenarios 4, 5, 8 and 9, and all other drills. The verdict of each drill is the result of the
+//! test. Drills that need the same settings share a cluster. The long form of each drill is `dmq
+//! drill run NAME --ephemeral --times 200`.
+
+use std::{
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use drill::{Drill, DrillCluster, DrillOptions, report::Verdict};
+use testkit::{Database, Storage, postgres::PostgresServer};
+
+use crate::{dmq, on_both_databases};
+
+/// The pause of a client between two requests. With the defaults, the requests use most of the CPU
+/// time of two cores.
+const WRITE_PAUSE_MS: u32 = 40;
+
+/// The URLs of empty databases for this number of metadata nodes.
+fn postgres_urls(nodes: u64) -> Vec<String> {
+    let server = PostgresServer::shared();
+    (0..nodes).map(|_| server.tcp_url(&server.create_database("drill").unwrap())).collect()
+}
+
+/// Runs drills one after the other on a temporary cluster of this size, each with its number of
+/// repetitions. Prints the report of the first drill that fails.
+async fn assert_all_pass(drills: &[(Drill, usize)], nodes: u64, brokers: u64, storage: Storage) {
+    let first = drills[0].0;
+    let started = DrillCluster::temporary(|spec| {
+        first.configure(spec);
+        spec.program = dmq().to_owned();
+        (spec.nodes, spec.brokers) = (nodes, brokers);
+        if storage == Storage::Postgres {
+            spec.database = Database::Postgres { urls: postgres_urls(nodes) };
+        }
+    });
+    let mut cluster = started.await.unwrap();
+    for (drill, times) in drills {
+        let has_storage = first.needs_object_storage() || !drill.needs_object_storage();
+        let has_settings = drill.broker_settings() == first.broker_settings();
+        assert!(has_storage && has_settings, "{drill:?} needs another cluster");
+        let pause = Some(Duration::from_millis(WRITE_PAUSE_MS.into()));
+        let options = DrillOptions { pause, ..DrillOptions::times(*times) };
+        let report = Box::pin(drill.run(options, &mut cluster)).await.unwrap();
+        let json = serde_json::to_string(&report).unwrap();
+        if report.verdict != Verdict::Pass {
+            let files = cluster.keep_files();
+            panic!("{drill:?}: {}\n{json}\nfiles: {}", failed_checks(&json), files.display());
+        }
+        assert_complete(&json, *times);
+    }
+}
+
+/// Checks that a report describes all runs, and that the clients have written.
+fn assert_complete(report: &str, times: usize) {
+    let report: serde_json::Value = serde_json::from_str(report).unwrap();
+    assert_eq!(report["verdict"], "PASS");
+    assert_eq!(report["times"], times);
+    assert!(report["writes"]["acknowledged"].as_u64().unwrap() > 0, "{report}");
+}
+
+/// Runs `dmq drill` with a cluster of its own. Prints the whole report if the drill fails.
+async fn assert_passes(drill: &'static str, times: usize, args: &[&str], storage: Storage) {
+    let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
+    let run = tokio::task::spawn_blocking(move || {
+        let mut command = Command::new(dmq());
+        command.args(["drill", "run", drill, "--ephemeral", "--times", &times.to_string(), "-o", "json"]);
+        command.args(["--pause-ms", &WRITE_PAUSE_MS.to_string()]).args(args);
+        if storage == Storage::Postgres {
+            command.args(["--databases", &postgres_urls(3).join(",")]);
+        }
+        command.stdin(Stdio::null()).output().unwrap()
+    });
+    let output = run.await.unwrap();
+    let (report, messages) =
+        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    // Failed checks come first, because the report is long.
+    assert_eq!(output.status.code(), Some(0), "{}\n{messages}\n{report}", failed_checks(&report));
+    assert_complete(&report, times);
+}
+
+/// The error of a report, and its failed checks with their examples.
+fn failed_checks(report: &str) -> String {
+    let report: serde_json::Value = serde_json::from_str(report).unwrap_or_default();
+    let checks = report["checks"].as_object().into_iter().flatten();
+    let failed = checks.filter(|(_, check)| check["failed"] != 0);
+    let error = report["error"].as_str().map(|error| format!("ERROR {error}\n"));
+    error.into_iter().chain(failed.map(|(what, check)| format!("FAILED {what}: {check}\n"))).collect()
+}
+
+// Scenario 4: failover after SIGKILL of the leader. Scenario 5: the old controller, resumed or
+// restarted, refuses writes and heartbeats. Scenario 8: no failover marks a live broker OFFLINE.
+// Scenario 9: quorum loss and restoration.
+on_both_databases!(controllers_fail);
+async fn controllers_fail(storage: Storage) {
+    let drills = [
+        (Drill::KillController, 3),
+        (Drill::StopController, 1),
+        (Drill::PauseController, 1),
+        (Drill::RestartOldController, 2),
+        (Drill::QuorumLoss, 1),
+        (Drill::QuorumRestore, 1),
+        (Drill::RollingRestart, 1),
+    ];
+    assert_all_pass(&drills, 3, 3, storage).await;
+}
+
+// The old controller has writes that were not committed. It must remove them from its database.
+on_both_databases!(partition_controller);
+async fn partition_controller(storage: Storage) {
+    assert_passes("partition-controller", 1, &[], storage).await;
+}
+
+// The controllers' database does not matter in the following drills, in which brokers or their
+// network fail.
+
+// Scenario 8: a killed broker becomes OFFLINE, and its partitions get new leaders from the ISR.
+// Acknowledged records are kept once and in order when any broker dies or stalls. The drills check
+// every record.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn brokers_fail() {
+    let drills = [
+        (Drill::KillBroker, 2),
+        (Drill::KillPartitionLeader, 2),
+        (Drill::PausePartitionLeader, 1),
+        (Drill::KillAllBrokers, 1),
+        // This drill also ends with a kill of all brokers.
+        (Drill::KillRandomBrokers, 4),
+    ];
+    assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn networks_of_brokers_fail() {
+    let drills = [
+        (Drill::PartitionBroker, 1),
+        (Drill::PartitionBrokerFromPeers, 1),
+        (Drill::MuteBroker, 1),
+        (Drill::DeafenBroker, 1),
+        (Drill::IsolateBroker, 1),
+    ];
+    assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kill_while_moving() {
+    assert_passes("kill-while-moving", 3, &["--brokers", "5"], Storage::Sqlite).await;
+}
+
+// The long form is `--kills 50 --churns 200`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rebalance_storm() {
+    assert_passes("rebalance-storm", 1, &[], Storage::Sqlite).await;
+}
+
+// Each kind of fault occurs once.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exactly_once() {
+    assert_passes("exactly-once", 4, &[], Storage::Sqlite).await;
+}
+
+// Each kind of fault occurs once.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn share_group_and_jobs() {
+    assert_all_pass(&[(Drill::ShareGroup, 3), (Drill::Jobs, 3)], 3, 3, Storage::Sqlite).await;
+}
+
+// The copies of records in object storage, in backups and in another cluster stay complete while
+// brokers, disks and the storage fail. All brokers lose their disks.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_are_copied_while_brokers_disks_and_the_storage_fail() {
+    let drills = [
+        (Drill::KillUploader, 1),
+        (Drill::StoreOutage, 1),
+        (Drill::DiskLost, 3),
+        (Drill::BackupUnderLoad, 1),
+        (Drill::RestoreAndCompare, 1),
+        (Drill::CutOverAndBack, 1),
+    ];
+    assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
+}
+
+// The long form is `--seconds 1800 --brokers 4`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn soak() {
+    assert_passes("soak", 1, &["--brokers", "4", "--seconds", "20"], Storage::Sqlite).await;
+}
+
+// Counters and registers of the key-value store are exact in a cluster with five nodes. All drills
+// without records check them. The database does not affect the number of nodes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn some_of_five_controllers_fail() {
+    let drills = [(Drill::KillMinority, 2), (Drill::KillAllNodes, 2), (Drill::PauseFollower, 1)];
+    assert_all_pass(&drills, 5, 1, Storage::Sqlite).await;
+}
+
+// The long form has the binary of an earlier release as `--old`, and `--downgrade`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrade() {
+    assert_passes("upgrade", 1, &["--old", dmq().to_str().unwrap()], Storage::Sqlite).await;
+}
+
+// With three brokers, this drill ends early, after its clients have written records.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_drill_keeps_the_history_of_its_records() {
+    let run = tokio::task::spawn_blocking(|| {
+        let args = ["drill", "run", "kill-while-moving", "--ephemeral", "-o", "json"];
+        Command::new(dmq()).args(args).stdin(Stdio::null()).output().unwrap()
+    });
+    let output = run.await.unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(6), "{report}\n{}", String::from_utf8_lossy(&output.stderr));
+    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(report["verdict"], "FAIL");
+    let path = Path::new(report["recordHistories"][0].as_str().unwrap());
+    let history = std::fs::read_to_string(path).unwrap();
+    let count = |event| history.lines().filter(|line| line.split('\t').nth(1) == Some(event)).count() as u64;
+    let records = report["records"].as_array().unwrap();
+    let acknowledged: u64 = records.iter().map(|record| record["acknowledged"].as_u64().unwrap()).sum();
+    assert!(acknowledged > 0);
+    assert_eq!(count("acknowledged"), acknowledged);
+    assert!(count("read") > 0 && count("stored") >= acknowledged);
+    std::fs::remove_dir_all(path.parent().unwrap()).unwrap();
+}

@@ -1,0 +1,135 @@
+//! Scenarios with real clusters. They run on SQLite, and also on Postgres if they test what the
+//! metadata nodes store.
+//!
+//! | module | scenario |
+//! |---|---|
+//! | `election` | 1: one leader per term, and all nodes agree on it |
+//! | `discovery` | 2: a starting broker finds the controller quickly, also while nodes are down |
+//! | `heartbeats` | 3: heartbeats have a regular interval and return the metadata version |
+//! | `drills` | 4, 5, 8, 9: all drills pass |
+//! | `catch_up` | 6: a broker pulls changes or a full image after an absence |
+//! | `durability` | 7: acknowledged changes reach all nodes and survive SIGKILL of all |
+//! | `identity` | 10, 11: a node without its disk, and two nodes on one database |
+//! | `quorum` | metadata nodes without brokers: signals, restarts and failover |
+//! | `listeners` | brokers with an internal and an external Kafka listener |
+//! | `replication` | records survive SIGKILL of partition leaders and of all brokers |
+//! | `scripts` | the `curl` examples in `scripts/` |
+//! | `clients` | Kafka clients in five languages, and parts of their own test suites |
+//! | `browser` | the web console in Chromium |
+//! | `pages` | every command of the README, the tour, and the pages about keys, groups and jobs |
+//! | `packages` | the Debian package and the image of `scripts/package.sh` |
+//! | `lost_cluster` | a lost cluster is restored from a backup |
+//! | `backups` | a deleted topic and lost metadata are restored |
+//! | `tiered_storage` | records are read from object storage after they left the local disks |
+//! | `s3` | `tiered_storage` and `lost_cluster` with an S3 server |
+//! | `mirrors` | clients move to another cluster and back |
+//! | `promotions` | the promotion of a mirror is interrupted after each step |
+//! | `commands` | the commands for operators |
+//! | `cluster_file` | a file describes the topics and settings of a cluster |
+//! | `everyday` | common commands for records and settings |
+//! | `first_guesses` | the commands of other tools, which new users try first |
+//! | `moves` | brokers are drained, removed and balanced |
+//! | `metrics` | names and values in `/metrics` |
+//! | `dashboards` | dashboards and alert rules use metrics and labels that exist |
+//! | `spans` | spans of all processes in an OpenTelemetry collector |
+//! | `group_reading` | acknowledgements over REST survive the loss of a broker |
+//! | `share_consumers` | share groups with Kafka's protocol: the cases of Kafka's own test |
+//! | `jobs` | jobs and delayed messages survive the loss of their broker; workers in a shell |
+//! | `group_bit_rot` | committed offsets survive bit rot |
+//! | `throttle` | limits for replication traffic |
+//! | `quotas` | limits for clients |
+//! | `encryption` | encrypted clusters, the change to them, and changed certificates |
+//! | `permissions` | each request needs exactly the documented permissions |
+//! | `transactions` | transactions are atomic while brokers are killed |
+//! | `kafka_connection`, `producing`, `rest`, `shell` | not scenarios: clients of the others |
+//! | `records` | records and streams over REST, through any broker |
+//! | `keys` | counters, locks and elections with `dmq kv` |
+//! | `up` | `dmq up`: output, exit codes, restarted processes and secure clusters |
+//! | `log` | `dmq log` with intact and damaged directories |
+//! | `local_commands` | commands that do not need a cluster |
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::panic,
+    reason = "tests fail by panicking, and clippy only exempts functions with a test attribute"
+)]
+
+mod backups;
+mod browser;
+mod catch_up;
+mod clients;
+mod cluster_file;
+mod commands;
+mod dashboards;
+mod discovery;
+mod drills;
+mod durability;
+mod election;
+mod encryption;
+mod everyday;
+mod first_guesses;
+mod group_bit_rot;
+mod group_reading;
+mod heartbeats;
+mod identity;
+mod jobs;
+mod kafka_connection;
+mod keys;
+mod listeners;
+mod local_commands;
+mod log;
+mod lost_cluster;
+mod metrics;
+mod mirrors;
+mod moves;
+mod packages;
+mod pages;
+mod permissions;
+mod producing;
+mod promotions;
+mod quorum;
+mod quotas;
+mod records;
+mod replication;
+mod rest;
+mod s3;
+mod scripts;
+mod share_consumers;
+mod shell;
+mod spans;
+mod throttle;
+mod tiered_storage;
+mod transactions;
+mod up;
+
+use http_api::CreateTopicRequest;
+use testkit::dmq;
+
+/// Defines one test for each database.
+macro_rules! on_both_databases {
+    ($body:ident) => {
+        mod $body {
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn on_sqlite() {
+                super::$body(testkit::Storage::Sqlite).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn on_postgres() {
+                super::$body(testkit::Storage::Postgres).await;
+            }
+        }
+    };
+}
+use on_both_databases;
+
+/// A request to create a topic.
+fn topic(name: &str, partitions: i64, replication_factor: i64) -> CreateTopicRequest {
+    CreateTopicRequest {
+        topic_name: name.to_owned(),
+        num_partitions: Some(partitions),
+        replication_factor: Some(replication_factor),
+        ..CreateTopicRequest::default()
+    }
+}

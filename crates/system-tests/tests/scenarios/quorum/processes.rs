@@ -1,0 +1,125 @@
+//! Metadata nodes as processes: shutdown, refused starts, and loss of leadership.
+
+use std::time::{Duration, Instant};
+
+use common::NodeId;
+use http_api::ErrorCode;
+use metadata_client::{CallError, api};
+
+use super::support::{DEADLINE, Quorum, create_topic};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn terminated_leader_transfers_leadership_and_exits_successfully() {
+    let mut quorum = Quorum::start(3).await.with_broker().await;
+    for round in 0..3 {
+        let leader = quorum.leader().await;
+        let status = quorum.terminate(leader.id.0).await;
+        assert!(status.success(), "{status}: {}", quorum.logged(leader.id.0));
+        assert!(quorum.logged(leader.id.0).contains("raft.handed_over"), "{}", quorum.logged(leader.id.0));
+        create_topic(&quorum.client, &format!("after-{round}")).await.unwrap();
+        quorum.start_node(leader.id.0).await;
+        quorum.converged().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_that_lost_its_disk_refuses_to_start() {
+    let mut quorum = Quorum::start(3).await;
+    let leader = quorum.leader().await;
+    quorum.converged().await;
+    let recorded = testkit::eventually("every database is recorded", DEADLINE, async || {
+        let recorded = (1..=3).any(|id| quorum.logged(id).contains("raft.members_recorded"));
+        if recorded { Ok(()) } else { Err("not yet") }
+    });
+    recorded.await;
+    let wiped = (1..=3).find(|id| *id != leader.id.0).unwrap();
+    quorum.kill(wiped).await;
+    std::fs::remove_dir_all(quorum.database(wiped).parent().unwrap()).unwrap();
+    quorum.start_node(wiped).await;
+    let status =
+        tokio::time::timeout(DEADLINE, quorum.process(wiped).wait_for_exit()).await.unwrap().unwrap();
+    let log = quorum.logged(wiped);
+    assert_eq!(status.code(), Some(3), "{log}");
+    assert!(log.contains("has lost its disk") && log.contains("POST /api/v1/raft/members"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn port_in_use_and_invalid_configuration_are_reported() {
+    let quorum = Quorum::start(1).await;
+    let second = std::process::Command::new(testkit::dmq())
+        .arg("metadata-node")
+        .args(["--id", "1", "--services"])
+        .arg(quorum.services())
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&second.stderr);
+    assert_eq!(second.status.code(), Some(3), "{text}");
+    assert!(text.contains("in use"), "{text}");
+    let unknown = std::process::Command::new(testkit::dmq())
+        .arg("metadata-node")
+        .args(["--id", "9", "--services"])
+        .arg(quorum.services())
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&unknown.stderr);
+    assert_eq!(unknown.status.code(), Some(2), "{text}");
+    assert!(text.contains("does not contain metadata node 9"), "{text}");
+}
+
+/// The other nodes elect a new leader while the old one is paused.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn paused_leader_refuses_requests_after_it_has_resumed() {
+    let mut quorum = Quorum::start(3).await.with_broker().await;
+    let old = quorum.leader().await;
+    quorum.process(old.id.0).pause().unwrap();
+    let others = quorum.observer.without(&[old.id]);
+    let new = testkit::eventually("the others elect one of them", DEADLINE, async || {
+        match others.wait_for_leader(DEADLINE).await {
+            Ok(new) if new.id != old.id => Ok(new),
+            Ok(_) => Err("they still follow the paused leader".to_owned()),
+            Err(error) => Err(error.to_string()),
+        }
+    })
+    .await;
+    create_topic(&quorum.client, "while-away").await.unwrap();
+    quorum.process(old.id.0).resume().unwrap();
+    // Its first response must not come from its old role.
+    let mut request = api::delete_topic("while-away");
+    request.timeout = Some(DEADLINE);
+    match quorum.observer.call(old.id, &request).await {
+        Err(CallError::NotController { .. }) => {}
+        Err(CallError::Problem(problem)) if problem.code == ErrorCode::NotController => {}
+        other => panic!("{other:?}"),
+    }
+    quorum.converged().await;
+    assert!(quorum.leader().await.term >= new.term);
+    quorum.observer.call(NodeId(old.id.0), &api::topic("while-away")).await.unwrap();
+}
+
+/// A broken connection does not prove that a process has ended, so the leader stays.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn paused_or_killed_follower_does_not_depose_the_leader() {
+    let mut quorum = Quorum::start_patient(3).await.with_broker().await;
+    let leader = quorum.leader().await;
+    let follower = (1..=3).find(|id| *id != leader.id.0).unwrap();
+    for round in 0..2 {
+        quorum.process(follower).pause().unwrap();
+        // This is longer than any election timeout. Writes must succeed while the follower is
+        // paused.
+        let start = Instant::now();
+        let mut number = 0;
+        while start.elapsed() < Duration::from_millis(2200) {
+            create_topic(&quorum.client, &format!("p-{round}-{number}")).await.unwrap();
+            number += 1;
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        quorum.process(follower).resume().unwrap();
+        quorum.converged().await;
+        quorum.kill(follower).await;
+        create_topic(&quorum.client, &format!("k-{round}")).await.unwrap();
+        quorum.start_node(follower).await;
+        quorum.converged().await;
+    }
+    let current = quorum.leader().await;
+    assert_eq!((current.id, current.term), (leader.id, leader.term));
+}

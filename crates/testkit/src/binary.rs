@@ -1,0 +1,32 @@
+//! Finds the `dmq` program that the tests start.
+
+use std::{
+    env,
+    path::{self, Path, PathBuf},
+    sync::LazyLock,
+};
+
+/// Returns the absolute path of the binary under test: `$DMQ`, or else the one in the target
+/// directory of this test. `cargo xtask test` builds the latter, but `cargo test` does not.
+///
+/// # Panics
+/// If the binary does not exist.
+pub fn dmq() -> &'static Path {
+    static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
+        let binary = match env::var_os("DMQ") {
+            Some(binary) => path::absolute(binary).expect("DMQ is a valid path"),
+            // A test executable is in `target/<profile>/deps`.
+            None => {
+                let test = env::current_exe().expect("the path of the test executable is known");
+                test.ancestors().nth(2).expect("the test is in a target directory").join("dmq")
+            }
+        };
+        assert!(
+            binary.is_file(),
+            "{} does not exist; run the tests with `cargo xtask test`, or set DMQ",
+            binary.display()
+        );
+        binary
+    });
+    &BINARY
+}

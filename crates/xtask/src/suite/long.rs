@@ -1,0 +1,105 @@
+//! The long tier: tests that take from minutes to hours, and run before a release.
+
+use clap::ValueEnum;
+
+use super::{
+    debian, is_ci,
+    nextest::Nextest,
+    prepare, process,
+    requirements::{self, Tier, Unmet},
+    summary::Summary,
+};
+
+/// All tests that use `testkit::simulated_storage`.
+const S3_LONG: &str =
+    "binary(=tier) | binary(=expiry) | test(/partition::tier::|interrupted_copies_change|backups::/)";
+
+/// The settings of nextest without a limit for the duration of a test.
+const WITHOUT_TIMEOUT: [&str; 2] = ["--profile", "long"];
+
+/// A part of the long tier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Part {
+    /// Attacks and accidents, with more rounds and more data
+    Hostile,
+    /// Tiered storage and backups on an S3 server, with a failure at each request
+    S3,
+    /// 200 power cuts under the log engine; needs root
+    PowerCut,
+    /// Ten minutes of fuzzing
+    Fuzz,
+    /// All known bugs that the simulation must find
+    Mutants,
+    /// The seeds 1 to 3,000 of the simulation
+    Sim,
+    /// Half an hour of random faults in a real cluster
+    Soak,
+    /// The whole test suites of Kafka clients; writes docs/compatibility-report.md
+    Suites,
+    /// `cargo install` and all Linux packages
+    Package,
+}
+
+/// Runs these parts, or all if there is none.
+///
+/// # Errors
+/// Returns an error if a part fails, after all others have run.
+pub fn run(parts: &[Part]) -> Result<(), String> {
+    let parts = if parts.is_empty() { Part::value_variants() } else { parts };
+    let needs_clients = parts.iter().any(|part| matches!(part, Part::S3 | Part::Suites));
+    Summary::run(is_ci(), |summary| {
+        let (nextest, unmet) = prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard })?;
+        parts.iter().for_each(|part| run_part(*part, summary, &nextest, &unmet));
+        Ok(())
+    })
+}
+
+fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
+    let build = &nextest.build;
+    let program = |phase: &str, program: &str, words: &str| {
+        summary.check(phase, || process::run(build.command(program).args(words.split(' '))));
+    };
+    match part {
+        // Each of these tests loads the whole machine.
+        Part::Hostile => nextest.run(summary, "attacks", "binary(=hostile)", unmet, |command| {
+            command.args(WITHOUT_TIMEOUT).arg("--no-capture").env("DMQ_HOSTILE_LONG", "1")
+        }),
+        Part::S3 => test_on_s3(summary, nextest, S3_LONG, unmet),
+        Part::PowerCut => nextest.run(summary, "power cuts", "binary(=power_cut)", unmet, |command| {
+            let cuts = std::env::var_os("DMQ_POWER_CUTS").unwrap_or_else(|| "200".into());
+            command.args(WITHOUT_TIMEOUT).arg("--no-capture").env("DMQ_POWER_CUTS", cuts)
+        }),
+        Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),
+        Part::Mutants => program("mutants", "sim", "--mutants --first-seed 1"),
+        Part::Sim => program("simulation", "sim", "--first-seed 1 --seeds 3000 --keep-going"),
+        Part::Soak => program("soak", "dmq", "drill run soak --ephemeral --seconds 1800 --brokers 4"),
+        Part::Suites => summary.check("suites of Kafka clients", || {
+            let mut suites = process::command("scripts/suites/run.sh");
+            process::run(suites.env("DMQ", build.directory.join("dmq")).env("PATH", requirements::path()))
+        }),
+        Part::Package => summary.check("packages", test_packages),
+    }
+}
+
+/// Repeats tests whose objects are usually in memory with an S3 server.
+pub(super) fn test_on_s3(summary: &Summary, nextest: &Nextest, tests: &str, unmet: &[Unmet]) {
+    let without_server = unmet.iter().filter(|unmet| unmet.tests == requirements::S3_TESTS);
+    let unmet: Vec<Unmet> =
+        without_server.map(|unmet| Unmet { reason: unmet.reason.clone(), tests: "all()" }).collect();
+    nextest.run(summary, "tiers and backups on S3", tests, &unmet, |command| {
+        let command = if tests == S3_LONG { command.args(WITHOUT_TIMEOUT) } else { command };
+        // Without a server, all tests are skipped.
+        command.env("DMQ_TEST_STORAGE", "s3").args(unmet.first().map(|_| "--no-tests=pass"))
+    });
+}
+
+/// Installs `dmq` with cargo, builds all packages, and starts servers from the Debian package.
+fn test_packages() -> Result<(), String> {
+    if process::find("musl-gcc").is_none() {
+        debian::install(&["musl-tools"])?;
+    }
+    process::run(&mut process::cargo("install --locked --path crates/cli --root target/install"))?;
+    let script = "target/install/bin/dmq --version && rm -rf target/package && scripts/package.sh && \
+                  scripts/package/test.sh target/package/*.deb";
+    process::run(process::command("sh").args(["-c", script]))
+}

@@ -1,0 +1,130 @@
+//! Builds and runs the tests. `docs/contributing.md` describes the four tiers.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `build` | the one optimized build that all tests use |
+//! | `requirements` | the tests of each tier, and what they need from the machine |
+//! | `debian`, `tools` | install Debian packages, and programs that Debian does not have |
+//! | `nextest` | runs tests and reads their results |
+//! | `summary` | durations, skips and failures of a run |
+//! | `verify` | the tier of CI |
+//! | [`long`] | tests that take too long for CI |
+//! | `process` | runs other programs |
+
+mod build;
+mod debian;
+pub mod long;
+mod nextest;
+mod process;
+mod requirements;
+mod summary;
+mod tools;
+mod verify;
+
+use std::{env, thread};
+
+use self::{build::Build, nextest::Nextest, requirements::Unmet, summary::Summary};
+pub use self::{requirements::Tier, verify::verify};
+
+/// The tests of a tier that a user asks for. The default is all of them.
+#[derive(Debug, Default, clap::Args)]
+pub struct Selection {
+    /// Run only the tests whose names contain one of these words
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// Run only the tests of this crate
+    #[arg(short, long, value_name = "CRATE")]
+    package: Option<String>,
+    /// Run only the tests that match this filterset of nextest
+    #[arg(short = 'E', long, value_name = "EXPRESSION")]
+    filterset: Option<String>,
+    /// Arguments for `cargo nextest run`, such as `--no-capture` or `--stress-count 20`
+    #[arg(last = true)]
+    nextest_args: Vec<String>,
+}
+
+impl Selection {
+    /// Returns `None` if all tests are selected.
+    fn to_filterset(&self) -> Option<String> {
+        let names: Vec<String> = self.names.iter().map(|name| format!("test(~{name})")).collect();
+        let parts = [
+            (!names.is_empty()).then(|| names.join(" | ")),
+            self.package.as_ref().map(|package| format!("package(={package})")),
+            self.filterset.clone(),
+        ];
+        parts.into_iter().flatten().map(|part| format!("({part})")).reduce(|all, part| all + " & " + &part)
+    }
+}
+
+/// Whether the environment variable `CI` is set. A skipped test is then a failure.
+fn is_ci() -> bool {
+    env::var("CI").is_ok_and(|value| !["", "0", "false"].contains(&value.as_str()))
+}
+
+/// Builds and runs the selected tests of a tier and of the tiers below it.
+///
+/// # Errors
+/// Returns an error if the build or a test fails, or if no test runs.
+pub fn test(tier: Tier, selection: &Selection) -> Result<(), String> {
+    Summary::run(is_ci(), |summary| {
+        let (nextest, unmet) = prepare(summary, tier)?;
+        let selected = selection.to_filterset();
+        let tests = format!("({}) & ({})", tier.filterset(), selected.as_deref().unwrap_or("all()"));
+        nextest.run(summary, "tests", &tests, &unmet, |command| command.args(&selection.nextest_args));
+        if selected.is_none() {
+            build::test_examples(summary);
+        }
+        Ok(())
+    })
+}
+
+/// Compiles all tests, and meanwhile installs what those of `tier` need. Downloads use almost no
+/// CPU time.
+fn prepare(summary: &Summary, tier: Tier) -> Result<(Nextest, Vec<Unmet>), String> {
+    let (build, installed) = thread::scope(|scope| {
+        let installation = scope.spawn(|| {
+            summary.phase("installation, during the build", || {
+                let nextest = tools::NEXTEST.install()?;
+                Ok((nextest, requirements::install(tier)))
+            })
+        });
+        let build = summary.phase("build", Build::run);
+        (build, installation.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    });
+    let (program, unmet) = installed?;
+    Ok((Nextest::new(program, build?)?, unmet))
+}
+
+/// Compiles all programs and tests.
+///
+/// # Errors
+/// Returns an error if the build fails.
+pub fn build() -> Result<(), String> {
+    Build::run().map(drop)
+}
+
+/// Builds and runs the program `fuzz` or `sim`.
+///
+/// # Errors
+/// Returns an error if the build or the program fails.
+pub fn run_program(name: &str, args: &[String]) -> Result<(), String> {
+    process::run(Build::of_programs()?.command(name).args(args))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_must_match_one_name_and_all_other_conditions() {
+        assert_eq!(Selection::default().to_filterset(), None);
+        let selection = Selection {
+            names: vec!["jobs".to_owned(), "kv".to_owned()],
+            package: Some("broker".to_owned()),
+            filterset: Some("kind(lib) | kind(test)".to_owned()),
+            nextest_args: Vec::new(),
+        };
+        let expected = "(test(~jobs) | test(~kv)) & (package(=broker)) & (kind(lib) | kind(test))";
+        assert_eq!(selection.to_filterset().unwrap(), expected);
+    }
+}
