@@ -228,6 +228,8 @@ impl GroupPartition {
         let mut state = self.lock();
         state.touch(now_ms);
         let Some(write) = state.records.acknowledge(owner, ranges, &config, now_ms)? else {
+            // A renewed lock ends earlier than before if the group has reduced its duration.
+            self.changed.notify_one();
             return Ok(None);
         };
         for range in ranges.iter().filter(|range| range.kind == AcknowledgeKind::Reject) {
