@@ -212,6 +212,7 @@ impl Delivery {
         loop {
             let page = self.fetch(partition, from).await?;
             if from == Some(page.next) {
+                self.pause_if_stopping().await;
                 continue;
             }
             let mut jobs = Vec::with_capacity(page.records.len());
@@ -301,6 +302,15 @@ impl Delivery {
             if delivered.is_err() {
                 sleep(RETRY_PAUSE).await;
             }
+            self.pause_if_stopping().await;
+        }
+    }
+
+    /// While the broker transfers its leaderships, requests no longer wait for records or jobs. A
+    /// loop that relies on their waits would use a whole core.
+    async fn pause_if_stopping(&self) {
+        if self.context.records.is_stopping() {
+            sleep(RETRY_PAUSE).await;
         }
     }
 

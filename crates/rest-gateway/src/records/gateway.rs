@@ -105,6 +105,11 @@ impl RecordGateway {
         self.shutdown.requested().await;
     }
 
+    /// Whether the process is shutting down.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.shutdown.is_requested()
+    }
+
     /// Returns the clock that provides timestamps for records without one.
     pub(super) fn wall_clock(&self) -> &WallClock {
         self.partitions.services().wall_clock()
