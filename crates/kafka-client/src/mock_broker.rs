@@ -1,6 +1,6 @@
 //! A mock broker for tests: it reads requests and sends the responses that the test chooses.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use kafka_wire::{
@@ -14,9 +14,9 @@ use kafka_wire::{
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
     task::JoinSet,
 };
+use transport::{Listener, Stream};
 use uuid::Uuid;
 
 use crate::Address;
@@ -47,14 +47,13 @@ impl MockBroker {
     where
         F: Future<Output = MockResponse> + Send + 'static,
     {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = Address::new("127.0.0.1", listener.local_addr().unwrap().port());
+        let (listener, address) = listen().await;
         let (respond, broker) = (Arc::new(respond), address.clone());
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
-                let (stream, _) = listener.accept().await.unwrap();
+                let stream = accept(&listener).await;
                 let (respond, broker) = (Arc::clone(&respond), broker.clone());
                 connections.spawn(serve(stream, move |header, body| {
                     respond(ReceivedRequest { header, body, broker: broker.clone() })
@@ -65,8 +64,21 @@ impl MockBroker {
     }
 }
 
+/// Listens on a free port, which is in memory if the clock is paused.
+pub(crate) async fn listen() -> (Listener, Address) {
+    let listener = Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
+    let address = Address::new("127.0.0.1", listener.local_addr().unwrap().port());
+    (listener, address)
+}
+
+/// Accepts a connection without TLS.
+pub(crate) async fn accept(listener: &Listener) -> Stream {
+    let (socket, _) = listener.accept().await.unwrap();
+    transport::accept(socket, Duration::ZERO).await.unwrap()
+}
+
 async fn serve<F: Future<Output = MockResponse>>(
-    mut stream: TcpStream,
+    mut stream: Stream,
     respond: impl Fn(RequestHeader, Bytes) -> F,
 ) {
     let mut frames = FrameReader::new(1 << 20);

@@ -10,9 +10,13 @@ use std::{
 };
 
 use common::{NodeId, Partition};
+use http_api::{
+    StorageStatus, paths,
+    query::{Consistency, ReadQuery},
+};
 pub use local_cluster::process::{broker_name, node_name};
 use local_cluster::{ClusterSpec, Database, Leadership, LocalCluster, Observer, wait_for};
-use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
+use metadata_client::{HttpClient, HttpRequest, MetadataClient, MetadataClientOptions, api};
 use settings::services_json::ClusterConfig;
 use tempfile::TempDir;
 
@@ -56,6 +60,27 @@ pub async fn wait_until(what: &str, deadline: Duration, mut condition: impl Asyn
         async || if condition().await { Ok(()) } else { Err("the condition is false") },
     )
     .await;
+}
+
+/// Waits until `observe` returns a value while one leader stays in office. Returns both.
+///
+/// A busy machine can cause an election at any time, and responses from different terms do not have
+/// to agree.
+///
+/// # Panics
+/// If no observation succeeds within one term in time.
+pub async fn within_one_term<T, E: Display>(
+    nodes: &Observer,
+    mut observe: impl AsyncFnMut(&Leadership) -> Result<T, E>,
+) -> (Leadership, T) {
+    let leader = async || nodes.wait_for_leader(DEADLINE).await.map_err(|error| error.to_string());
+    eventually("an observation succeeds within one term", 2 * DEADLINE, async || {
+        let before = leader().await?;
+        let observed = observe(&before).await.map_err(|error| error.to_string())?;
+        let after = leader().await?;
+        if after == before { Ok((after, observed)) } else { Err(format!("{before:?}, then {after:?}")) }
+    })
+    .await
 }
 
 /// A running cluster. Its processes end with the test.
@@ -231,6 +256,29 @@ impl Cluster {
             }
         })
         .await;
+    }
+
+    /// Waits until all running brokers have applied the changes that were acknowledged so far.
+    ///
+    /// # Panics
+    /// If a broker does not apply them in time.
+    pub async fn wait_for_metadata(&self) {
+        let read = api::cluster().query(&ReadQuery { consistency: Consistency::Linearizable });
+        let newest = eventually("the version is known", DEADLINE, async || self.client.call(&read).await);
+        let newest = newest.await.version;
+        for member in self.local.members() {
+            if member.pid.is_none() || !member.name.starts_with("broker-") {
+                continue;
+            }
+            eventually(&format!("{} has version {newest}", member.name), DEADLINE, async || {
+                let request = HttpRequest::get(format!("{}{}", member.url, paths::STORAGE_STATUS));
+                let reply = self.client.http().send(request).await.map_err(|error| error.to_string())?;
+                let status: StorageStatus = reply.json().map_err(|error| error.to_string())?;
+                let version = status.metadata_version;
+                if version >= newest { Ok(()) } else { Err(format!("it has version {version}")) }
+            })
+            .await;
+        }
     }
 
     fn process(&mut self, name: &str) -> &mut local_cluster::Process {

@@ -1,5 +1,5 @@
 //! Helpers for tests: clusters of real processes, private Postgres and S3 servers, small file
-//! systems, waits with a deadline.
+//! systems, waits with a deadline, and a paused clock.
 //!
 //! A failed test keeps the directory of its cluster and prints the end of all logs. Helpers never
 //! sleep for a fixed time and never retry a failed test.
@@ -7,6 +7,7 @@
 mod binary;
 pub mod cluster;
 pub mod identity_provider;
+mod paused_clock;
 pub mod postgres;
 pub mod s3_server;
 mod simulated_storage;
@@ -15,10 +16,11 @@ pub mod sql;
 pub mod volume;
 
 pub use binary::dmq;
-pub use cluster::{Cluster, DEADLINE, Storage, eventually, wait_until};
+pub use cluster::{Cluster, DEADLINE, Storage, eventually, wait_until, within_one_term};
 pub use local_cluster::{
     BrokerTimings, ClusterSpec, Database, Fault, FaultProxy, Leadership, Observer, SkewedClock,
 };
+pub use paused_clock::{LinkFault, Network, with_network, with_paused_clock};
 pub use s3_server::{S3Server, S3ServerError};
 pub use simulated_storage::simulated_storage;
 pub use span_collector::SpanCollector;

@@ -11,24 +11,25 @@ use kafka_wire::{
         produce::{PartitionProduceData, TopicProduceData},
     },
 };
+use testkit::with_paused_clock;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
+    time::Instant,
 };
+use transport::Stream;
 
 use super::*;
-use crate::address::Address;
+use crate::mock_broker::{accept, listen};
 
 /// The broker's side of a connection.
-struct Broker(TcpStream);
+struct Broker(Stream);
 
 impl Broker {
     /// Opens a connection to a broker that supports Heartbeat and Produce.
     async fn connected(options: ConnectionOptions) -> (Connection, Self) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = Address::new("127.0.0.1", listener.local_addr().unwrap().port());
+        let (listener, address) = listen().await;
         let serve = async {
-            let mut broker = Self(listener.accept().await.unwrap().0);
+            let mut broker = Self(accept(&listener).await);
             let frame = broker.read_frame().await;
             let IncomingRequest::Request { header, .. } = IncomingRequest::read(&frame).unwrap() else {
                 panic!()
@@ -99,17 +100,21 @@ async fn the_number_of_requests_in_flight_is_limited() {
     second.await;
 }
 
-#[tokio::test]
-async fn a_response_timeout_closes_the_connection() {
-    let request_timeout = Duration::from_millis(20);
-    let options = ConnectionOptions { request_timeout, ..ConnectionOptions::default() };
-    let (connection, _broker) = Broker::connected(options).await;
-    let error = start(&connection).await.response().await.unwrap_err();
-    assert!(matches!(error, RequestError::NoResponse { .. }), "{error}");
-    assert!(error.to_string().contains("no response within 20 ms"), "{error}");
-    assert!(connection.is_closed());
-    let error = connection.call(&HeartbeatRequest::default()).await.unwrap_err();
-    assert!(error.was_not_received() && error.to_string().contains("no response within"), "{error}");
+#[test]
+fn a_response_timeout_closes_the_connection() {
+    with_paused_clock(async {
+        let request_timeout = Duration::from_millis(20);
+        let options = ConnectionOptions { request_timeout, ..ConnectionOptions::default() };
+        let (connection, _broker) = Broker::connected(options).await;
+        let sent = Instant::now();
+        let error = start(&connection).await.response().await.unwrap_err();
+        assert_eq!(sent.elapsed(), request_timeout);
+        assert!(matches!(error, RequestError::NoResponse { .. }), "{error}");
+        assert!(error.to_string().contains("no response within 20 ms"), "{error}");
+        assert!(connection.is_closed());
+        let error = connection.call(&HeartbeatRequest::default()).await.unwrap_err();
+        assert!(error.was_not_received() && error.to_string().contains("no response within"), "{error}");
+    });
 }
 
 /// A Produce request of 1 MiB, sent without waiting for a response.
@@ -134,29 +139,31 @@ async fn a_request_without_a_response_completes_when_it_is_written() {
     pending.response().await.unwrap();
 }
 
-#[tokio::test]
-async fn a_broker_that_does_not_read_loses_the_connection() {
-    let request_timeout = Duration::from_millis(50);
-    let options = ConnectionOptions { request_timeout, max_in_flight: 2, ..ConnectionOptions::default() };
-    let (connection, _broker) = Broker::connected(options).await;
-    let request = large_request();
-    let (mut errors, mut pending) = (Vec::new(), Vec::new());
-    // Fill the buffers of the sockets.
-    while errors.len() < 3 {
-        match connection.start_without_response(&request, i16::MAX).await {
-            Ok(write) => pending.push(write),
-            Err(error) => errors.push(error),
+#[test]
+fn a_broker_that_does_not_read_loses_the_connection() {
+    with_paused_clock(async {
+        let request_timeout = Duration::from_millis(50);
+        let options = ConnectionOptions { request_timeout, max_in_flight: 2, ..ConnectionOptions::default() };
+        let (connection, _broker) = Broker::connected(options).await;
+        let request = large_request();
+        let (mut errors, mut pending) = (Vec::new(), Vec::new());
+        // Fill the buffers of the sockets.
+        while errors.len() < 3 {
+            match connection.start_without_response(&request, i16::MAX).await {
+                Ok(write) => pending.push(write),
+                Err(error) => errors.push(error),
+            }
         }
-    }
-    for write in pending {
-        errors.extend(write.written().await.err());
-    }
-    let text = "the broker did not read the request within 50 ms";
-    assert!(errors.iter().all(|error| error.to_string().contains(text)), "{errors:?}");
-    let is_not_received = |error: &&RequestError| error.was_not_received();
-    let (not_received, uncertain): (Vec<_>, Vec<_>) = errors.iter().partition(is_not_received);
-    assert!(not_received.len() >= 3 && !uncertain.is_empty(), "{errors:?}");
-    assert!(connection.is_closed());
+        for write in pending {
+            errors.extend(write.written().await.err());
+        }
+        let text = "the broker did not read the request within 50 ms";
+        assert!(errors.iter().all(|error| error.to_string().contains(text)), "{errors:?}");
+        let is_not_received = |error: &&RequestError| error.was_not_received();
+        let (not_received, uncertain): (Vec<_>, Vec<_>) = errors.iter().partition(is_not_received);
+        assert!(not_received.len() >= 3 && !uncertain.is_empty(), "{errors:?}");
+        assert!(connection.is_closed());
+    });
 }
 
 #[tokio::test]
@@ -197,10 +204,9 @@ async fn an_unsupported_api_is_not_requested() {
 
 #[tokio::test]
 async fn an_older_broker_reports_its_versions_in_version_0() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = Address::new("127.0.0.1", listener.local_addr().unwrap().port());
+    let (listener, address) = listen().await;
     let serve = async {
-        let mut broker = Broker(listener.accept().await.unwrap().0);
+        let mut broker = Broker(accept(&listener).await);
         let id = broker.read_id().await;
         broker.respond(id, 0, &versions(ErrorCode::UNSUPPORTED_VERSION)).await;
         broker
@@ -213,8 +219,8 @@ async fn an_older_broker_reports_its_versions_in_version_0() {
 
 #[tokio::test]
 async fn an_unreachable_broker_has_not_received_the_request() {
-    let port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
-    let address = Address::new("127.0.0.1", port);
+    let (listener, address) = listen().await;
+    drop(listener);
     let error = Connection::open(&address, &ConnectionOptions::default()).await.unwrap_err();
     assert!(error.was_not_received());
 }

@@ -17,6 +17,7 @@ use kafka_wire::{
     },
 };
 use record_batch::{BatchBuilder, Compression};
+use testkit::with_paused_clock;
 use tokio::{sync::watch, time::timeout};
 use uuid::Uuid;
 
@@ -325,20 +326,22 @@ async fn without_a_session_each_fetch_names_all_partitions() {
     assert!(received.len() >= 3 && received.iter().all(is_full), "{received:?}");
 }
 
-#[tokio::test]
-async fn a_leader_that_rejects_full_requests_is_retried_with_back_off_and_reported() {
-    let leaders = Leaders::start().await;
-    leaders.change(|state| state.rejects_fetches = true);
-    let bootstrap = leaders.state.borrow().brokers.clone();
-    let options = ClusterOptions { max_block: Duration::from_millis(50), ..ClusterOptions::default() };
-    let mut consumer = Consumer::new(Cluster::new(bootstrap, options), ConsumerOptions::default());
-    let partition = TopicPartition::new(TOPIC, PartitionId(0));
-    consumer.assign([(partition, StartAt::Offset(Offset(0)))]).await.unwrap();
-    let error = timeout(DEADLINE, consumer.next()).await.expect("retries end").unwrap_err();
-    let expected = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
-    assert!(matches!(error, ConsumeError::Refused { code, .. } if code == expected), "{error}");
-    let received = leaders.take_received();
-    assert!(received.len() < 9 && received.iter().all(|fetch| fetch.epoch == 0), "{received:?}");
+#[test]
+fn a_leader_that_rejects_full_requests_is_retried_with_back_off_and_reported() {
+    with_paused_clock(async {
+        let leaders = Leaders::start().await;
+        leaders.change(|state| state.rejects_fetches = true);
+        let bootstrap = leaders.state.borrow().brokers.clone();
+        let options = ClusterOptions { max_block: Duration::from_millis(50), ..ClusterOptions::default() };
+        let mut consumer = Consumer::new(Cluster::new(bootstrap, options), ConsumerOptions::default());
+        let partition = TopicPartition::new(TOPIC, PartitionId(0));
+        consumer.assign([(partition, StartAt::Offset(Offset(0)))]).await.unwrap();
+        let error = timeout(DEADLINE, consumer.next()).await.expect("retries end").unwrap_err();
+        let expected = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
+        assert!(matches!(error, ConsumeError::Refused { code, .. } if code == expected), "{error}");
+        let received = leaders.take_received();
+        assert!(received.len() < 9 && received.iter().all(|fetch| fetch.epoch == 0), "{received:?}");
+    });
 }
 
 #[tokio::test]

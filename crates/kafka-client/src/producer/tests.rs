@@ -19,6 +19,7 @@ use kafka_wire::{
 };
 use proptest::prelude::*;
 use record_batch::{Batch, NewRecord};
+use testkit::with_paused_clock;
 use tokio::time::timeout;
 use uuid::Uuid;
 
@@ -281,66 +282,72 @@ async fn a_producer_that_gets_no_identity_reports_the_error_code() {
     assert!(broker.log().is_empty());
 }
 
-#[tokio::test]
-async fn an_expired_record_reports_whether_it_may_be_written() {
-    let options = ProducerOptions { delivery_timeout: Duration::from_millis(50), ..small_batches() };
-    let failing = Broker::start(vec![Fault::Refused(ErrorCode::NOT_ENOUGH_REPLICAS); 1000]).await;
-    let error = send(&failing.producer(options.clone()), 1).await.remove(0).unwrap_err();
-    assert!(matches!(error, ProduceError::NotWritten { .. }), "{error}");
-    assert!(error.to_string().contains("NOT_ENOUGH_REPLICAS"), "{error}");
-    let ambiguous = Broker::start(vec![Fault::WrittenThen(ErrorCode::REQUEST_TIMED_OUT); 1000]).await;
-    let error = send(&ambiguous.producer(options), 1).await.remove(0).unwrap_err();
-    assert!(error.is_unknown(), "{error}");
-    assert_eq!(ambiguous.log(), ["0"]);
+#[test]
+fn an_expired_record_reports_whether_it_may_be_written() {
+    with_paused_clock(async {
+        let options = ProducerOptions { delivery_timeout: Duration::from_millis(50), ..small_batches() };
+        let failing = Broker::start(vec![Fault::Refused(ErrorCode::NOT_ENOUGH_REPLICAS); 1000]).await;
+        let error = send(&failing.producer(options.clone()), 1).await.remove(0).unwrap_err();
+        assert!(matches!(error, ProduceError::NotWritten { .. }), "{error}");
+        assert!(error.to_string().contains("NOT_ENOUGH_REPLICAS"), "{error}");
+        let ambiguous = Broker::start(vec![Fault::WrittenThen(ErrorCode::REQUEST_TIMED_OUT); 1000]).await;
+        let error = send(&ambiguous.producer(options), 1).await.remove(0).unwrap_err();
+        assert!(error.is_unknown(), "{error}");
+        assert_eq!(ambiguous.log(), ["0"]);
+    });
 }
 
-#[tokio::test]
-async fn a_producer_reports_why_it_retries() {
-    let broker = Broker::start(vec![Fault::Refused(ErrorCode::NOT_ENOUGH_REPLICAS); 100]).await;
-    let producer = broker.producer(ProducerOptions::default());
-    assert_eq!(producer.retry_reason(), None);
-    let record = NewRecord { value: Some(b"v"), ..NewRecord::default() };
-    let delivery = producer.send(TOPIC, None, &record).await.unwrap();
-    let mut reason = None;
-    while timeout(Duration::from_millis(1), delivery.acked()).await.is_err() {
-        reason = reason.or_else(|| producer.retry_reason());
-    }
-    let reason = reason.expect("the record was refused before it was written");
-    assert!(reason.starts_with(TOPIC) && reason.contains("NOT_ENOUGH_REPLICAS"), "{reason}");
-    assert_eq!(producer.retry_reason(), None, "the record is written");
+#[test]
+fn a_producer_reports_why_it_retries() {
+    with_paused_clock(async {
+        let broker = Broker::start(vec![Fault::Refused(ErrorCode::NOT_ENOUGH_REPLICAS); 100]).await;
+        let producer = broker.producer(ProducerOptions::default());
+        assert_eq!(producer.retry_reason(), None);
+        let record = NewRecord { value: Some(b"v"), ..NewRecord::default() };
+        let delivery = producer.send(TOPIC, None, &record).await.unwrap();
+        let mut reason = None;
+        while timeout(Duration::from_millis(1), delivery.acked()).await.is_err() {
+            reason = reason.or_else(|| producer.retry_reason());
+        }
+        let reason = reason.expect("the record was refused before it was written");
+        assert!(reason.starts_with(TOPIC) && reason.contains("NOT_ENOUGH_REPLICAS"), "{reason}");
+        assert_eq!(producer.retry_reason(), None, "the record is written");
+    });
 }
 
 /// With `acks=0` the broker sends no responses, but the producer notices that it stops reading.
-#[tokio::test]
-async fn records_that_the_broker_does_not_read_expire() {
-    // The broker stops reading at the first Produce request.
-    let mock_broker = MockBroker::start(|request| async move {
-        match request.header.key {
-            ApiKey::Produce => std::future::pending().await,
-            _ => respond(&request, &Mutex::default()),
+#[test]
+fn records_that_the_broker_does_not_read_expire() {
+    with_paused_clock(async {
+        // The broker stops reading at the first Produce request.
+        let mock_broker = MockBroker::start(|request| async move {
+            match request.header.key {
+                ApiKey::Produce => std::future::pending().await,
+                _ => respond(&request, &Mutex::default()),
+            }
+        })
+        .await;
+        let time_limit = Duration::from_millis(50);
+        let connection = ConnectionOptions { request_timeout: time_limit, ..ConnectionOptions::default() };
+        let cluster = ClusterOptions { connection, ..ClusterOptions::default() };
+        let options = ProducerOptions {
+            acks: Acks::None,
+            buffer_bytes: 128 << 20,
+            delivery_timeout: time_limit,
+            ..ProducerOptions::default()
+        };
+        let producer = Producer::new(Cluster::new([mock_broker.address.clone()], cluster), options);
+        let value = vec![0; 1_000_000];
+        let record = NewRecord { value: Some(&value), ..NewRecord::default() };
+        let mut deliveries = Vec::new();
+        for _ in 0..64 {
+            deliveries.push(producer.send(TOPIC, Some(PartitionId(0)), &record).await.unwrap());
         }
-    })
-    .await;
-    let time_limit = Duration::from_millis(50);
-    let connection = ConnectionOptions { request_timeout: time_limit, ..ConnectionOptions::default() };
-    let cluster = ClusterOptions { connection, ..ClusterOptions::default() };
-    let options = ProducerOptions {
-        acks: Acks::None,
-        buffer_bytes: 128 << 20,
-        delivery_timeout: time_limit,
-        ..ProducerOptions::default()
-    };
-    let producer = Producer::new(Cluster::new([mock_broker.address.clone()], cluster), options);
-    let value = vec![0; 1_000_000];
-    let record = NewRecord { value: Some(&value), ..NewRecord::default() };
-    let mut deliveries = Vec::new();
-    for _ in 0..64 {
-        deliveries.push(producer.send(TOPIC, Some(PartitionId(0)), &record).await.unwrap());
-    }
-    timeout(DEADLINE, producer.flush()).await.expect("all records have a result");
-    let results = deliveries.iter().map(|delivery| delivery.try_acked().unwrap());
-    let (written, failed): (Vec<_>, Vec<_>) = results.partition(Result::is_ok);
-    assert!(!failed.is_empty(), "{} were written", written.len());
+        timeout(DEADLINE, producer.flush()).await.expect("all records have a result");
+        let results = deliveries.iter().map(|delivery| delivery.try_acked().unwrap());
+        let (written, failed): (Vec<_>, Vec<_>) = results.partition(Result::is_ok);
+        assert!(!failed.is_empty(), "{} were written", written.len());
+    });
 }
 
 #[tokio::test]

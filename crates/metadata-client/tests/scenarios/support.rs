@@ -19,7 +19,8 @@ use axum::{
 use common::{NodeId, Term};
 use http_api::{ControllerInfo, ErrorCode, Problem, headers};
 use runtime::{Tasks, http::HttpLimits};
-use tokio::{net::TcpListener, sync::Notify, time::timeout};
+use tokio::{sync::Notify, time::timeout};
+use transport::Listener;
 
 /// The timeout for events that tests wait for.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -154,8 +155,8 @@ fn problem(code: ErrorCode) -> (StatusCode, Json<Problem>) {
 }
 
 /// Returns a listener and its URL. Clients get no response until the test accepts their connection.
-pub(crate) async fn listen() -> (TcpListener, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+pub(crate) async fn listen() -> (Listener, String) {
+    let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     (listener, url)
 }

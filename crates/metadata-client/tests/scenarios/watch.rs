@@ -1,28 +1,29 @@
 //! The end of a peer is detected immediately, and a running peer never counts as lost.
 
-use std::{
-    io::{BufRead, BufReader},
-    process::{Child, Command, Stdio},
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{pin::pin, process::Stdio, sync::Arc, time::Duration};
 
 use axum::{middleware::map_response, response::Response};
 use common::IncarnationId;
 use http_api::{Livez, ProcessRole};
 use metadata_client::{PeerLost, PeerWatch, PeerWatchOptions};
 use runtime::{Tasks, http::HttpLimits};
+use testkit::with_paused_clock;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    process::Command,
     sync::Notify,
+    time::Instant,
 };
+use transport::{Listener, Stream};
 use uuid::Uuid;
 
 use crate::support::listen;
 
 const IS_CHILD: &str = "WATCHED_CHILD";
+
+/// The lines that the child process prints.
 const LISTENING: &str = "listening: ";
+const WATCHED: &str = "a watch has begun";
 
 fn livez(incarnation: u128) -> Livez {
     let incarnation_id = IncarnationId(Uuid::from_u128(incarnation));
@@ -46,8 +47,9 @@ fn watch_within(response_timeout: Duration) -> PeerWatch {
 }
 
 /// Accepts a watch and responds like a process with this incarnation.
-async fn accept(listener: &TcpListener, incarnation: u128) -> TcpStream {
-    let (mut stream, _) = listener.accept().await.unwrap();
+async fn accept(listener: &Listener, incarnation: u128) -> Stream {
+    let (socket, _) = listener.accept().await.unwrap();
+    let mut stream = transport::accept(socket, Duration::ZERO).await.unwrap();
     let mut request = [0; 1024];
     let length = stream.read(&mut request).await.unwrap();
     assert!(request[..length].starts_with(b"GET /livez?watch=true HTTP/1.1\r\n"));
@@ -58,85 +60,96 @@ async fn accept(listener: &TcpListener, incarnation: u128) -> TcpStream {
     stream
 }
 
-/// The child process of other tests. Does nothing if it runs as a test.
-#[tokio::test]
-async fn child() {
-    if std::env::var_os(IS_CHILD).is_none() {
-        return;
-    }
+/// Serves `/livez` until the process is killed.
+async fn run_child() {
     let tasks = Tasks::new();
     let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
     println!("{LISTENING}http://{}", listener.local_addr().unwrap());
+    let router = runtime::http::livez(&tasks, livez(1)).layer(map_response(|response: Response| {
+        println!("{WATCHED}");
+        std::future::ready(response)
+    }));
     runtime::http::serve(
         &tasks,
         listener,
-        runtime::http::livez(&tasks, livez(1)),
+        router,
         HttpLimits::default(),
         runtime::http::KnownHosts::default(),
     );
     std::future::pending().await
 }
 
-/// Starts a process that can be watched. Returns it with its URL.
-fn start_child() -> (Child, String) {
-    let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "watch::child", "--nocapture"])
-        .env(IS_CHILD, "1")
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    let url = lines.map(Result::unwrap).find_map(|line| Some(line.split_once(LISTENING)?.1.to_owned()));
-    (child, url.expect("the child prints its URL"))
-}
-
 #[tokio::test]
 async fn the_end_of_a_killed_process_is_detected_immediately() {
-    let (mut child, url) = start_child();
+    if std::env::var_os(IS_CHILD).is_some() {
+        return run_child().await;
+    }
+    let mut child = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", "watch::the_end_of_a_killed_process_is_detected_immediately", "--nocapture"])
+        .env(IS_CHILD, "1")
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    let mut text_after = async |start: &str| loop {
+        let line = lines.next_line().await.unwrap().expect("the child runs");
+        if let Some((_, text)) = line.split_once(start) {
+            return text.to_owned();
+        }
+    };
+    let url = text_after(LISTENING).await;
     let watcher = watch();
-    let mut lost = std::pin::pin!(watcher.lost(&url, None));
-    // While the process runs, the watch continues.
-    assert!(tokio::time::timeout(Duration::from_millis(300), lost.as_mut()).await.is_err());
-    child.kill().unwrap();
+    let mut lost = pin!(watcher.lost(&url, None));
+    tokio::select! {
+        lost = lost.as_mut() => panic!("the running process counts as lost: {lost}"),
+        _ = text_after(WATCHED) => {}
+    }
+    child.kill().await.unwrap();
     // `Silent` would mean that the end was detected only by the timeout.
     assert_eq!(lost.await, PeerLost::Refused { url: url.clone() });
-    child.wait().unwrap();
 }
 
-#[tokio::test]
-async fn a_closed_connection_alone_does_not_end_the_watch() {
-    let (listener, url) = listen().await;
-    let peer = async {
-        for _ in 0..3 {
-            drop(accept(&listener, 1).await);
+#[test]
+fn a_closed_connection_alone_does_not_end_the_watch() {
+    with_paused_clock(async {
+        let (listener, url) = listen().await;
+        let peer = async {
+            for _ in 0..3 {
+                drop(accept(&listener, 1).await);
+            }
+            let held = accept(&listener, 1).await;
+            tokio::time::sleep(Duration::from_secs(3_600)).await;
+            held
+        };
+        let watcher = watch();
+        tokio::select! {
+            lost = watcher.lost(&url, None) => panic!("the peer counts as lost: {lost}"),
+            _held = peer => {}
         }
-        let held = accept(&listener, 1).await;
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        held
-    };
-    let watcher = watch();
-    tokio::select! {
-        lost = watcher.lost(&url, None) => panic!("the peer counts as lost: {lost}"),
-        _held = peer => {}
-    }
+    });
 }
 
-#[tokio::test]
-async fn a_restart_is_detected_by_the_incarnation() {
-    let (listener, url) = listen().await;
-    let peer = async {
-        drop(accept(&listener, 1).await);
-        accept(&listener, 2).await
-    };
-    let watcher = watch();
-    let (lost, _held) = tokio::join!(watcher.lost(&url, None), peer);
-    let second = livez(2).incarnation_id;
-    assert_eq!(lost, PeerLost::Restarted { url: url.clone(), incarnation: second });
-    assert!(lost.has_process_ended());
-    // With an expected incarnation, the first response is sufficient.
-    let expected = Some(livez(1).incarnation_id);
-    let (lost, _held) = tokio::join!(watcher.lost(&url, expected), accept(&listener, 2));
-    assert_eq!(lost, PeerLost::Restarted { url, incarnation: second });
+#[test]
+fn a_restart_is_detected_by_the_incarnation() {
+    with_paused_clock(async {
+        let (listener, url) = listen().await;
+        let peer = async {
+            drop(accept(&listener, 1).await);
+            accept(&listener, 2).await
+        };
+        let watcher = watch();
+        let started = Instant::now();
+        let (lost, _held) = tokio::join!(watcher.lost(&url, None), peer);
+        assert_eq!(started.elapsed(), Duration::from_millis(5), "the shortest back-off");
+        let second = livez(2).incarnation_id;
+        assert_eq!(lost, PeerLost::Restarted { url: url.clone(), incarnation: second });
+        assert!(lost.has_process_ended());
+        // With an expected incarnation, the first response is sufficient.
+        let expected = Some(livez(1).incarnation_id);
+        let (lost, _held) = tokio::join!(watcher.lost(&url, expected), accept(&listener, 2));
+        assert_eq!(lost, PeerLost::Restarted { url, incarnation: second });
+    });
 }
 
 #[tokio::test]
@@ -167,14 +180,17 @@ async fn a_graceful_shutdown_is_reported_by_the_peer() {
     assert!(!lost.has_process_ended());
 }
 
-#[tokio::test]
-async fn a_missing_response_does_not_prove_the_end_of_a_process() {
-    let (_listener, url) = listen().await;
-    let (started, response_timeout) = (Instant::now(), Duration::from_millis(300));
-    let lost = watch_within(response_timeout).lost(&url, None).await;
-    assert!(matches!(lost, PeerLost::Silent { .. }), "{lost:?}");
-    assert!(!lost.has_process_ended());
-    assert!(started.elapsed() >= response_timeout);
+#[test]
+fn a_missing_response_does_not_prove_the_end_of_a_process() {
+    with_paused_clock(async {
+        let (_listener, url) = listen().await;
+        let response_timeout = Duration::from_millis(300);
+        let started = Instant::now();
+        let lost = watch_within(response_timeout).lost(&url, None).await;
+        assert!(matches!(lost, PeerLost::Silent { .. }), "{lost:?}");
+        assert!(!lost.has_process_ended());
+        assert_eq!(started.elapsed(), response_timeout);
+    });
 }
 
 #[tokio::test]

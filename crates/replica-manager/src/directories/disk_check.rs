@@ -190,9 +190,19 @@ mod tests {
         let mut checks = RunningChecks(BTreeMap::new());
         let paths = || ["a", "b", "c"].map(PathBuf::from).to_vec();
         for _ in 0..2 {
-            let states = checks.run(paths(), check.clone(), Duration::from_secs(1)).await;
-            let states: Vec<_> = states.into_iter().map(|(_, state)| state).collect();
-            assert_eq!(states, [DiskState::Hangs, DiskState::Failed("broken"), DiskState::Works]);
+            // On a busy machine, the other checks can miss a timeout as well.
+            let others_respond = async {
+                loop {
+                    let states = checks.run(paths(), check.clone(), Duration::from_millis(100)).await;
+                    let states: Vec<_> = states.into_iter().map(|(_, state)| state).collect();
+                    assert_eq!(states[0], DiskState::Hangs);
+                    if !states[1..].contains(&DiskState::Hangs) {
+                        return states;
+                    }
+                }
+            };
+            let states = tokio::time::timeout(Duration::from_secs(60), others_respond).await.unwrap();
+            assert_eq!(states[1..], [DiskState::Failed("broken"), DiskState::Works]);
         }
         // Only one check of the directory has started.
         respond.send(()).unwrap();

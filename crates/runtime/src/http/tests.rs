@@ -1,4 +1,4 @@
-//! Tests of the server with real sockets.
+//! Tests of the server. Those of timeouts run on a paused clock, the others with real sockets.
 
 use std::{
     convert::Infallible,
@@ -14,17 +14,19 @@ use axum::{
 };
 use common::IncarnationId;
 use http_api::{Livez, ProcessRole};
+use testkit::with_paused_clock;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
+    time::Instant,
 };
+use transport::Stream;
 
 use super::*;
 use crate::{TaskKind, Tasks};
 
 const GRACE: Duration = Duration::from_secs(30);
 
-/// A timeout that a test can wait for, and that is long enough for a busy machine.
+/// The timeout that a test examines. It is shorter than the defaults of all others.
 const SHORT: Duration = Duration::from_millis(400);
 
 async fn panicking_handler() {
@@ -57,11 +59,11 @@ async fn server(limits: HttpLimits) -> (Tasks, SocketAddr) {
     (tasks, address)
 }
 
-struct Client(TcpStream);
+struct Client(Stream);
 
 impl Client {
     async fn connect(address: SocketAddr) -> Self {
-        Self(TcpStream::connect(address).await.unwrap())
+        Self(transport::connect("127.0.0.1", address.port()).await.unwrap())
     }
 
     async fn send(&mut self, text: &str) {
@@ -95,108 +97,132 @@ impl Client {
     }
 }
 
-#[tokio::test]
-async fn a_connection_serves_several_requests_and_is_drained() {
-    let (tasks, address) = server(HttpLimits::default()).await;
-    let mut client = Client::connect(address).await;
-    assert!(client.get("/hello").await.starts_with("HTTP/1.1 200 OK"));
-    client.read_until("hello").await;
-    assert!(client.get("/nowhere").await.starts_with("HTTP/1.1 404"));
-    // A request that has been received is completed during the shutdown.
-    client.send("GET /slow HTTP/1.1\r\nhost: localhost\r\n\r\n").await;
-    client.send("").await;
-    let mut probe = Client::connect(address).await;
-    probe.get("/hello").await;
-    assert_eq!(tasks.drain(GRACE).await, Vec::<&str>::new());
-    assert!(client.read_to_end().await.starts_with("HTTP/1.1 200 OK"));
-    assert!(TcpStream::connect(address).await.is_err());
+#[test]
+fn a_connection_serves_several_requests_and_is_drained() {
+    with_paused_clock(async {
+        let (tasks, address) = server(HttpLimits::default()).await;
+        let mut client = Client::connect(address).await;
+        assert!(client.get("/hello").await.starts_with("HTTP/1.1 200 OK"));
+        client.read_until("hello").await;
+        assert!(client.get("/nowhere").await.starts_with("HTTP/1.1 404"));
+        // A request that has been received is completed during the shutdown.
+        client.send("GET /slow HTTP/1.1\r\nhost: localhost\r\n\r\n").await;
+        let sent = Instant::now();
+        tokio::time::sleep(SHORT).await;
+        assert_eq!(tasks.drain(GRACE).await, Vec::<&str>::new());
+        assert_eq!(sent.elapsed(), SHORT * 4);
+        assert!(client.read_to_end().await.starts_with("HTTP/1.1 200 OK"));
+        assert!(transport::connect("127.0.0.1", address.port()).await.is_err());
+    });
 }
 
-#[tokio::test]
-async fn a_watch_returns_the_identity_first_and_leaving_last() {
-    let (tasks, address) =
-        server(HttpLimits { header_timeout: SHORT, idle_timeout: SHORT, ..HttpLimits::default() }).await;
-    let mut client = Client::connect(address).await;
-    assert!(client.get("/livez?watch=true").await.starts_with("HTTP/1.1 200 OK"));
-    client.read_until("00000000-0000-0000-0000-000000000007").await;
-    // A watch is not idle: it lasts longer than all timeouts of idle connections.
-    assert!(tokio::time::timeout(SHORT * 3, client.read_until("leaving\n")).await.is_err());
-    tasks.drain(GRACE).await;
-    assert!(client.read_to_end().await.contains("leaving\n"));
+#[test]
+fn a_watch_returns_the_identity_first_and_leaving_last() {
+    with_paused_clock(async {
+        let (tasks, address) =
+            server(HttpLimits { header_timeout: SHORT, idle_timeout: SHORT, ..HttpLimits::default() }).await;
+        let mut client = Client::connect(address).await;
+        assert!(client.get("/livez?watch=true").await.starts_with("HTTP/1.1 200 OK"));
+        client.read_until("00000000-0000-0000-0000-000000000007").await;
+        // A watch is not idle: it lasts longer than all timeouts of idle connections.
+        assert!(tokio::time::timeout(SHORT * 3, client.read_until("leaving\n")).await.is_err());
+        tasks.drain(GRACE).await;
+        assert!(client.read_to_end().await.contains("leaving\n"));
+    });
 }
 
-#[tokio::test]
-async fn clients_that_send_no_complete_head_are_disconnected() {
-    let (_tasks, address) = server(HttpLimits { header_timeout: SHORT, ..HttpLimits::default() }).await;
-    let mut silent = Client::connect(address).await;
-    let mut slow = Client::connect(address).await;
-    slow.send("GET /hello HTTP/1.1\r\nhost:").await;
-    assert_eq!(silent.read_to_end().await, "");
-    slow.read_to_end().await;
-    // The idle timeout between two requests is longer, but the timeout for the next head is the
-    // same.
-    let mut second = Client::connect(address).await;
-    second.get("/hello").await;
-    second.read_until("hello").await;
-    tokio::time::sleep(SHORT * 2).await;
-    second.get("/hello").await;
-    second.read_until("hello").await;
-    second.send("GET").await;
-    second.read_to_end().await;
+#[test]
+fn clients_that_send_no_complete_head_are_disconnected() {
+    with_paused_clock(async {
+        let (_tasks, address) = server(HttpLimits { header_timeout: SHORT, ..HttpLimits::default() }).await;
+        let mut silent = Client::connect(address).await;
+        let mut slow = Client::connect(address).await;
+        slow.send("GET /hello HTTP/1.1\r\nhost:").await;
+        let connected = Instant::now();
+        assert_eq!(silent.read_to_end().await, "");
+        assert_eq!(connected.elapsed(), SHORT);
+        slow.read_to_end().await;
+        assert_eq!(connected.elapsed(), SHORT);
+        // The idle timeout between two requests is longer, but the timeout for the next head is the
+        // same.
+        let mut second = Client::connect(address).await;
+        second.get("/hello").await;
+        second.read_until("hello").await;
+        tokio::time::sleep(SHORT * 2).await;
+        second.get("/hello").await;
+        second.read_until("hello").await;
+        second.send("GET").await;
+        let sent = Instant::now();
+        second.read_to_end().await;
+        assert_eq!(sent.elapsed(), SHORT);
+    });
 }
 
-#[tokio::test]
-async fn idle_connections_are_closed_and_active_ones_are_not() {
-    let limits = HttpLimits { header_timeout: SHORT, idle_timeout: SHORT, ..HttpLimits::default() };
-    let (_tasks, address) = server(limits).await;
-    let mut client = Client::connect(address).await;
-    assert!(client.get("/slow").await.starts_with("HTTP/1.1 200 OK"));
-    assert_eq!(client.read_to_end().await, "");
+#[test]
+fn idle_connections_are_closed_and_active_ones_are_not() {
+    with_paused_clock(async {
+        let limits = HttpLimits { header_timeout: SHORT, idle_timeout: SHORT, ..HttpLimits::default() };
+        let (_tasks, address) = server(limits).await;
+        let mut client = Client::connect(address).await;
+        assert!(client.get("/slow").await.starts_with("HTTP/1.1 200 OK"));
+        let responded = Instant::now();
+        assert_eq!(client.read_to_end().await, "");
+        // The connection notices the end of a request when its timer next expires.
+        assert!((SHORT..=2 * SHORT).contains(&responded.elapsed()), "{:?}", responded.elapsed());
+    });
 }
 
-#[tokio::test]
-async fn request_bodies_have_a_maximum_size_and_a_stall_timeout() {
-    let limits = HttpLimits { body_bytes_max: 10, body_stall_timeout: SHORT, ..HttpLimits::default() };
-    let (_tasks, address) = server(limits).await;
-    let post = |length: usize| {
-        format!("POST /length HTTP/1.1\r\nhost: localhost\r\ncontent-length: {length}\r\n\r\n")
-    };
-    let mut client = Client::connect(address).await;
-    client.send(&format!("{}0123456789", post(10))).await;
-    assert!(client.read_until("\r\n\r\n10").await.starts_with("HTTP/1.1 200 OK"));
-    client.send(&format!("{}0123456789a", post(11))).await;
-    assert!(client.read_until("\r\n\r\n").await.starts_with("HTTP/1.1 413"));
-    let mut stalled = Client::connect(address).await;
-    stalled.send(&format!("{}0123", post(10))).await;
-    assert!(stalled.read_to_end().await.starts_with("HTTP/1.1 400"));
+#[test]
+fn request_bodies_have_a_maximum_size_and_a_stall_timeout() {
+    with_paused_clock(async {
+        let limits = HttpLimits { body_bytes_max: 10, body_stall_timeout: SHORT, ..HttpLimits::default() };
+        let (_tasks, address) = server(limits).await;
+        let post = |length: usize| {
+            format!("POST /length HTTP/1.1\r\nhost: localhost\r\ncontent-length: {length}\r\n\r\n")
+        };
+        let mut client = Client::connect(address).await;
+        client.send(&format!("{}0123456789", post(10))).await;
+        assert!(client.read_until("\r\n\r\n10").await.starts_with("HTTP/1.1 200 OK"));
+        client.send(&format!("{}0123456789a", post(11))).await;
+        assert!(client.read_until("\r\n\r\n").await.starts_with("HTTP/1.1 413"));
+        let mut stalled = Client::connect(address).await;
+        stalled.send(&format!("{}0123", post(10))).await;
+        let sent = Instant::now();
+        assert!(stalled.read_to_end().await.starts_with("HTTP/1.1 400"));
+        assert_eq!(sent.elapsed(), SHORT);
+    });
 }
 
-#[tokio::test]
-async fn clients_that_do_not_read_the_response_are_disconnected() {
-    let (tasks, (open, dropped)) = (Tasks::new(), tokio::sync::oneshot::channel::<()>());
-    let open = Arc::new(Mutex::new(Some(open)));
-    let flood = async move || {
-        let open = open.lock().unwrap().take();
-        let chunk = Bytes::from_static(&[b'x'; 1 << 16]);
-        Body::from_stream(futures_util::stream::repeat_with(move || {
-            let _open = &open;
-            Ok::<_, Infallible>(chunk.clone())
-        }))
-    };
-    let listener = bind("localhost", 0).await.unwrap();
-    let mut client = Client::connect(listener.local_addr().unwrap()).await;
-    let router = Router::new().route("/flood", get(flood));
-    serve(
-        &tasks,
-        listener,
-        router,
-        HttpLimits { response_stall_timeout: SHORT, ..HttpLimits::default() },
-        KnownHosts::default(),
-    );
-    client.get("/flood").await;
-    // The client stops reading, and the response is endless.
-    assert!(tokio::time::timeout(GRACE, dropped).await.expect("an end in time").is_err());
-    assert_eq!(tasks.drain(GRACE).await, Vec::<&str>::new());
+#[test]
+fn clients_that_do_not_read_the_response_are_disconnected() {
+    with_paused_clock(async {
+        let (tasks, (open, dropped)) = (Tasks::new(), tokio::sync::oneshot::channel::<()>());
+        let open = Arc::new(Mutex::new(Some(open)));
+        let flood = async move || {
+            let open = open.lock().unwrap().take();
+            let chunk = Bytes::from_static(&[b'x'; 1 << 16]);
+            Body::from_stream(futures_util::stream::repeat_with(move || {
+                let _open = &open;
+                Ok::<_, Infallible>(chunk.clone())
+            }))
+        };
+        let listener = bind("localhost", 0).await.unwrap();
+        let mut client = Client::connect(listener.local_addr().unwrap()).await;
+        let router = Router::new().route("/flood", get(flood));
+        serve(
+            &tasks,
+            listener,
+            router,
+            HttpLimits { response_stall_timeout: SHORT, ..HttpLimits::default() },
+            KnownHosts::default(),
+        );
+        client.get("/flood").await;
+        // The client stops reading, and the response is endless.
+        let stopped = Instant::now();
+        assert!(tokio::time::timeout(GRACE, dropped).await.expect("an end in time").is_err());
+        assert_eq!(stopped.elapsed(), SHORT);
+        assert_eq!(tasks.drain(GRACE).await, Vec::<&str>::new());
+    });
 }
 
 #[tokio::test]

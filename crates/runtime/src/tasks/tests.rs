@@ -87,7 +87,7 @@ async fn tasks_that_do_not_end_in_time_are_aborted_and_reported() {
     tasks.spawn(TaskKind::Background, "push", |_| std::future::pending::<()>());
     let start = tokio::time::Instant::now();
     assert_eq!(tasks.drain(GRACE).await, ["stuck"]);
-    assert!(start.elapsed() >= GRACE, "the task has the whole grace period");
+    assert_eq!(start.elapsed(), GRACE, "the task has the whole grace period");
     assert!(stuck.is_ended());
     assert!(!tasks.shutdown().is_requested(), "an aborted task is not a failure");
 }

@@ -1,8 +1,8 @@
 //! Connections and requests of hostile clients.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, pin::pin, time::Duration};
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _, future::FusedFuture as _, stream};
 use kafka_wire::registry;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -19,7 +19,7 @@ const CONCURRENT_CONNECTIONS: usize = 32;
 /// Size of the request that a slow client announces but never completes.
 const ANNOUNCED_BYTES: i32 = 1 << 20;
 
-/// Number of writes of a slow client, and the pause between them.
+/// Minimum number of writes of a slow client, and the pause between them.
 const TRICKLES: usize = 20;
 const TRICKLE_PAUSE: Duration = Duration::from_millis(50);
 
@@ -84,13 +84,19 @@ impl OpenConnections {
         self.0.iter().filter(|stream| is_open(stream)).count()
     }
 
-    /// Sends a few bytes on each connection repeatedly.
-    pub(crate) async fn trickle(&mut self) {
+    /// Sends a few bytes on each connection repeatedly, at least until `work` has ended. The broker
+    /// would close a connection that stalls, however long `work` takes.
+    pub(crate) async fn trickle_during(&self, work: impl Future<Output = ()>) {
+        let mut work = pin!(work.fuse());
         let mut pause = tokio::time::interval(TRICKLE_PAUSE);
-        for _ in 0..TRICKLES {
-            pause.tick().await;
-            for stream in &mut self.0 {
-                // The broker may have closed the connection.
+        let mut trickles = 0;
+        while trickles < TRICKLES || !work.is_terminated() {
+            tokio::select! {
+                () = &mut work => continue,
+                _ = pause.tick() => trickles += 1,
+            }
+            for stream in &self.0 {
+                // `count_open` finds the connections that the broker has closed.
                 let _ = stream.try_write(&[0; 8]);
             }
         }

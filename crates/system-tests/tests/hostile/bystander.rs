@@ -6,7 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use common::PartitionId;
@@ -22,8 +22,7 @@ pub(crate) struct Bystander {
     stop: Arc<AtomicBool>,
     /// Number of acknowledged records.
     written: watch::Receiver<usize>,
-    /// Returns the longest time that a record took.
-    writing: JoinSet<Duration>,
+    writing: JoinSet<()>,
 }
 
 impl Bystander {
@@ -35,19 +34,20 @@ impl Bystander {
         let stopped = stop.clone();
         let mut writing = JoinSet::new();
         writing.spawn(async move {
-            let mut slowest = Duration::ZERO;
             while !stopped.load(Ordering::Relaxed) {
-                let begun = Instant::now();
                 let record = NewRecord { value: Some(b"well-behaved"), ..NewRecord::default() };
                 let sent = producer.send(TOPIC, Some(PartitionId(0)), &record).await.unwrap();
                 let ack = sent.acked().await.unwrap();
                 assert_eq!(ack.offset.unwrap().0, *count.borrow() as i64, "each record is written once");
-                slowest = slowest.max(begun.elapsed());
                 count.send_modify(|count| *count += 1);
             }
-            slowest
         });
         Self { stop, written, writing }
+    }
+
+    /// The number of acknowledged records.
+    pub(crate) fn written(&self) -> usize {
+        *self.written.borrow()
     }
 
     /// Waits until `more` further records are written.
@@ -60,9 +60,9 @@ impl Bystander {
             .unwrap();
     }
 
-    /// Stops the client. Returns the longest time that a record took.
-    pub(crate) async fn stop(mut self) -> Duration {
+    /// Stops the client after its current record.
+    pub(crate) async fn stop(mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        self.writing.join_next().await.unwrap().unwrap()
+        self.writing.join_next().await.unwrap().unwrap();
     }
 }

@@ -1,9 +1,6 @@
 //! Requests that claim to come from a broker or a controller.
 
-use std::{
-    net::{Ipv4Addr, TcpListener},
-    time::{Duration, Instant},
-};
+use std::net::{Ipv4Addr, TcpListener};
 
 use common::{BrokerEpoch, BrokerId, BrokerKey, BrokerStatus, Offset, PartitionId, TopicId};
 use http_api::{
@@ -20,7 +17,7 @@ use kafka_wire::{
     },
 };
 use metadata_client::{Call, CallError, HttpRequest, api};
-use testkit::{Cluster, DEADLINE, Storage, cluster, eventually, wait_until};
+use testkit::{Cluster, DEADLINE, Storage, cluster, wait_until, within_one_term};
 use tokio::time::timeout;
 
 use crate::is_long_run;
@@ -71,23 +68,20 @@ async fn forged_pushes_change_nothing(cluster: &mut Cluster) {
     }
     let former = cluster.leader().await;
     cluster.kill(&cluster::node_name(former.id)).await;
-    let next = cluster.leader().await;
-    assert_ne!(next.id, former.id);
-    for broker in cluster.config().brokers.clone() {
-        eventually("the broker follows the new controller", DEADLINE, async || {
+    let running = cluster.observer().without(&[former.id]);
+    within_one_term(&running, async |next| {
+        for broker in &cluster.config().brokers {
             let url = format!("{}{}", broker.url, paths::STORAGE_STATUS);
             let reply = cluster.client().http().send(HttpRequest::get(url)).await.unwrap();
             let status: StorageStatus = reply.json().unwrap();
-            let controller = status.controller.clone().filter(|controller| controller.id == next.id);
-            let follows = controller.is_some_and(|controller| controller.term == next.term);
-            if follows && status.heartbeat.consecutive_failures == 0 {
-                Ok(())
-            } else {
-                Err(format!("{status:?}"))
+            let followed = status.controller.as_ref().map(|controller| (controller.id, controller.term));
+            if followed != Some((next.id, next.term)) || status.heartbeat.consecutive_failures > 0 {
+                return Err(format!("a broker does not follow {next:?}: {status:?}"));
             }
-        })
-        .await;
-    }
+        }
+        Ok(())
+    })
+    .await;
     let connected = fake.accept().map(|(_, peer)| peer);
     assert!(connected.is_err(), "a process connected to the fake controller: {connected:?}");
     cluster.restart(&cluster::node_name(former.id)).await;
@@ -131,25 +125,39 @@ async fn forged_requests_to_controllers_change_nothing(cluster: &mut Cluster) {
 
     // While the broker is OFFLINE, its id stays reserved, and heartbeats of other processes do not
     // bring it back.
-    cluster.kill(&cluster::broker_name(victim)).await;
-    wait_until("the broker is OFFLINE", DEADLINE, async || {
-        broker(cluster, victim).await.status == BrokerStatus::Offline
-    })
-    .await;
+    kill_until_offline(cluster, victim).await;
     let another =
         RegisterBrokerRequest { incarnation_id: common::IncarnationId(uuid::Uuid::new_v4()), ..elsewhere };
     assert_refused(cluster, api::register_broker(&another), Some(attacker)).await;
     assert_refused(cluster, api::register_broker(&another), None).await;
-    let begin = Instant::now();
-    while begin.elapsed() < Duration::from_secs(1) {
+    // Meanwhile, another broker fails and returns. A change that the first heartbeat caused would
+    // take effect before these.
+    let send_heartbeat = async |cluster: &Cluster| {
         let response = cluster.client().call(&heartbeat(false)).await.unwrap();
         assert_eq!(response.broker_status, BrokerStatus::Offline, "the request itself is allowed");
-    }
+    };
+    let other = BrokerId(102);
+    send_heartbeat(cluster).await;
+    kill_until_offline(cluster, other).await;
+    cluster.restart(&cluster::broker_name(other)).await;
+    wait_until("the other broker is ONLINE", DEADLINE, async || {
+        send_heartbeat(cluster).await;
+        broker(cluster, other).await.status == BrokerStatus::Online
+    })
+    .await;
     assert_eq!(broker(cluster, victim).await.status, BrokerStatus::Offline);
 
     cluster.restart(&cluster::broker_name(victim)).await;
     cluster.wait_until_ready().await;
     cluster.wait_until_in_sync(TOPIC).await;
+}
+
+async fn kill_until_offline(cluster: &mut Cluster, id: BrokerId) {
+    cluster.kill(&cluster::broker_name(id)).await;
+    wait_until("the broker is OFFLINE", DEADLINE, async || {
+        broker(cluster, id).await.status == BrokerStatus::Offline
+    })
+    .await;
 }
 
 /// A record waits for followers that are paused. Fetches in their name do not acknowledge it, and
@@ -162,6 +170,7 @@ async fn forged_fetches_acknowledge_nothing(cluster: &mut Cluster) {
     let followers: Vec<BrokerId> = partition.replicas.iter().copied().filter(|id| *id != leader).collect();
     let config = cluster.config().broker(leader).unwrap();
     let address = Address::new(config.host.clone(), config.kafka_port.unwrap());
+    let url = config.url.clone();
     let kafka = kafka_client::Cluster::new([address.clone()], kafka_client::ClusterOptions::default());
     let producer = Producer::new(kafka, ProducerOptions::default());
     let send = async |value: &'static [u8]| {
@@ -180,6 +189,11 @@ async fn forged_fetches_acknowledge_nothing(cluster: &mut Cluster) {
     let waiting = [send(b"filler").await, send(b"important").await];
     let end = Offset(first.offset.unwrap().0 + 3);
     let connection = Connection::open(&address, &ConnectionOptions::default()).await.unwrap();
+    wait_until("the leader has appended the records", DEADLINE, async || {
+        let stored = api::stored_logs().send(cluster.client().http(), &url).await.unwrap();
+        stored.logs.iter().any(|log| log.topic_id == info.topic_id && log.log_end == end)
+    })
+    .await;
     let attacker = BrokerKey::new([66; 32]).prove_to(common::Audience::Broker(leader));
     for (id, epoch) in epochs {
         for epoch in [epoch, BrokerEpoch(i64::MAX)] {
@@ -193,9 +207,12 @@ async fn forged_fetches_acknowledge_nothing(cluster: &mut Cluster) {
             }
         }
     }
-    let [_, important] = &waiting;
-    let acknowledged = timeout(Duration::from_millis(500), important.acked()).await;
-    assert!(acknowledged.is_err(), "no follower has the record: {acknowledged:?}");
+    // The leader acknowledges the records below its high watermark.
+    let as_consumer = fetch(info.topic_id, partition.leader_epoch, Offset(0), ReplicaState::default());
+    let high_watermark =
+        connection.call(&as_consumer).await.unwrap().responses[0].partitions[0].high_watermark;
+    assert!((end.0 - 2..end.0).contains(&high_watermark), "no follower has the record: {high_watermark}");
+    assert!(waiting[1].try_acked().is_none());
     for id in &followers {
         cluster.resume(&cluster::broker_name(*id));
     }

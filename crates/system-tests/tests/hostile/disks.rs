@@ -31,8 +31,7 @@ fn clients(port: u16) -> Clients {
 }
 
 fn producer(port: u16) -> Producer {
-    let options = ProducerOptions { delivery_timeout: Duration::from_secs(5), ..ProducerOptions::default() };
-    Producer::new(clients(port), options)
+    Producer::new(clients(port), ProducerOptions::default())
 }
 
 async fn write(producer: &Producer, topic: &str, partition: i32, value: &[u8]) -> Result<(), ProduceError> {
@@ -49,7 +48,7 @@ async fn read(port: u16, topic: &str) -> Result<BTreeSet<Vec<u8>>, String> {
     consumer.assign([(partition, StartAt::Offset(Offset(0)))]).await.map_err(|error| error.to_string())?;
     let mut values = BTreeSet::new();
     while consumer.position(topic, PartitionId(0)).is_some_and(|position| position < end) {
-        let fetched = tokio::time::timeout(Duration::from_secs(10), consumer.next()).await;
+        let fetched = tokio::time::timeout(DEADLINE, consumer.next()).await;
         let fetched = fetched.map_err(|_| "nothing was read")?.map_err(|error| error.to_string())?;
         let add = |record: Record<'_>| {
             values.insert(record.value.unwrap_or_default().to_vec());
@@ -163,7 +162,8 @@ async fn a_broker_recovers_after_a_start_on_a_full_disk_as_root() {
         if lost == 0 { Ok(()) } else { Err(format!("{lost} acknowledged records are missing")) }
     };
     eventually("the log is read while the disk is full", DEADLINE, read_all).await;
-    assert!(write(&producer(port), "orders", 0, b"no space").await.is_err());
+    let options = ProducerOptions { delivery_timeout: Duration::from_secs(5), ..ProducerOptions::default() };
+    assert!(write(&Producer::new(clients(port), options), "orders", 0, b"no space").await.is_err());
     let nodes = cluster.node_urls().join(",");
     eventually("the status names the full disk", DEADLINE, async || {
         let status =

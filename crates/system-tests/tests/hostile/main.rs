@@ -1,8 +1,8 @@
 //! Attacks on real clusters, and accidents. Each module covers one kind of untrusted input:
 //! numbers, callers, clocks, sizes, groups, disks, web pages, absent brokers.
 //!
-//! `cargo xtask test` runs the short form of each test. `cargo xtask long hostile` runs the long form, see
-//! [`is_long_run`].
+//! `cargo xtask test` runs the short form of each test. `cargo xtask long hostile` runs the long
+//! form, see [`is_long_run`].
 
 #![allow(
     clippy::unwrap_used,
@@ -29,7 +29,6 @@ mod web_pages;
 use std::{
     net::{Ipv4Addr, SocketAddr},
     process::Command,
-    time::Duration,
 };
 
 use http_api::CreateTopicRequest;
@@ -54,10 +53,6 @@ const SLOW: usize = 500;
 /// (`queued.max.request.bytes`, 128 MiB).
 const GROWTH_BYTES_MAX: u64 = 96 << 20;
 
-/// Maximum latency of a well-behaved client during the attack, in a debug build on a busy machine.
-/// The client must not have to wait until hostile connections time out.
-const LATENCY_MAX: Duration = Duration::from_secs(20);
-
 /// Whether `cargo xtask long hostile` runs the tests: with more rounds, more data and longer waits.
 pub(crate) fn is_long_run() -> bool {
     std::env::var_os("DMQ_HOSTILE_LONG").is_some()
@@ -80,6 +75,7 @@ async fn hostile_clients_do_not_affect_others() {
     raise_file_limit();
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
         (spec.nodes, spec.brokers) = (1, 1);
+        spec.settings.push("connections.max.idle.ms=3600000".to_owned());
     })
     .await;
     let topic = CreateTopicRequest {
@@ -102,22 +98,17 @@ async fn hostile_clients_do_not_affect_others() {
         bystander.wait_for_writes(20).await;
     }
     let idle = attacks.open_idle(IDLE).await;
-    let mut slow = attacks.open_slow(SLOW).await;
-    bystander.wait_for_writes(100).await;
+    let slow = attacks.open_slow(SLOW).await;
+    slow.trickle_during(bystander.wait_for_writes(200)).await;
     let peak = resident();
-    assert_eq!((idle.count_open(), slow.count_open()), (IDLE, SLOW), "the broker closes no connection early");
+    let open = (idle.count_open(), slow.count_open());
+    assert_eq!(open, (IDLE, SLOW), "the client is served before any hostile connection ends");
     assert!(peak < before + GROWTH_BYTES_MAX, "{before} bytes resident before, {peak} with all connections");
-    slow.trickle().await;
-    bystander.wait_for_writes(100).await;
+    println!("{} KiB more with all connections", peak.saturating_sub(before) >> 10);
     drop((idle, slow));
     bystander.wait_for_writes(50).await;
 
-    let slowest = bystander.stop().await;
-    println!(
-        "{} KiB more with all connections; the slowest record took {slowest:?}",
-        peak.saturating_sub(before) >> 10
-    );
-    assert!(slowest < LATENCY_MAX, "a record took {slowest:?}");
+    bystander.stop().await;
     let process = cluster.local().process("broker-101").unwrap();
     assert_eq!(process.pid(), Some(pid), "it still runs");
     let log = process.log_tail(usize::MAX);

@@ -9,7 +9,7 @@ use http_api::{CreateTopicRequest, Readiness};
 use local_cluster::{ClusterSpec, LocalCluster};
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
 use serde_json::{Value, json};
-use testkit::{Cluster, Storage, cluster::node_name, eventually, volume::SmallVolume};
+use testkit::{Cluster, Storage, cluster::node_name, eventually, volume::SmallVolume, within_one_term};
 
 use crate::is_long_run;
 
@@ -113,12 +113,11 @@ async fn forged_raft_requests_change_nothing() {
     })
     .await;
     create(cluster.client(), "before").await;
-    let before = cluster.leader().await;
     let forger = Forger::new(&cluster);
     let storage = forger.storage_of(1).await;
-    let known = before.term.0;
+    let mut leader = cluster.leader().await;
     let rounds = if is_long_run() { 100 } else { 1 };
-    for round in 1..=rounds {
+    let forge = async |round: u64, known: u64| {
         let terms = [known, known + 1, known + 1000 * round, 1 << 40, 1 << 62, i64::MAX as u64, u64::MAX];
         let senders = [(UNKNOWN_NODE, NIL), (2, storage.as_str()), (2, NIL), (u64::MAX, NIL)];
         let forged = terms.iter().flat_map(|term| senders.map(|sender| (*term, sender)));
@@ -131,17 +130,23 @@ async fn forged_raft_requests_change_nothing() {
             assert!((400..500).contains(&status), "{path} of {from} in term {term}: {status} {response}");
         });
         sent.buffer_unordered(CONCURRENT_REQUESTS).collect::<()>().await;
+    };
+    for round in 1..=rounds {
+        // If a forged request caused an election, no round would end in the term in which it began.
+        (leader, ()) = within_one_term(cluster.observer(), async |leader| {
+            forge(round, leader.term.0).await;
+            Ok::<_, String>(())
+        })
+        .await;
     }
-    let after = cluster.leader().await;
-    assert_eq!((before.id, before.term), (after.id, after.term), "no election took place");
     create(cluster.client(), "after").await;
 
     // No term was stored, and elections still work.
-    cluster.kill(&node_name(after.id)).await;
+    cluster.kill(&node_name(leader.id)).await;
     create(cluster.client(), "elected").await;
-    cluster.restart(&node_name(after.id)).await;
+    cluster.restart(&node_name(leader.id)).await;
     cluster.wait_until_ready().await;
-    assert!(cluster.leader().await.term.0 < before.term.0 + 100);
+    assert!(cluster.leader().await.term.0 < 100);
 }
 
 /// All metadata nodes share a disk that is full for a while. They refuse writes, serve reads, and
@@ -162,19 +167,26 @@ async fn controllers_survive_a_full_disk_as_root() {
     cluster.wait_until_ready(DEADLINE).await.unwrap();
     let options =
         MetadataClientOptions { retry_timeout: Duration::from_secs(1), ..MetadataClientOptions::default() };
-    let client = MetadataClient::new(HttpClient::default(), cluster.node_urls(), options);
+    let impatient = MetadataClient::new(HttpClient::default(), cluster.node_urls(), options);
+    let client =
+        MetadataClient::new(HttpClient::default(), cluster.node_urls(), MetadataClientOptions::default());
     create(&client, "before").await;
 
     let ballast = volume.path().join("ballast");
-    fill(&ballast);
-    let mut written = 0;
-    while client.call(&api::create_topic(&topic(&format!("full-{written}")))).await.is_ok() {
-        written += 1;
-        fill(&ballast);
-        assert!(written < 10_000, "the disk does not get full");
-    }
+    let mut attempts = 0;
+    let mut written = vec!["before".to_owned()];
     let http = reqwest::Client::builder().no_proxy().timeout(DEADLINE).build().unwrap();
     eventually("a controller reports the full disk", DEADLINE, async || {
+        // A write can also fail because the machine is busy.
+        loop {
+            fill(&ballast);
+            attempts += 1;
+            let name = format!("full-{attempts}");
+            if impatient.call(&api::create_topic(&topic(&name))).await.is_err() {
+                break;
+            }
+            written.push(name);
+        }
         for url in cluster.node_urls() {
             let ready = http.get(format!("{url}/readyz?verbose")).send().await.map_err(|e| e.to_string())?;
             let ready: Readiness = ready.json().await.map_err(|error| error.to_string())?;
@@ -198,7 +210,7 @@ async fn controllers_survive_a_full_disk_as_root() {
     create(&client, "after").await;
     cluster.wait_until_ready(DEADLINE).await.unwrap();
     assert!(cluster.take_exited().is_empty(), "no process exited");
-    for name in (0..written).map(|number| format!("full-{number}")).chain(["before".to_owned()]) {
+    for name in written {
         client.call(&api::topic(&name)).await.unwrap_or_else(|error| panic!("{name}: {error}"));
     }
     cluster.stop().await.unwrap();

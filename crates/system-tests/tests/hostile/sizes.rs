@@ -28,7 +28,7 @@ use runtime::metrics::ProcessMetrics;
 use testkit::{Cluster, Storage};
 use tokio::task::JoinSet;
 
-use crate::{LATENCY_MAX, TOPIC, bystander::Bystander, is_long_run};
+use crate::{TOPIC, bystander::Bystander, is_long_run};
 
 const MIB: usize = 1 << 20;
 
@@ -166,6 +166,7 @@ async fn decompression_bombs_do_not_stop_a_broker() {
         let connection = test.connect().await;
         let ((topic, bomb), stop) = (bombs[index % bombs.len()].clone(), stop.clone());
         senders.spawn(async move {
+            let mut sent = 0;
             while !stop.load(Ordering::Relaxed) {
                 let response = produce(&connection, topic, &bomb).await;
                 let lacks_keys = (topic, response.error_code) == (COMPACTED, ErrorCode::INVALID_RECORD);
@@ -174,9 +175,12 @@ async fn decompression_bombs_do_not_stop_a_broker() {
                     "the number of errors is limited"
                 );
                 assert_ne!(response.error_code, ErrorCode::CORRUPT_MESSAGE);
+                sent += 1;
             }
+            sent
         });
     }
+    let written_before = bystander.written();
     // Small batches for the same compacted topic are still accepted.
     let cluster = KafkaCluster::new([test.kafka.clone()], ClusterOptions::default());
     let producer = Producer::new(cluster, ProducerOptions::default());
@@ -187,13 +191,13 @@ async fn decompression_bombs_do_not_stop_a_broker() {
     bystander.wait_for_writes(if is_long_run() { 5_000 } else { 100 }).await;
     test.assert_never_offline().await;
     stop.store(true, Ordering::Relaxed);
-    while let Some(ended) = senders.join_next().await {
-        ended.unwrap();
-    }
+    let written = bystander.written() - written_before;
+    let rounds: usize = senders.join_all().await.into_iter().min().unwrap();
     peak.assert_bounded("batches for topics that decompress them");
-    let slowest = bystander.stop().await;
-    println!("the slowest record of another client took {slowest:?}");
-    assert!(slowest < LATENCY_MAX, "a record took {slowest:?}");
+    bystander.stop().await;
+    // If its records waited in the same queue as the batches, each would take one round.
+    println!("another client wrote {written} records during {rounds} rounds of batches");
+    assert!(2 * rounds < written, "{written} records during {rounds} rounds");
     test.assert_never_offline().await;
 }
 

@@ -25,14 +25,14 @@ use serde_json::{Value, json};
 use testkit::{Cluster, DEADLINE, Storage, cluster::node_name, eventually, wait_until};
 use tokio::{
     process::{Child, Command},
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 use crate::{
     dmq,
     lost_cluster::{GROUP, position},
+    metrics::Scrape,
     producing::{client, write_first_batch},
-    replication::kafka,
     rest::Rest,
     shell::{FORMAT, Shell, produce, records, run},
 };
@@ -44,7 +44,7 @@ async fn a_deleted_topic_is_restored_with_its_records_and_positions() {
     run(&shell, &["topic", "create", "orders"]).await;
     produce(&shell, "orders", "a\nb\nc\n").await;
     let written = records(&shell, "orders").await;
-    kafka(&cluster).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
+    client(&cluster).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
 
     run(&shell, &["topic", "delete", "orders"]).await;
     assert!(run(&shell, &["topic", "deleted"]).await.stdout.contains("orders"));
@@ -54,7 +54,7 @@ async fn a_deleted_topic_is_restored_with_its_records_and_positions() {
         if output.stdout == written { Ok(()) } else { Err(output.stderr) }
     })
     .await;
-    assert_eq!(kafka(&cluster).committed_offsets(GROUP).await.unwrap(), position("orders", 2));
+    assert_eq!(client(&cluster).committed_offsets(GROUP).await.unwrap(), position("orders", 2));
 
     run(&shell, &["topic", "config", "orders", "-c", "deletion.protection=true"]).await;
     let refused = shell.run(&["topic", "delete", "orders"]).await;
@@ -112,6 +112,17 @@ async fn back_up_slowly(
     simulated.set_read_latency(Duration::ZERO);
     meanwhile.await;
     backup.await.unwrap().manifest
+}
+
+/// Waits until the only broker has completed this number of further rounds of compaction.
+async fn wait_for_compaction_rounds(cluster: &Cluster, more: u32) {
+    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let rounds = async || {
+        let metrics = Scrape::fetch(&http, &cluster.config().brokers[0].url).await;
+        metrics.value("dmq_log_compaction_rounds_total").unwrap()
+    };
+    let goal = rounds().await + f64::from(more);
+    wait_until("the rounds of compaction are complete", DEADLINE, async || rounds().await >= goal).await;
 }
 
 /// Returns the offset after the last record that the objects of a backup contain.
@@ -194,8 +205,7 @@ async fn backups_are_complete_despite_compaction_and_lost_objects() {
         for _ in 0..3 {
             write("new").await;
         }
-        // Ten rounds of compaction.
-        sleep(Duration::from_secs(1)).await;
+        wait_for_compaction_rounds(&cluster, 10).await;
         assert!(records(&shell, "state").await.contains("old"));
     };
     let manifest = back_up_slowly(&source, &simulated, 2, replace).await;
@@ -225,7 +235,7 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
         let output = shell.run_with_input(&["produce", "orders", "--partition", partition], "a\nb\n").await;
         assert_eq!(output.exit, 0, "{}", output.stderr);
     }
-    kafka(&cluster).set_committed_offsets(GROUP, &position("orders", 1)).await.unwrap();
+    client(&cluster).set_committed_offsets(GROUP, &position("orders", 1)).await.unwrap();
     let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
     let source = Source::find(controllers).await.unwrap();
     let simulated = testkit::simulated_storage();
@@ -270,7 +280,7 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
         simulated.recover();
         attempt(true).await.unwrap();
         assert_eq!(read(&name).await, read("orders").await);
-        let offsets = kafka(&cluster).committed_offsets(GROUP).await.unwrap();
+        let offsets = client(&cluster).committed_offsets(GROUP).await.unwrap();
         assert!(position(&name, 1).iter().all(|(partition, it)| offsets.get(partition) == Some(it)));
     }
     Box::pin(check_wait_for_leaders(&source, &shell, &storage, &manifest)).await;
@@ -287,9 +297,19 @@ async fn check_wait_for_leaders(
     let options = RestoreOptions { topics, new_name, read_only: true, ..RestoreOptions::default() };
     let plan = RestorePlan::new(source, storage, manifest, &options).await.unwrap();
     restore(source, storage, manifest, &plan, &options, &|_| {}).await.unwrap();
-    let mut waiting = Box::pin(wait_until_writable(source.controllers.as_ref().unwrap(), "frozen", 2));
-    let early = timeout(Duration::from_millis(200), &mut waiting).await;
-    assert!(early.is_err(), "the topic is read-only: {early:?}");
+    let controllers = source.controllers.as_ref().unwrap();
+    let mut waiting = Box::pin(wait_until_writable(controllers, "frozen", 2));
+    // The same requests for a writable topic begin later, and end many times.
+    let writable = Box::pin(async {
+        for _ in 0..10 {
+            wait_until_writable(controllers, "orders", 2).await.unwrap();
+        }
+    });
+    tokio::select! {
+        biased;
+        early = &mut waiting => panic!("the topic is read-only: {early:?}"),
+        () = writable => {}
+    }
     run(shell, &["topic", "config", "frozen", "-c", "read.only=false"]).await;
     waiting.await.unwrap();
     produce(shell, "frozen", "new\n").await;
@@ -351,7 +371,7 @@ async fn a_transaction_that_is_open_at_the_cut_is_aborted_in_the_restored_topic(
     let url = directory.path().to_str().unwrap();
     run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
     let options = TransactionOptions::new("writer");
-    let producer = TransactionalProducer::init(kafka(&cluster), ProducerOptions::default(), options);
+    let producer = TransactionalProducer::init(client(&cluster), ProducerOptions::default(), options);
     let mut producer = producer.await.unwrap();
     begin_transaction(&mut producer, "committed", 1).await;
     producer.commit().await.unwrap();
@@ -366,7 +386,7 @@ async fn a_transaction_that_is_open_at_the_cut_is_aborted_in_the_restored_topic(
     assert!(all.contains(" open\n"), "the cut is inside the transaction: {all}");
     let stable = timeout(DEADLINE, run(&shell, &["consume", "copy", "--read-committed"])).await;
     assert_eq!(stable.unwrap().stdout, "committed\nnew\n");
-    let offsets = kafka(&cluster).committed_offsets(GROUP).await.unwrap();
+    let offsets = client(&cluster).committed_offsets(GROUP).await.unwrap();
     assert_eq!(offsets[&TopicPartition::new("copy", PartitionId(0))].offset, Offset(1));
 }
 
@@ -402,7 +422,7 @@ async fn a_backup_does_not_omit_a_topic_that_a_broker_does_not_know() {
     let outdated = Cluster::start(dmq(), Storage::Sqlite, small).await;
     run(&Shell::new(&mut cluster), &["topic", "create", "orders", "-p", "1"]).await;
     let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
-    let source = Source { cluster: kafka(&outdated), controllers: Some(controllers) };
+    let source = Source { cluster: client(&outdated), controllers: Some(controllers) };
     let storage = ObjectStorage::from(testkit::simulated_storage());
     let error = create(&source, &storage, &CreateOptions::default()).await.unwrap_err().to_string();
     assert!(error.contains("outdated metadata for topic `orders`"), "{error}");
@@ -557,7 +577,7 @@ async fn the_metadata_is_recovered_from_a_broker() {
     run(&shell, &["topic", "create", "orders"]).await;
     produce(&shell, "orders", "a\nb\nc\n").await;
     let written = records(&shell, "orders").await;
-    kafka(&cluster).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
+    client(&cluster).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
     let refused = shell.run(&["metadata", "recover", "--id", "4"]).await;
     assert!(
         refused.exit == 3 && refused.stderr.contains("the quorum is still available"),
@@ -590,7 +610,7 @@ async fn the_metadata_is_recovered_from_a_broker() {
     let all = records(&shell, "orders").await;
     assert!(all.starts_with(&written) && all.len() > written.len(), "{all}");
     eventually("the group has its offset", DEADLINE, async || {
-        match kafka(&cluster).committed_offsets(GROUP).await {
+        match client(&cluster).committed_offsets(GROUP).await {
             Ok(found) if found == position("orders", 2) => Ok(()),
             other => Err(format!("{other:?}")),
         }

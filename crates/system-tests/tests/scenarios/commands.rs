@@ -10,7 +10,7 @@ use kafka_client::{NewRecord, ProducerOptions, TransactionError, TransactionOpti
 use serde_json::{Value, json};
 use testkit::{Cluster, DEADLINE, Storage, eventually};
 
-use crate::{dmq, replication::kafka, shell::CommandOutput};
+use crate::{dmq, producing::client, shell::CommandOutput};
 
 pub(super) async fn run(metadata: &str, args: &[&str]) -> CommandOutput {
     let mut command = Command::new(dmq());
@@ -280,7 +280,7 @@ async fn transactions(cluster: &Cluster, metadata: &str) {
         run(metadata, &[&["transaction"][..], args, &options[..]].concat()).await
     };
     let options = TransactionOptions::new("copier");
-    let producer = TransactionalProducer::init(kafka(cluster), ProducerOptions::default(), options);
+    let producer = TransactionalProducer::init(client(cluster), ProducerOptions::default(), options);
     let mut producer = producer.await.unwrap();
     producer.begin().await.unwrap();
     let record = NewRecord { timestamp_ms: 1, key: None, value: Some(b"job"), headers: &[] };
@@ -344,9 +344,12 @@ async fn views(metadata: &str) {
     let broker = run(metadata, &["broker", "describe", "101"]).await;
     assert!(broker.stdout.contains("follows controller"), "{}", broker.stdout);
 
-    let nodes = run(metadata, &["raft", "status", "-o", "json"]).await.json();
-    let leaders = nodes.as_array().unwrap().iter().filter(|node| node["status"]["isLeader"] == true).count();
-    assert_eq!(leaders, 1, "{nodes}");
+    eventually("one node leads", DEADLINE, async || {
+        let nodes = run(metadata, &["raft", "status", "-o", "json"]).await.json();
+        let leaders = nodes.as_array().unwrap().iter().filter(|node| node["status"]["isLeader"] == true);
+        if leaders.count() == 1 { Ok(()) } else { Err(nodes) }
+    })
+    .await;
     assert_eq!(
         run(metadata, &["raft", "members", "list", "-o", "json"]).await.json().as_array().unwrap().len(),
         3

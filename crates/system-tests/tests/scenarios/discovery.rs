@@ -1,18 +1,11 @@
-//! Scenario 2: a starting broker finds the controller in less than 200 ms, also while one or two
-//! nodes are down.
-
-use std::time::{Duration, Instant};
+//! Scenario 2: a starting broker finds the controller, also while one or two nodes are down. The
+//! tests of `metadata-client` show that such nodes delay it by at most 50 ms.
 
 use common::{BrokerId, BrokerStatus, NodeId};
 use metadata_client::{ControllerDiscovery, HttpClient, api};
-use testkit::{Cluster, Leadership, Storage, cluster, eventually};
+use testkit::{Cluster, Leadership, Observer, Storage, cluster, eventually, within_one_term};
 
 use crate::dmq;
-
-/// Maximum time to find the controller. Waiting for a node would take a second in each attempt.
-/// Other load on the machine delays some attempts, but not all.
-const DISCOVERY_MAX: Duration = Duration::from_millis(200);
-const ATTEMPTS: usize = 20;
 
 const BROKER: BrokerId = BrokerId(101);
 
@@ -24,14 +17,13 @@ async fn a_starting_broker_finds_the_controller() {
         spec.brokers = 1;
     })
     .await;
-    let leader = cluster.leader().await;
-    assert_found_quickly(&cluster, &leader).await;
+    let leader = assert_found(&cluster, cluster.observer()).await;
     let others: Vec<NodeId> = cluster.observer().nodes().filter(|node| *node != leader.id).collect();
     // One node is killed and refuses connections. Another one is paused and does not respond.
     cluster.kill(&cluster::node_name(others[0])).await;
-    assert_found_quickly(&cluster, &leader).await;
+    assert_found(&cluster, &cluster.observer().without(&others[..1])).await;
     cluster.pause(&cluster::node_name(others[1]));
-    assert_found_quickly(&cluster, &leader).await;
+    let leader = assert_found(&cluster, &cluster.observer().without(&others[..2])).await;
     cluster.kill(&cluster::broker_name(BROKER)).await;
     wait_for_online(&cluster, &leader, false).await;
     cluster.restart(&cluster::broker_name(BROKER)).await;
@@ -40,19 +32,13 @@ async fn a_starting_broker_finds_the_controller() {
 }
 
 /// Searches for the controller with new connections, like a starting broker.
-async fn assert_found_quickly(cluster: &Cluster, leader: &Leadership) {
-    let mut fastest = Duration::MAX;
-    for _ in 0..ATTEMPTS {
-        let discovery = ControllerDiscovery::new(HttpClient::default(), cluster.observer().urls());
-        let begun = Instant::now();
-        let found = discovery.find().await.unwrap();
-        fastest = fastest.min(begun.elapsed());
-        assert_eq!((found.id, &found.url, found.term), (leader.id, &leader.url, leader.term));
-        if fastest < DISCOVERY_MAX {
-            return;
-        }
-    }
-    panic!("discovery took {fastest:?}");
+async fn assert_found(cluster: &Cluster, running: &Observer) -> Leadership {
+    let (leader, found) = within_one_term(running, async |_| {
+        ControllerDiscovery::new(HttpClient::default(), cluster.observer().urls()).find().await
+    })
+    .await;
+    assert_eq!((found.id, &found.url, found.term), (leader.id, &leader.url, leader.term));
+    leader
 }
 
 async fn wait_for_online(cluster: &Cluster, leader: &Leadership, expected: bool) {

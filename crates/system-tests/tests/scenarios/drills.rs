@@ -92,8 +92,8 @@ fn failed_checks(report: &str) -> String {
 // Scenario 4: failover after SIGKILL of the leader. Scenario 5: the old controller, resumed or
 // restarted, refuses writes and heartbeats. Scenario 8: no failover marks a live broker OFFLINE.
 // Scenario 9: quorum loss and restoration.
-on_both_databases!(controllers_fail);
-async fn controllers_fail(storage: Storage) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn controllers_fail_on_sqlite() {
     let drills = [
         (Drill::KillController, 3),
         (Drill::StopController, 1),
@@ -103,7 +103,14 @@ async fn controllers_fail(storage: Storage) {
         (Drill::QuorumRestore, 1),
         (Drill::RollingRestart, 1),
     ];
-    assert_all_pass(&drills, 3, 3, storage).await;
+    assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
+}
+
+// The database matters where a killed node takes its lock again and reads its state.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn controllers_fail_on_postgres() {
+    let drills = [(Drill::KillController, 3), (Drill::RestartOldController, 2), (Drill::QuorumLoss, 1)];
+    assert_all_pass(&drills, 3, 3, Storage::Postgres).await;
 }
 
 // The old controller has writes that were not committed. It must remove them from its database.

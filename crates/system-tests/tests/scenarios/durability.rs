@@ -1,9 +1,8 @@
 //! Scenario 7: an acknowledged change is on a majority of the nodes. It reaches all nodes and their
 //! SQL tables, and survives SIGKILL of the whole cluster.
 
-use common::NodeId;
-use metadata_client::api;
-use testkit::{Cluster, Storage, cluster, eventually, sql};
+use metadata_client::{CallError, api};
+use testkit::{Cluster, Storage, cluster, eventually, sql, within_one_term};
 
 use crate::{dmq, on_both_databases, topic};
 
@@ -16,11 +15,16 @@ async fn an_acknowledged_topic_survives_the_loss_of_all_processes(storage: Stora
 
     // A majority is enough.
     cluster.kill(&cluster::node_name(down)).await;
-    let created = cluster.client().call(&api::create_topic(&topic("orders", 3, 3))).await.unwrap();
-    let running: Vec<NodeId> = cluster.observer().nodes().filter(|node| *node != down).collect();
-    let status = cluster.observer().call(leader.id, &api::raft_status()).await.unwrap();
+    let running = cluster.observer().without(&[down]);
+    // All attempts have the same idempotency key.
+    let create = api::create_topic(&topic("orders", 3, 3));
+    let (_, (created, status)) = within_one_term(&running, async |leader| {
+        let created = cluster.client().call(&create).await?;
+        Ok::<_, CallError>((created, running.call(leader.id, &api::raft_status()).await?))
+    })
+    .await;
     let matching = status.replication.iter().filter(|(_, matched)| **matched >= status.commit_index).count();
-    assert!(matching >= running.len(), "committed without a majority: {status:?}");
+    assert!(matching >= running.nodes().count(), "committed without a majority: {status:?}");
 
     // The third node receives the topic after its restart.
     cluster.restart(&cluster::node_name(down)).await;

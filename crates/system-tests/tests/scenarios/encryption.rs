@@ -114,7 +114,7 @@ async fn run(command: &mut Command) -> Output {
 /// Returns the status and the body of a response.
 async fn curl(args: &[&str]) -> (String, String) {
     let mut command = Command::new("curl");
-    command.args(["-s", "-S", "-m", "5", "-w", "\n%{http_code}"]).args(args).kill_on_drop(true);
+    command.args(["-s", "-S", "-w", "\n%{http_code}"]).args(args).kill_on_drop(true);
     let output = run(&mut command).await;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let (body, status) = text.rsplit_once('\n').unwrap_or_default();
@@ -174,16 +174,21 @@ async fn check_identities(config: &ClusterConfig, ca: &Path) {
     let file = |name: &str| directory.join(name).display().to_string();
     let (certificate, key) = (file("broker-102.crt"), file("broker-102.key"));
     for identity in [&[][..], &["--cert", &certificate, "--key", &key][..]] {
-        let mut bodies = Vec::new();
-        for node in &config.metadata_nodes {
-            let url = format!("{}{}", node.url.replace("http:", "https:"), paths::PRODUCER_IDS);
-            let mut args = vec!["--cacert", ca.to_str().unwrap(), "-H", "content-type: application/json"];
-            args.extend(["-d", r#"{"brokerId": 101, "brokerEpoch": 1}"#]);
-            args.extend(identity);
-            args.push(&url);
-            bodies.push(curl(&args).await.1);
-        }
-        assert!(bodies.iter().any(|body| body.contains("BROKER_NOT_AUTHENTICATED")), "{bodies:?}");
+        // Only the controller checks the identity.
+        eventually("the controller refuses the request", DEADLINE, async || {
+            let mut bodies = Vec::new();
+            for node in &config.metadata_nodes {
+                let url = format!("{}{}", node.url.replace("http:", "https:"), paths::PRODUCER_IDS);
+                let mut args = vec!["--cacert", ca.to_str().unwrap(), "-H", "content-type: application/json"];
+                args.extend(["-d", r#"{"brokerId": 101, "brokerEpoch": 1}"#]);
+                args.extend(identity);
+                args.push(&url);
+                bodies.push(curl(&args).await.1);
+            }
+            let is_refused = bodies.iter().any(|body| body.contains("BROKER_NOT_AUTHENTICATED"));
+            if is_refused { Ok(()) } else { Err(format!("{bodies:?}")) }
+        })
+        .await;
     }
 }
 

@@ -18,7 +18,7 @@ use self::jobs::{JOBS, Job, REMOVE_BROKER};
 use crate::{
     dmq,
     everyday::write_orders,
-    replication::kafka,
+    producing::client,
     shell::{CommandOutput, Shell},
 };
 
@@ -76,7 +76,7 @@ async fn first_guesses_do_the_job_or_name_the_command() {
 /// Begins the transaction `copier` in the topic `copies`.
 async fn begin_transaction(cluster: &Cluster) -> TransactionalProducer {
     let options = TransactionOptions { timeout: TRANSACTION_TIMEOUT, ..TransactionOptions::new("copier") };
-    let producer = TransactionalProducer::init(kafka(cluster), ProducerOptions::default(), options);
+    let producer = TransactionalProducer::init(client(cluster), ProducerOptions::default(), options);
     let mut producer = producer.await.unwrap();
     producer.begin().await.unwrap();
     let record = NewRecord { timestamp_ms: 1, key: None, value: Some(b"copy"), headers: &[] };
@@ -139,9 +139,9 @@ impl Typist {
                 return Err(format!("the error contains `dmq {command}`, which fails:\n{}", output.stderr));
             }
         }
-        let begun = Instant::now();
+        let deadline = Instant::now() + DEADLINE;
         let mut is_done = check.is_empty() && is_shown(&expected, &output);
-        while !is_done && !check.is_empty() && begun.elapsed() < DEADLINE {
+        while !is_done && !check.is_empty() && Instant::now() < deadline {
             output = self.run(&check, &expected).await;
             is_done = is_shown(&expected, &output);
         }

@@ -1,7 +1,9 @@
-//! Scenario 3: heartbeats arrive at the configured interval, and each response contains the latest
-//! metadata version.
+//! Scenario 3: heartbeats follow the configured interval, and each response contains the latest
+//! metadata version. The tests of `cluster-link` check the exact times.
 
-use common::BrokerId;
+use std::{collections::BTreeSet, time::Duration};
+
+use common::{BrokerId, BrokerStatus};
 use http::Method;
 use http_api::{HeartbeatResponse, paths};
 use kafka_client::{Address, Connection, ConnectionOptions};
@@ -10,7 +12,7 @@ use kafka_wire::messages::{
     describe_quorum::{RequestPartitionData, RequestTopicData},
 };
 use metadata_client::{HttpRequest, api};
-use testkit::{BrokerTimings, Cluster, Storage, cluster, eventually};
+use testkit::{BrokerTimings, Cluster, Storage, cluster, eventually, within_one_term};
 
 use crate::{dmq, topic};
 
@@ -22,8 +24,8 @@ const BROKER: BrokerId = BrokerId(101);
 const HEARTBEATS: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn heartbeats_have_a_regular_interval_and_return_the_version() {
-    let cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+async fn heartbeats_follow_the_configured_interval_and_return_the_version() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
         spec.brokers = 1;
         spec.broker = Some(BrokerTimings {
             heartbeat_ms: HEARTBEAT_MS,
@@ -32,50 +34,71 @@ async fn heartbeats_have_a_regular_interval_and_return_the_version() {
         });
     })
     .await;
-    let leader = cluster.leader().await;
-    let observer = cluster.observer();
-    let mut times: Vec<u64> = Vec::new();
-    eventually("enough heartbeats arrive", cluster::DEADLINE, async || {
-        let broker =
-            observer.call(leader.id, &api::broker(BROKER)).await.map_err(|error| error.to_string())?;
-        if let Some(time) = broker.last_heartbeat
-            && times.last() != Some(&time)
-        {
-            times.push(time);
-        }
-        if times.len() > HEARTBEATS { Ok(()) } else { Err(format!("{} so far", times.len())) }
+    let mut times = BTreeSet::new();
+    within_one_term(cluster.observer(), async |leader| {
+        let broker = cluster.observer().call(leader.id, &api::broker(BROKER)).await;
+        times.extend(broker.map_err(|error| error.to_string())?.last_heartbeat);
+        if times.len() > HEARTBEATS { Ok(()) } else { Err(format!("{} heartbeats so far", times.len())) }
     })
     .await;
-    let mut intervals: Vec<u64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    intervals.sort_unstable();
-    // A busy machine delays or loses some heartbeats, which lengthens intervals.
-    let (quarter, median) = (intervals[intervals.len() / 4], intervals[intervals.len() / 2]);
-    assert!(quarter <= HEARTBEAT_MS * 15 / 10, "intervals {intervals:?} ms");
-    assert!(median >= HEARTBEAT_MS * 7 / 10, "intervals {intervals:?} ms");
-
-    // An empty body is a heartbeat of the current epoch.
-    let heartbeat = async || {
-        let url = format!("{}{}", leader.url, paths::heartbeat(BROKER));
-        let reply = observer.http().send(HttpRequest::new(Method::POST, url)).await.unwrap();
-        assert_eq!(reply.status, 200);
-        reply.json::<HeartbeatResponse>().unwrap()
-    };
-    let before = heartbeat().await;
-    assert!(before.success);
-    assert_eq!((before.controller_id, before.controller_term), (leader.id, leader.term));
-    cluster.client().call(&api::create_topic(&topic("orders", 1, 1))).await.unwrap();
-    let after = heartbeat().await;
-    assert!(after.metadata_version > before.metadata_version, "{before:?}, then {after:?}");
-    let version = observer.call(leader.id, &api::cluster()).await.unwrap().version;
-    assert_eq!(after.metadata_version, version);
+    responses_contain_the_version(&cluster).await;
     kafka_clients_see_the_quorum(&cluster).await;
+    rare_heartbeats_end_the_session(&mut cluster).await;
+}
+
+async fn responses_contain_the_version(cluster: &Cluster) {
+    let observer = cluster.observer();
+    let observe = async || {
+        let (leader, (response, version)) = within_one_term(observer, async |leader| {
+            let version = async || {
+                let read = observer.call(leader.id, &api::cluster()).await;
+                read.map(|cluster| cluster.version).map_err(|error| error.to_string())
+            };
+            let before = version().await?;
+            // An empty body is a heartbeat of the current epoch.
+            let url = format!("{}{}", leader.url, paths::heartbeat(BROKER));
+            let reply = observer.http().send(HttpRequest::new(Method::POST, url)).await;
+            let reply = reply.map_err(|error| error.to_string())?;
+            if reply.status != 200 || version().await? != before {
+                return Err(format!("{reply:?} at version {before}"));
+            }
+            Ok((reply.json::<HeartbeatResponse>().unwrap(), before))
+        })
+        .await;
+        assert!(response.success);
+        assert_eq!((response.controller_id, response.controller_term), (leader.id, leader.term));
+        assert_eq!(response.metadata_version, version);
+        version
+    };
+    let before = observe().await;
+    cluster.client().call(&api::create_topic(&topic("orders", 1, 1))).await.unwrap();
+    assert!(observe().await > before);
+}
+
+/// Restarts only the broker with an interval that exceeds the session timeout of the controllers.
+/// It would stay ONLINE with the default interval.
+async fn rare_heartbeats_end_the_session(cluster: &mut Cluster) {
+    let registration = async |cluster: &Cluster| cluster.client().call(&api::broker(BROKER)).await.unwrap();
+    let first = registration(cluster).await.incarnation_id;
+    let mut config = cluster.config().clone();
+    config.broker.heartbeat = Duration::from_secs(60);
+    config.broker.session_timeout = 3 * config.broker.heartbeat;
+    std::fs::write(cluster.local().services_file(), config.to_json()).unwrap();
+    cluster.terminate(&cluster::broker_name(BROKER)).await;
+    cluster.restart(&cluster::broker_name(BROKER)).await;
+    eventually("the session of the new process ends", cluster::DEADLINE, async || {
+        let broker = registration(cluster).await;
+        let has_ended = broker.incarnation_id != first && broker.status == BrokerStatus::Offline;
+        if has_ended { Ok(()) } else { Err(format!("{broker:?}")) }
+    })
+    .await;
+    assert!(cluster.local().take_exited().is_empty(), "the broker still runs");
 }
 
 /// Checks that voters and brokers have caught up, and that the time of their last fetch is
 /// consistent with that.
 async fn kafka_clients_see_the_quorum(cluster: &Cluster) {
-    let leader = cluster.leader().await;
-    let broker = cluster.observer().call(leader.id, &api::broker(BROKER)).await.unwrap();
+    let broker = cluster.client().call(&api::broker(BROKER)).await.unwrap();
     let address = Address::new(broker.host.clone(), broker.kafka_port.unwrap());
     let connection = Connection::open(&address, &ConnectionOptions::default()).await.unwrap();
     let partitions = vec![RequestPartitionData { partition_index: 0 }];

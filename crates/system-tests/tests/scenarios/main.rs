@@ -4,8 +4,8 @@
 //! | module | scenario |
 //! |---|---|
 //! | `election` | 1: one leader per term, and all nodes agree on it |
-//! | `discovery` | 2: a starting broker finds the controller quickly, also while nodes are down |
-//! | `heartbeats` | 3: heartbeats have a regular interval and return the metadata version |
+//! | `discovery` | 2: a starting broker finds the controller, also while nodes are down |
+//! | `heartbeats` | 3: heartbeats follow the configured interval and return the metadata version |
 //! | `drills` | 4, 5, 8, 9: all drills pass |
 //! | `catch_up` | 6: a broker pulls changes or a full image after an absence |
 //! | `durability` | 7: acknowledged changes reach all nodes and survive SIGKILL of all |

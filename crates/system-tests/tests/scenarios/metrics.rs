@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, path::Path};
 use common::PartitionId;
 use kafka_client::NewRecord;
 use metadata_client::api;
-use testkit::{Cluster, DEADLINE, Storage, wait_until};
+use testkit::{Cluster, DEADLINE, Storage, wait_until, within_one_term};
 
 use crate::{dmq, producing::producer, topic};
 
@@ -115,8 +115,12 @@ async fn metrics_follow_the_load_and_are_documented() {
 
     check_metrics_of_a_lost_replica(&mut cluster, &http, &urls).await;
     check_metrics_of_the_quorum(&mut cluster, &http).await;
-    let node = Scrape::fetch(&http, &cluster.leader().await.url).await;
-    assert_eq!(node.value("kafka_controller_kafkacontroller_activecontrollercount"), Some(1.0));
+    let (_, node) = within_one_term(cluster.observer(), async |leader| {
+        let node = Scrape::fetch(&http, &leader.url).await;
+        let active = node.value("kafka_controller_kafkacontroller_activecontrollercount");
+        if active == Some(1.0) { Ok(node) } else { Err(format!("the leader reports {active:?}")) }
+    })
+    .await;
     assert_eq!(node.value("kafka_controller_kafkacontroller_offlinepartitionscount"), Some(0.0));
     check_documentation(&after.0[0], &node);
 }

@@ -22,7 +22,8 @@ use tokio::time::timeout;
 use crate::{
     dmq,
     lost_cluster::{SHARE_GROUP, position, share_position},
-    replication::{NumberProducer, RECORDS_BETWEEN, TOPIC, kafka, read_all},
+    producing::client,
+    replication::{NumberProducer, RECORDS_BETWEEN, TOPIC, read_all},
     shell::{FORMAT, Shell, produce, records, run},
     topic,
 };
@@ -37,7 +38,7 @@ type StoredBatch = (Offset, i32, i64, u32);
 
 /// Returns the batches of a partition below `end`.
 async fn batches(cluster: &Cluster, partition: &TopicPartition, end: Offset) -> Vec<StoredBatch> {
-    let mut consumer = Consumer::new(kafka(cluster), ConsumerOptions::default());
+    let mut consumer = Consumer::new(client(cluster), ConsumerOptions::default());
     consumer.assign([(partition.clone(), StartAt::Offset(Offset(0)))]).await.unwrap();
     let mut found = Vec::new();
     while consumer.position(&partition.topic, partition.partition) < Some(end) {
@@ -58,14 +59,14 @@ async fn ends(cluster: &Cluster) -> BTreeMap<TopicPartition, Offset> {
     let partitions = (0..4).map(|id| TopicPartition::new(TOPIC, PartitionId(id)));
     let partitions = partitions.chain([TopicPartition::new(EVENTS, PartitionId(0))]);
     let specs = partitions.map(|partition| (partition, OffsetSpec::Latest));
-    let found = kafka(cluster).offsets(specs).await.unwrap();
+    let found = client(cluster).offsets(specs).await.unwrap();
     found.into_iter().map(|(partition, end)| (partition, end.unwrap())).collect()
 }
 
 /// Writes a committed and an aborted transaction.
 async fn write_transactions(cluster: &Cluster) {
     let options = TransactionOptions::new("writer");
-    let producer = TransactionalProducer::init(kafka(cluster), ProducerOptions::default(), options);
+    let producer = TransactionalProducer::init(client(cluster), ProducerOptions::default(), options);
     let mut producer = producer.await.unwrap();
     for (value, is_committed) in [(&b"kept"[..], true), (&b"aborted"[..], false)] {
         producer.begin().await.unwrap();
@@ -131,9 +132,9 @@ async fn clients_move_to_another_cluster_without_losses() {
         let copied = batches(&new, partition, *end).await;
         assert_eq!(copied, batches(&old, partition, *end).await, "{partition:?}");
     }
-    let positions = kafka(&old).committed_offsets(GROUP).await.unwrap();
+    let positions = client(&old).committed_offsets(GROUP).await.unwrap();
     assert!(!positions.is_empty());
-    assert_eq!(kafka(&new).committed_offsets(GROUP).await.unwrap(), positions);
+    assert_eq!(client(&new).committed_offsets(GROUP).await.unwrap(), positions);
     let events = run(&new_shell, &["consume", EVENTS, "--read-committed"]).await;
     assert_eq!(events.stdout, "kept\n");
     let config = new.client().call(&api::topic(EVENTS)).await.unwrap().configs;
@@ -165,7 +166,7 @@ async fn promote(old: &Cluster, old_shell: &Shell, new_shell: &Shell, producer: 
     let drain = async { tokio::io::copy(&mut output, &mut tokio::io::sink()).await };
     let stop_clients = async {
         eventually("the group has offsets", DEADLINE, async || {
-            match kafka(old).committed_offsets(GROUP).await {
+            match client(old).committed_offsets(GROUP).await {
                 Ok(positions) if positions.len() == 4 => Ok(()),
                 other => Err(format!("{other:?}")),
             }
@@ -279,7 +280,7 @@ async fn a_late_mirror_reports_deleted_records_and_stops_compacted_topics() {
     write_state(r#"{"key": "two", "value": "2"}"#).await;
     produce(&old_shell, "orders", "c\nd\n").await;
     produce(&old_shell, "orders", "e\n").await;
-    kafka(&old).delete_records(&TopicPartition::new("orders", PartitionId(0)), Offset(4)).await.unwrap();
+    client(&old).delete_records(&TopicPartition::new("orders", PartitionId(0)), Offset(4)).await.unwrap();
     run(&new_shell, &["mirror", "start", "old"]).await;
     let problems = [
         "orders-0: the source had deleted the offsets from 2 to 4",
@@ -354,7 +355,7 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
 
     // Two records are deleted before they are copied back.
     produce(&new_shell, "orders", "f\ng\nh\n").await;
-    kafka(&new).delete_records(&TopicPartition::new("orders", PartitionId(0)), Offset(8)).await.unwrap();
+    client(&new).delete_records(&TopicPartition::new("orders", PartitionId(0)), Offset(8)).await.unwrap();
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
     assert!(back.stderr.contains("offsets 6 to 8 were deleted here"), "{}", back.stderr);
     assert!(run(&old_shell, &["consume", "orders"]).await.stdout.ends_with("d\ne\nh\n"));
@@ -363,8 +364,8 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
 /// Commits an offset of a group at the source, and waits until the mirror has copied it.
 async fn copy_offset(old: &Cluster, new: &Cluster, group: &str, offset: i64) {
     let expected = position("orders", offset);
-    kafka(old).set_committed_offsets(group, &expected).await.unwrap();
-    eventually("the offset is copied", DEADLINE, async || match kafka(new).committed_offsets(group).await {
+    client(old).set_committed_offsets(group, &expected).await.unwrap();
+    eventually("the offset is copied", DEADLINE, async || match client(new).committed_offsets(group).await {
         Ok(copied) if copied == expected => Ok(()),
         other => Err(format!("{other:?}")),
     })
@@ -373,10 +374,10 @@ async fn copy_offset(old: &Cluster, new: &Cluster, group: &str, offset: i64) {
 
 /// Checks that a share consumer at the source prevents the promotion, and stops it at offset 1.
 async fn stop_share_group(old: &Cluster, new_shell: &Shell) {
-    let source = kafka(old);
+    let source = client(old);
     source.set_share_offsets(SHARE_GROUP, &share_position("orders", 0)).await.unwrap();
     let consumer =
-        ShareConsumer::join(kafka(old), ShareConsumerOptions::new(SHARE_GROUP), ["orders".to_owned()]);
+        ShareConsumer::join(client(old), ShareConsumerOptions::new(SHARE_GROUP), ["orders".to_owned()]);
     let members = async || source.share_subscriptions(SHARE_GROUP).await.unwrap().len();
     wait_until("the consumer has joined", DEADLINE, async || members().await == 1).await;
     let refused = new_shell.run(&["mirror", "promote", "old", "--quiet", "1s"]).await;
@@ -406,41 +407,41 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     assert_eq!(configs.get("retention.bytes").map(String::as_str), Some("-1"), "as at the source");
 
     // The group reads here for a moment, while its consumers at the source continue.
-    kafka(&new).set_committed_offsets(GROUP, &position("orders", 4)).await.unwrap();
-    kafka(&old).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
+    client(&new).set_committed_offsets(GROUP, &position("orders", 4)).await.unwrap();
+    client(&old).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
     // Another group has consumers in both clusters.
     copy_offset(&old, &new, "both", 1).await;
     let options = GroupOptions::new("both", ["orders".to_owned()], GroupProtocol::Consumer);
-    let mut member = GroupMember::join(kafka(&new), options);
+    let mut member = GroupMember::join(client(&new), options);
     drop(timeout(DEADLINE, member.next()).await.expect("the member joins in time").unwrap());
-    kafka(&old).set_committed_offsets("both", &position("orders", 2)).await.unwrap();
+    client(&old).set_committed_offsets("both", &position("orders", 2)).await.unwrap();
     // The second copy begins after the first one has handled all groups.
     copy_offset(&old, &new, "other", 1).await;
     copy_offset(&old, &new, "other", 2).await;
-    assert_eq!(kafka(&new).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
+    assert_eq!(client(&new).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
 
     // The member reaches the offset that the mirror could not write.
     let partition = TopicPartition::new("orders", PartitionId(0));
     member.commit([(partition.clone(), Offset(2))].into()).await.unwrap();
     member.leave().await.unwrap();
-    kafka(&old).set_committed_offsets("both", &position("orders", 3)).await.unwrap();
+    client(&old).set_committed_offsets("both", &position("orders", 3)).await.unwrap();
     copy_offset(&old, &new, "other", 3).await;
     copy_offset(&old, &new, "other", 4).await;
-    let kept = kafka(&new).committed_offsets("both").await.unwrap();
+    let kept = client(&new).committed_offsets("both").await.unwrap();
     assert_eq!(kept.get(&partition).map(|committed| committed.offset), Some(Offset(2)));
 
     stop_share_group(&old, &new_shell).await;
     let promoted = run(&new_shell, &["mirror", "promote", "old", "--quiet", "1s"]).await;
-    assert_eq!(kafka(&new).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 1));
+    assert_eq!(client(&new).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 1));
     assert!(promoted.stderr.contains("group `billing` has already used this cluster"), "{}", promoted.stderr);
-    assert_eq!(kafka(&new).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
+    assert_eq!(client(&new).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
 
     // On the way back, the same rule protects the offsets at the source.
-    kafka(&new).set_committed_offsets("other", &position("orders", 3)).await.unwrap();
-    kafka(&new).set_share_offsets(SHARE_GROUP, &share_position("orders", 3)).await.unwrap();
+    client(&new).set_committed_offsets("other", &position("orders", 3)).await.unwrap();
+    client(&new).set_share_offsets(SHARE_GROUP, &share_position("orders", 3)).await.unwrap();
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
     assert!(back.stderr.contains("group `billing` has used the source"), "{}", back.stderr);
-    assert_eq!(kafka(&old).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 3));
-    assert_eq!(kafka(&old).committed_offsets(GROUP).await.unwrap(), position("orders", 2));
-    assert_eq!(kafka(&old).committed_offsets("other").await.unwrap(), position("orders", 3));
+    assert_eq!(client(&old).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 3));
+    assert_eq!(client(&old).committed_offsets(GROUP).await.unwrap(), position("orders", 2));
+    assert_eq!(client(&old).committed_offsets("other").await.unwrap(), position("orders", 3));
 }

@@ -174,7 +174,7 @@ impl Reader {
 
     /// Waits until `dmq up` reports that the cluster is ready, like a reader.
     fn wait_until_ready(&mut self) {
-        let begun = Instant::now();
+        let deadline = Instant::now() + DEADLINE;
         let output = self.terminals.last().unwrap().output.clone();
         loop {
             let printed = fs::read_to_string(&output).unwrap_or_default();
@@ -182,7 +182,7 @@ impl Reader {
                 return;
             }
             self.check_terminals();
-            assert!(begun.elapsed() < DEADLINE, "the cluster is not ready:\n{printed}");
+            assert!(Instant::now() < deadline, "the cluster is not ready:\n{printed}");
             std::thread::sleep(Duration::from_millis(50));
         }
     }

@@ -16,7 +16,7 @@ use runtime::clock::unix_ms;
 use testkit::{Cluster, DEADLINE, eventually};
 
 /// The last version of Produce in which topics have names.
-const PRODUCE_WITH_NAMES: i16 = 12;
+pub(crate) const PRODUCE_WITH_NAMES: i16 = 12;
 
 /// Creates a client with default options.
 pub(crate) fn client(cluster: &Cluster) -> kafka_client::Cluster {

@@ -1,30 +1,31 @@
 //! Quotas of a real cluster: set with `dmq quota`, enforced for clients, but not for replicas.
 
-use std::{
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{process::Command, time::Duration};
 
-use common::MetadataVersion;
-use http_api::{StorageStatus, paths};
-use metadata_client::{HttpRequest, api};
-use testkit::{Cluster, DEADLINE, Storage, eventually};
+use common::{Offset, PartitionId};
+use kafka_wire::{
+    ErrorCode,
+    messages::{
+        ProduceRequest,
+        produce::{PartitionProduceData, TopicProduceData},
+    },
+};
+use metadata_client::api;
+use record_batch::BatchBuilder;
+use testkit::{Cluster, Storage};
 
 use crate::{
     dmq,
-    producing::{producer, write},
+    producing::{PRODUCE_WITH_NAMES, client, producer, write},
     topic,
 };
 
 const TOPIC: &str = "limited";
 
 /// Bytes per second.
-const RATE: usize = 1 << 20;
+const RATE: usize = 256 << 10;
 
 const RECORD_BYTES: usize = 64 << 10;
-
-/// Amount of data that the client writes.
-const WRITTEN: usize = 4 * RATE;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quotas_limit_clients_but_not_replicas() {
@@ -37,20 +38,34 @@ async fn quotas_limit_clients_but_not_replicas() {
     let limits = [format!("producer_byte_rate={RATE}"), "consumer_byte_rate=1".to_owned()];
     let set = quota(&cluster, &["set", "--client-id", "<default>", &limits[0], &limits[1]]).await;
     assert!(set.contains("<default>") && set.contains(&limits.join(",")), "{set}");
-    wait_for_brokers(&cluster).await;
-    let started = Instant::now();
-    write(&producer, TOPIC, WRITTEN / RECORD_BYTES, RECORD_BYTES).await;
-    let duration = started.elapsed();
-    // The data of one second is accepted immediately, and nothing waits for the last request, which
-    // has at most the size of another second.
-    let least = Duration::from_secs_f64((WRITTEN - 2 * RATE) as f64 / RATE as f64);
-    println!("{WRITTEN} bytes took {duration:?}, at least {least:?}");
-    assert!(duration > least.mul_f64(0.9), "the producer was not limited: {duration:?}");
+    cluster.wait_for_metadata().await;
+    // The data of one second is accepted immediately. The rest includes the headers of the request.
+    let pause_ms = throttle_time_ms(&cluster, 3 * RATE).await;
+    assert!((2_000..2_010).contains(&pause_ms), "{pause_ms}");
+    for _ in 0..4 {
+        write(&producer, TOPIC, 1, RECORD_BYTES).await;
+    }
 
     assert_eq!(quota(&cluster, &["list"]).await, set);
     let deleted = quota(&cluster, &["delete", "--client-id", "<default>"]).await;
     assert!(!deleted.contains("<default>"), "{deleted}");
     assert_eq!(quota(&cluster, &["list"]).await, deleted);
+}
+
+/// Writes a record with `acks=all`. Returns the pause that the broker imposes on the client.
+async fn throttle_time_ms(cluster: &Cluster, bytes: usize) -> i32 {
+    let batch = BatchBuilder::default().record(1, None, Some(&vec![7; bytes])).build(Offset(0)).unwrap();
+    let partition_data = vec![PartitionProduceData { index: 0, records: bytes::Bytes::from(batch).into() }];
+    let data = TopicProduceData { name: TOPIC.to_owned(), partition_data, ..TopicProduceData::default() };
+    let request =
+        ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data: vec![data], ..ProduceRequest::default() };
+    let kafka = client(cluster);
+    let leader = kafka.await_leader(TOPIC, PartitionId(0)).await.unwrap().broker;
+    let connection = kafka.connection(leader).await.unwrap();
+    let pending = connection.start(&request, PRODUCE_WITH_NAMES, Duration::ZERO).await.unwrap();
+    let response = pending.response().await.unwrap();
+    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    response.throttle_time_ms
 }
 
 /// Runs `dmq quota` and returns its output.
@@ -60,24 +75,4 @@ async fn quota(cluster: &Cluster, args: &[&str]) -> String {
     let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
-}
-
-/// Waits until all brokers have received the last change.
-async fn wait_for_brokers(cluster: &Cluster) {
-    let newest = cluster.client().call(&api::cluster()).await.unwrap().version;
-    for broker in &cluster.config().brokers {
-        eventually(&format!("broker {} knows the quota", broker.id), DEADLINE, async || {
-            version(cluster, &broker.url).await.and_then(|version| {
-                if version >= newest { Ok(()) } else { Err(format!("it has version {version}")) }
-            })
-        })
-        .await;
-    }
-}
-
-async fn version(cluster: &Cluster, url: &str) -> Result<MetadataVersion, String> {
-    let request = HttpRequest::get(format!("{url}{}", paths::STORAGE_STATUS));
-    let reply = cluster.observer().http().send(request).await.map_err(|error| error.to_string())?;
-    let status: StorageStatus = reply.json().map_err(|error| error.to_string())?;
-    Ok(status.metadata_version)
 }

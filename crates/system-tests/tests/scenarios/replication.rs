@@ -30,7 +30,12 @@ use record_batch::Batch;
 use testkit::{Cluster, Storage, cluster, eventually};
 use tokio::task::JoinSet;
 
-use crate::{dmq, metrics::Scrape, producing::client_with, topic};
+use crate::{
+    dmq,
+    metrics::Scrape,
+    producing::{client, client_with},
+    topic,
+};
 
 pub(crate) const TOPIC: &str = "kept";
 const PARTITIONS: i32 = 4;
@@ -350,7 +355,7 @@ pub(crate) struct NumberProducer {
 
 impl NumberProducer {
     pub(crate) fn start(cluster: &Cluster) -> Self {
-        let producer = Producer::new(kafka(cluster), ProducerOptions::default());
+        let producer = Producer::new(impatient_client(cluster), ProducerOptions::default());
         let stop = Arc::new(AtomicBool::new(false));
         let (report, acknowledged) = tokio::sync::watch::channel(BTreeMap::new());
         let mut task = JoinSet::new();
@@ -411,7 +416,7 @@ async fn collect_results(
 }
 
 /// Returns a client that soon tries another broker if one does not respond.
-pub(crate) fn kafka(cluster: &Cluster) -> kafka_client::Cluster {
+fn impatient_client(cluster: &Cluster) -> kafka_client::Cluster {
     // A paused broker does not respond. The producer must try the next one soon.
     let connection =
         ConnectionOptions { request_timeout: Duration::from_secs(2), ..ConnectionOptions::default() };
@@ -424,7 +429,7 @@ async fn leader_of(cluster: &Cluster, partition: PartitionId) -> BrokerId {
 
 /// Reads all offsets and values, by partition.
 pub(crate) async fn read_all(cluster: &Cluster) -> BTreeMap<PartitionId, Vec<(Offset, u64)>> {
-    let kafka = kafka(cluster);
+    let kafka = client(cluster);
     let partitions = || (0..PARTITIONS).map(|id| TopicPartition::new(TOPIC, PartitionId(id)));
     let ends = kafka.offsets(partitions().map(|partition| (partition, OffsetSpec::Latest))).await.unwrap();
     let mut consumer = Consumer::new(kafka, ConsumerOptions::default());

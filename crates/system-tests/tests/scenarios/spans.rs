@@ -1,11 +1,12 @@
 //! Spans of requests, metadata changes and elections reach an OpenTelemetry collector.
 
-use common::{Offset, PartitionId};
+use common::{Offset, PartitionId, Term};
+use http_api::{query::RaftEventsQuery, raft::RaftEventKind};
 use kafka_client::{Consumer, ConsumerOptions, StartAt, TopicPartition};
 use metadata_client::api;
 use testkit::{Cluster, DEADLINE, SpanCollector, Storage, cluster, eventually, span_collector::ReceivedSpan};
 
-use crate::{dmq, metrics::Scrape, producing, replication::kafka, topic};
+use crate::{dmq, metrics::Scrape, producing, topic};
 
 const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CLIENT_SPAN_ID: &str = "00f067aa0ba902b7";
@@ -56,7 +57,7 @@ async fn check_records(cluster: &Cluster, collector: &SpanCollector) {
     };
     wait_for(collector, "the acknowledgement", is_wait).await;
 
-    let mut consumer = Consumer::new(kafka(cluster), ConsumerOptions::default());
+    let mut consumer = Consumer::new(producing::client(cluster), ConsumerOptions::default());
     let partition = TopicPartition::new("orders", PartitionId(0));
     consumer.assign([(partition, StartAt::Offset(Offset(0)))]).await.unwrap();
     consumer.next().await.unwrap();
@@ -88,13 +89,18 @@ async fn check_trace_of_a_client(cluster: &mut Cluster, collector: &SpanCollecto
 async fn check_election(cluster: &mut Cluster, collector: &SpanCollector) {
     let former = cluster.leader().await;
     cluster.kill(&cluster::node_name(former.id)).await;
-    let next = cluster.leader().await;
-    let term = next.term.to_string();
-    let is_election = |span: &ReceivedSpan| span.attribute("dmq.raft.term") == term;
+    // On a busy machine, other elections can follow.
+    let lost = format!("LeaderLost (node {})", former.id);
+    let term = |span: &ReceivedSpan| Term(span.attribute("dmq.raft.term").parse().unwrap_or(0));
+    let is_election = |span: &ReceivedSpan| {
+        let events = span.json["events"].to_string();
+        term(span) > former.term && events.contains(&lost) && events.contains("Elected")
+    };
     let election = wait_for(collector, "the election", is_election).await;
-    assert_eq!((election.field("name"), &election.process), ("election", &cluster::node_name(next.id)));
-    let events = election.json["events"].to_string();
-    for event in [format!("LeaderLost (node {})", former.id), "Elected".to_owned()] {
-        assert!(events.contains(&event), "{event} in {events}");
-    }
+    assert_eq!(election.field("name"), "election");
+    let winner = cluster.observer().nodes().find(|node| cluster::node_name(*node) == election.process);
+    let query = api::raft_events(&RaftEventsQuery::default());
+    let events = cluster.observer().call(winner.unwrap(), &query).await.unwrap();
+    let has_won = events.iter().any(|it| it.kind == RaftEventKind::Elected && it.term == term(&election));
+    assert!(has_won, "{election:?}: {events:?}");
 }

@@ -1,77 +1,92 @@
-//! Throttled replication (KIP-73): a replica that was absent catches up at the configured rate,
-//! without delaying producers.
+//! Throttled replication (KIP-73): a replica that was absent catches up only as far as the rate
+//! allows, without delaying producers. The tests of `TokenBucket` check the exact rates.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use common::BrokerId;
-use http_api::AlterTopicRequest;
 use metadata_client::api;
-use testkit::{Cluster, Storage, cluster, eventually};
+use testkit::{Cluster, Storage, cluster, wait_until};
 
 use crate::{
     dmq,
     producing::{producer, write},
-    topic,
+    shell::{Shell, run},
 };
 
-const TOPIC: &str = "throttled";
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// Bytes per second.
-const RATE: usize = 2 << 20;
+/// The two sides that can throttle. Each has a topic with its name.
+const SIDES: [&str; 2] = ["leader", "follower"];
 
-/// Amount of data that the replica has to fetch.
-const BEHIND: usize = 8 << 20;
+/// A topic without a throttle, which shows how far the replica could have come.
+const FREE: &str = "free";
 
+const ABSENT: BrokerId = BrokerId(103);
+
+/// Number and size of the records that the replica has to fetch of each topic: 8 MiB.
+const BEHIND: usize = 128;
 const RECORD_BYTES: usize = 64 << 10;
 
+/// The records that the first fetch can return, whatever the rate: 1 MiB.
+const FIRST_FETCH: i64 = 16;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_catches_up_at_the_configured_rate() {
-    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
-        let rates = ["leader", "follower"].map(|side| format!("{side}.replication.throttled.rate={RATE}"));
-        spec.settings.extend(rates);
-    })
-    .await;
-    let created = cluster.client().call(&api::create_topic(&topic(TOPIC, 1, 3))).await.unwrap();
-    let partition = &created.partitions[0];
-    let absent = *partition.replicas.iter().find(|id| Some(**id) != partition.leader).unwrap();
+async fn a_replica_catches_up_only_as_far_as_the_rate_allows() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
+    let shell = Shell::new(&mut cluster);
     let producer = producer(&cluster);
-    write(&producer, TOPIC, 1, RECORD_BYTES).await;
-    cluster.kill(&cluster::broker_name(absent)).await;
-    eventually("the replica leaves the ISR", DEADLINE, async || match in_sync(&cluster, absent).await {
-        Ok(false) => Ok(()),
-        other => Err(format!("in sync: {other:?}")),
-    })
-    .await;
-    write(&producer, TOPIC, BEHIND / RECORD_BYTES, RECORD_BYTES).await;
+    let topics = [SIDES[0], SIDES[1], FREE];
+    for topic in topics {
+        run(&shell, &["topic", "create", topic, "--assignment", "101,102,103"]).await;
+    }
+    cluster.kill(&cluster::broker_name(ABSENT)).await;
+    for topic in topics {
+        wait_until("the replica leaves the ISR", DEADLINE, async || !is_in_sync(&cluster, topic).await).await;
+        write(&producer, topic, BEHIND, RECORD_BYTES).await;
+    }
 
     // The throttle starts only now. Otherwise, earlier traffic of the other follower would count as
     // well.
-    let mut throttled = AlterTopicRequest::default();
-    for side in ["leader", "follower"] {
-        throttled.configs.insert(format!("{side}.replication.throttled.replicas"), Some("*".into()));
+    for side in SIDES {
+        let replicas = format!("{side}.replication.throttled.replicas=*");
+        run(&shell, &["topic", "config", side, "-c", &replicas]).await;
     }
-    cluster.client().call(&api::alter_topic(TOPIC, &throttled)).await.unwrap();
-    let begun = Instant::now();
-    cluster.restart(&cluster::broker_name(absent)).await;
-    let mut written = 0;
-    while !in_sync(&cluster, absent).await.unwrap() {
-        assert!(begun.elapsed() < DEADLINE, "the replica does not catch up; {written} records were written");
-        // This is far below the configured rate, so that the replica can catch up.
-        write(&producer, TOPIC, 1, 1_000).await;
-        written += 1;
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    set_rates(&shell, 1).await;
+    cluster.wait_for_metadata().await;
+    cluster.restart(&cluster::broker_name(ABSENT)).await;
+    cluster.wait_until_in_sync(FREE).await;
+    // Each write takes a fetch of the returned broker. Even one record per fetch would be enough.
+    for _ in 0..BEHIND {
+        write(&producer, FREE, 1, 1_000).await;
     }
-    let duration = begun.elapsed();
-    // The data of one second is sent immediately. The machine determines the upper limit.
-    let least = Duration::from_secs_f64((BEHIND - RATE) as f64 / RATE as f64);
-    println!("{BEHIND} bytes took {duration:?}, at least {least:?}; {written} records were written");
-    assert!(duration > least.mul_f64(0.9), "the replica was not throttled: {duration:?}");
-    // The last record may have waited for the replica. The others were acknowledged before.
-    assert!(written > 1, "the producer waited for the replica");
+    for side in SIDES {
+        // The producer does not wait for the replica.
+        write(&producer, side, 1, 1_000).await;
+        let fetched = log_end(&cluster, side).await;
+        assert!(fetched <= FIRST_FETCH, "the {side} does not throttle: {fetched} records were fetched");
+        assert!(!is_in_sync(&cluster, side).await);
+    }
+
+    set_rates(&shell, 4 << 20).await;
+    for side in SIDES {
+        cluster.wait_until_in_sync(side).await;
+    }
 }
 
-async fn in_sync(cluster: &Cluster, broker: BrokerId) -> Result<bool, String> {
-    let topic = cluster.client().call(&api::topic(TOPIC)).await.map_err(|error| error.to_string())?;
-    Ok(topic.partitions[0].isr.contains(&broker))
+async fn set_rates(shell: &Shell, bytes_per_second: usize) {
+    for side in SIDES {
+        let rate = format!("{side}.replication.throttled.rate={bytes_per_second}");
+        run(shell, &["cluster", "config", "-c", &rate]).await;
+    }
+}
+
+async fn is_in_sync(cluster: &Cluster, topic: &str) -> bool {
+    cluster.client().call(&api::topic(topic)).await.unwrap().partitions[0].isr.contains(&ABSENT)
+}
+
+/// The end of the replica on the broker that was absent.
+async fn log_end(cluster: &Cluster, topic: &str) -> i64 {
+    let url = &cluster.config().broker(ABSENT).unwrap().url;
+    let stored = api::stored_logs().send(cluster.client().http(), url).await.unwrap();
+    stored.logs.iter().find(|log| log.topic_name.as_str() == topic).unwrap().log_end.0
 }

@@ -19,7 +19,7 @@ use kafka_client::{
 use metadata_client::api;
 use testkit::{Cluster, Storage, cluster, eventually};
 
-use crate::{dmq, replication::kafka, topic};
+use crate::{dmq, producing::client, topic};
 
 /// The topic that contains the numbers.
 const NUMBERS: &str = "numbers";
@@ -60,7 +60,7 @@ async fn write_while_brokers_fail(version: i16) {
     for (name, partitions) in [(NUMBERS, i64::from(PARTITIONS)), (PROGRESS, 1)] {
         cluster.client().call(&api::create_topic(&topic(name, partitions, 3))).await.unwrap();
     }
-    let (kafka, progress) = (kafka(&cluster), Progress::default());
+    let (kafka, progress) = (client(&cluster), Progress::default());
     let failures = async {
         for id in 101..=103 {
             let broker = cluster::broker_name(BrokerId(id));

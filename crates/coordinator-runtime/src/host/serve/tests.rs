@@ -207,8 +207,10 @@ async fn sessions_do_not_end_while_the_broker_is_paused() {
     let request = api::JoinGroup { session_timeout_ms: 1_000, ..join() };
     let joined = reply_to(serving, ask(&requests, request, None)).await.unwrap();
     let joined = api::JoinGroup::reply(joined).unwrap().unwrap();
-    // Block the whole broker, which runs on this thread.
-    std::thread::sleep(session + session / 2);
+    // Like SIGSTOP: no task runs, but the clock continues.
+    tokio::time::pause();
+    tokio::time::advance(session + session / 2).await;
+    tokio::time::resume();
     // The owner checks the sessions before it receives the heartbeat.
     topics.send(Arc::default()).unwrap();
     serving.turn(&mut Vec::with_capacity(REQUESTS_PER_TURN)).await.unwrap();

@@ -26,6 +26,7 @@ pub(in crate::partition) fn start(tasks: &Tasks, partitions: &Partitions) {
                 }
             });
             round.await;
+            partitions.services().integrity().compaction_round();
         }
     });
 }

@@ -1,14 +1,15 @@
-//! Metrics of scrubbing, damage and repair.
+//! Metrics of scrubbing, damage, repair and compaction.
 
 use prometheus_client::{metrics::counter::Counter, registry::Registry};
 
-/// Counters of bit rot and repairs. Clones share them.
+/// Counters of bit rot, repairs and compaction. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct IntegrityMetrics {
     scrubbed_bytes: Counter,
     rounds: Counter,
     damages: Counter,
     repairs: Counter,
+    compaction_rounds: Counter,
 }
 
 impl IntegrityMetrics {
@@ -27,6 +28,11 @@ impl IntegrityMetrics {
             "dmq_log_repairs",
             "Damaged ranges of offsets that were restored from another replica, and logs that were rebuilt",
             &self.repairs,
+        );
+        counter(
+            "dmq_log_compaction_rounds",
+            "Completed checks of all logs for records that compaction can remove",
+            &self.compaction_rounds,
         );
     }
 
@@ -49,5 +55,9 @@ impl IntegrityMetrics {
 
     pub(in crate::partition) fn repaired(&self) {
         self.repairs.inc();
+    }
+
+    pub(in crate::partition) fn compaction_round(&self) {
+        self.compaction_rounds.inc();
     }
 }

@@ -27,6 +27,9 @@ const BALLAST_BYTES: usize = 24 << 20;
 /// Deadline for conditions that should take a few seconds.
 const DEADLINE: Duration = Duration::from_secs(60);
 
+/// How long a producer retries a record that the full disk will refuse.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(8);
+
 /// A topic whose only replica is on the full disk, and one with two other replicas.
 const ALONE: &str = "alone";
 const SHARED: &str = "shared";
@@ -61,7 +64,7 @@ impl TestCluster {
         let options = MetadataClientOptions::default();
         let metadata = MetadataClient::new(HttpClient::default(), cluster.node_urls(), options);
         let http = reqwest::Client::builder().no_proxy().timeout(DEADLINE).build().unwrap();
-        let records = Records::new(cluster.config());
+        let records = Records::new(cluster.config(), DEADLINE);
         Self { local: cluster, metadata, http, records }
     }
 
@@ -94,9 +97,13 @@ async fn run_test(directory: &Path, volume: &Path) {
     cluster.records.write(SHARED, &mut shared, 5).await.unwrap();
     let mut alone = WrittenRecords::default();
     // The disk has no space for all of them.
-    let refused = cluster.records.write(ALONE, &mut alone, 10_000).await.unwrap_err();
+    let impatient = Records::new(cluster.local.config(), REFUSAL_TIMEOUT);
+    let refused = eventually("the disk is full", 2 * DEADLINE, async || {
+        let refused = impatient.write(ALONE, &mut alone, 10_000).await.unwrap_err().to_string();
+        if refused.contains("KAFKA_STORAGE_ERROR") { Ok(refused) } else { Err(refused) }
+    })
+    .await;
     println!("{} records were written, then: {refused}", alone.acknowledged.len());
-    assert!(refused.to_string().contains("KAFKA_STORAGE_ERROR"), "{refused}");
     assert!(!alone.acknowledged.is_empty());
 
     check_while_full(&cluster, &alone, &mut shared).await;

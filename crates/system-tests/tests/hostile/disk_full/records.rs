@@ -16,9 +16,6 @@ use settings::services_json::ClusterConfig;
 /// Size of a record.
 const RECORD_BYTES: usize = 128 << 10;
 
-/// How long the producer retries a record.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(8);
-
 /// The records that were written to partition 0 of a topic.
 #[derive(Default)]
 pub(crate) struct WrittenRecords {
@@ -36,12 +33,13 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    pub(crate) fn new(config: &ClusterConfig) -> Self {
+    /// The producer retries a record for `delivery_timeout`.
+    pub(crate) fn new(config: &ClusterConfig, delivery_timeout: Duration) -> Self {
         let address = |broker: &settings::services_json::BrokerEntry| {
             Some((broker.id, Address::new(broker.host.clone(), broker.kafka_port?)))
         };
         let addresses: Vec<_> = config.brokers.iter().filter_map(address).collect();
-        let options = ProducerOptions { delivery_timeout: DELIVERY_TIMEOUT, ..ProducerOptions::default() };
+        let options = ProducerOptions { delivery_timeout, ..ProducerOptions::default() };
         let producer = Producer::new(cluster(&addresses), options);
         Self { addresses, producer }
     }

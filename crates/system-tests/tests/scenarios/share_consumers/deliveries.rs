@@ -1,13 +1,12 @@
 //! The records of a delivery: starts of groups, limits, headers, and changes of topics.
 
-use std::time::Duration;
-
 use common::{Offset, PartitionId};
 use kafka_client::{
     Acknowledgement::Accept, AcquireMode, Cluster, ErrorCode, NewRecord, RecordHeader, ShareConsumerOptions,
     TopicPartition,
 };
 use record_batch::BatchBuilder;
+use testkit::{DEADLINE, wait_until};
 
 use super::{
     consumer::{DeliveredRecord, TestConsumer, values},
@@ -66,7 +65,8 @@ pub(super) async fn headers_keep_their_order(kafka: &Cluster) {
 
 pub(super) async fn a_member_can_wait_for_its_topic(kafka: &Cluster) {
     let mut member = TestConsumer::new(kafka, "future", &["future"]);
-    assert!(member.fetch(Duration::from_millis(500)).await.is_empty());
+    let has_joined = async || kafka.share_subscriptions("future").await.is_ok_and(|all| all.len() == 1);
+    member.receive_nothing_until(wait_until("the member has joined", DEADLINE, has_joined)).await;
     let topic = SharedTopic::create(kafka, "future").await;
     topic.write(&["a"]).await;
     assert_eq!(values(&member.poll().await), ["a"]);

@@ -39,7 +39,7 @@ async fn share_consumers_receive_and_acknowledge_records() {
     let cases: Vec<LocalBoxFuture<'_, ()>> = vec![
         Box::pin(replies::each_record_of_a_batch_has_its_own_reply(kafka)),
         Box::pin(replies::a_reply_after_the_end_of_the_lock_is_refused(kafka)),
-        Box::pin(replies::a_renewed_lock_lasts_longer(kafka)),
+        Box::pin(replies::a_renewal_starts_the_lock_again(kafka)),
         Box::pin(replies::replies_count_after_a_change_of_the_topics(kafka)),
         Box::pin(members::each_record_goes_to_one_member(kafka)),
         Box::pin(members::each_group_receives_all_records(kafka)),

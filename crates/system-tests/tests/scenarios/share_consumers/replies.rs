@@ -1,12 +1,9 @@
 //! Replies to records: accept, release, reject and renew.
 
-use std::time::Duration;
-
 use kafka_client::{
     Acknowledgement::{Accept, Reject, Release, Renew},
     Cluster, ErrorCode,
 };
-use tokio::time::Instant;
 
 use super::{
     consumer::{deliveries, values},
@@ -60,35 +57,33 @@ pub(super) async fn a_reply_after_the_end_of_the_lock_is_refused(kafka: &Cluster
     topic.wait_until_finished().await;
 }
 
-pub(super) async fn a_renewed_lock_lasts_longer(kafka: &Cluster) {
-    let mut lock = Duration::from_secs(4);
+/// The second lock is the short one, so that no reply has to arrive in time. The scenarios of the
+/// simulator check the exact times.
+pub(super) async fn a_renewal_starts_the_lock_again(kafka: &Cluster) {
     let topic = SharedTopic::create(kafka, "renewed-locks").await;
-    topic.write(&["a"]).await;
-    let (mut slow, mut other) = (topic.consumer(), topic.consumer());
-    let (records, first_end) = loop {
-        topic.set(LOCK, &lock.as_millis().to_string()).await;
-        let begun = Instant::now();
-        let records = slow.poll().await;
-        let first_end = Instant::now() + lock;
-        topic.set(LOCK, LONG_LOCK_MS).await;
-        slow.reply(&records, Renew);
-        if slow.commit().await == [ErrorCode::NONE] {
-            break (records, first_end);
-        }
-        // On a slow machine, the lock can end before the renewal.
-        assert!(begun.elapsed() >= lock, "the renewal is refused");
-        lock *= 2;
-    };
-    while Instant::now() < first_end + Duration::from_secs(1) {
-        let stolen = other.fetch(Duration::from_millis(500)).await;
-        assert!(stolen.is_empty(), "{stolen:?}");
+    topic.set(LOCK, LONG_LOCK_MS).await;
+    topic.write(&["renewed", "held"]).await;
+    let (mut first, mut other) = (topic.consumer(), topic.consumer());
+    let records = first.poll().await;
+    assert_eq!(values(&records), ["renewed", "held"]);
+    let (renewed, held) = records.split_at(1);
+    // A renewal does not release the record, so the member can renew it again.
+    for lock_ms in [LONG_LOCK_MS, "1000"] {
+        topic.set(LOCK, lock_ms).await;
+        first.reply(renewed, Renew);
+        assert_eq!(first.commit().await, [ErrorCode::NONE]);
     }
+    topic.set(LOCK, LONG_LOCK_MS).await;
+    let again = other.poll().await;
+    assert_eq!(deliveries(&again), [("renewed", 2)]);
+    other.reply(&again, Accept);
+    assert_eq!(other.commit().await, [ErrorCode::NONE]);
 
     topic.set("share.renew.acknowledge.enable", "false").await;
-    slow.reply(&records, Renew);
-    assert_eq!(slow.commit().await, [ErrorCode::INVALID_RECORD_STATE]);
-    slow.reply(&records, Accept);
-    assert_eq!(slow.commit().await, [ErrorCode::NONE]);
+    first.reply(held, Renew);
+    assert_eq!(first.commit().await, [ErrorCode::INVALID_RECORD_STATE]);
+    first.reply(held, Accept);
+    assert_eq!(first.commit().await, [ErrorCode::NONE]);
     topic.wait_until_finished().await;
 }
 

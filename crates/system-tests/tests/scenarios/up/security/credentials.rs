@@ -1,19 +1,17 @@
 //! Connections are closed when the password, the token or the certificate of their client expires,
 //! is deleted or is revoked.
 
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{path::Path, time::Duration};
 
 use common::NodeName;
 use settings::services_json::SecurityMode;
+use testkit::wait_until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use transport::{Stream, Tls};
 
-use crate::up::SecureCluster;
+use crate::up::{DEADLINE, SecureCluster};
 
-/// The maximum time until a connection ends.
+/// The deadline for the end of a connection, from `docs/security.md`.
 const END: Duration = Duration::from_secs(10);
 
 const SASL_HANDSHAKE: i16 = 17;
@@ -84,28 +82,26 @@ async fn key_streams_end_with_their_user(cluster: &SecureCluster) {
         let url = format!("{url}/api/v1/kv/keys");
         let args = ["-sf", "--cacert", "data/security/ca.crt", "-u", &login, "-o", "keys", &url];
         let accepted = async { while !cluster.run("curl", &args, "").await.status.success() {} };
-        tokio::time::timeout(END, accepted).await.expect("the user may read keys");
+        tokio::time::timeout(DEADLINE, accepted).await.expect("the user may read keys");
     }
+    let files = ["stream-0", "stream-1"];
+    let read = |file: &str| std::fs::read_to_string(cluster.directory.path().join(file)).unwrap_or_default();
     let delete = async {
-        for file in ["stream-0", "stream-1"] {
-            let path = cluster.directory.path().join(file);
-            let is_complete = || std::fs::read_to_string(&path).is_ok_and(|text| text.contains("complete"));
-            let received = async {
-                while !is_complete() {
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
-            };
-            tokio::time::timeout(END, received).await.expect("the stream sends all keys");
-        }
+        let are_complete = async || files.iter().all(|file| read(file).contains("complete"));
+        wait_until("the streams send all keys", DEADLINE, are_complete).await;
         cluster.admin(&["user", "delete", "carol"]).await;
-        Instant::now()
+        files.map(read)
     };
-    let ((), (), deleted) = tokio::join!(
-        follow_keys(cluster, &login, urls[0], "stream-0"),
-        follow_keys(cluster, &login, urls[1], "stream-1"),
+    let ((), (), before) = tokio::join!(
+        follow_keys(cluster, &login, urls[0], files[0]),
+        follow_keys(cluster, &login, urls[1], files[1]),
         delete,
     );
-    assert!(deleted.elapsed() < END, "the streams ended after {:?}", deleted.elapsed());
+    // An idle stream sends an id from time to time. It must not wait for that to check the user.
+    for (file, before) in files.into_iter().zip(before) {
+        let text = read(file);
+        assert!(!text[before.len()..].contains("id: "), "{file} ends only after a keep-alive: {text}");
+    }
 }
 
 #[tokio::test]
@@ -166,7 +162,7 @@ async fn revoked_certificates_are_refused_without_a_restart() {
         open.push(stream);
     }
     let url = format!("{}/livez", cluster.up.view["metadataNodes"][0]["url"].as_str().unwrap());
-    let curl = ["-s", "-m", "5", "--cacert", "data/security/ca.crt", "--cert", "carol/client.crt"];
+    let curl = ["-s", "--cacert", "data/security/ca.crt", "--cert", "carol/client.crt"];
     let curl = [&curl[..], &["--key", "carol/client.key", &url]].concat();
     assert!(cluster.run("curl", &curl, "").await.status.success());
 

@@ -99,8 +99,8 @@ async fn kafka_clients_log_in_with_oauthbearer() {
     wait_for_entry(&cluster, "LOGIN_REFUSED", "unknown", "").await;
 
     // Tokens are accepted for 30 s after their expiry, so this one ends in 10 s.
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let mut client = connect(&cluster).await;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let (error, lifetime_ms) = log_in(&mut client, &provider.token("alice", &json!({"exp": now - 20}))).await;
     assert!(error == 0 && (1..=11_000).contains(&lifetime_ms), "{error} {lifetime_ms}");
     client.wait_for_end().await;

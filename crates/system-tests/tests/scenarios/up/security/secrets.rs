@@ -5,6 +5,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use futures_util::future::join_all;
 use http_api::{paths, rights::RIGHTS};
 use local_cluster::wait_for;
 use serde_json::{Value, json};
@@ -55,8 +56,8 @@ impl Findings {
         let templates: Vec<&str> = requests.map(|(_, template, _)| *template).collect();
         let mut failed: BTreeSet<&str> = templates.iter().copied().collect();
         let processes = ["metadataNodes", "brokers"].map(|kind| cluster.up.view[kind].as_array().unwrap());
-        for process in processes.into_iter().flatten() {
-            for template in &templates {
+        for template in &templates {
+            let requests = processes.into_iter().flatten().map(async |process| {
                 // Brokers trace only the records of clients.
                 let topic = if *template == paths::RECORD_TRACE { "orders" } else { "__audit" };
                 let query = if *template == paths::KV_CHANGES { "?since=0" } else { "" };
@@ -74,7 +75,9 @@ impl Findings {
                 // Streams do not end by themselves.
                 let args = ["-s", "-i", "-m", "5", "-K", "data/security/curl.conf", &url];
                 let output = cluster.run("curl", &args, "").await;
-                let response = String::from_utf8_lossy(&output.stdout);
+                (url.clone(), String::from_utf8_lossy(&output.stdout).into_owned())
+            });
+            for (url, response) in join_all(requests).await {
                 if response.starts_with("HTTP/1.1 200 ") {
                     failed.remove(template);
                 }
@@ -181,7 +184,9 @@ async fn plant(cluster: &SecureCluster, findings: &mut Findings) -> String {
         (as_name, "x", "SCRAM-SHA-512", false),
     ] {
         let mechanism = format!("sasl.mechanisms={mechanism}");
-        let output = cluster.kcat(user, password, &["-X", &mechanism, "-L", "-m", "5"], "").await;
+        // After a refused login, kcat waits until its timeout.
+        let seconds = if is_valid { "50" } else { "5" };
+        let output = cluster.kcat(user, password, &["-X", &mechanism, "-L", "-m", seconds], "").await;
         assert_eq!(output.status.success(), is_valid, "{}", stderr(&output));
         findings.add("kcat", stderr(&output));
         let login = format!("{user}:{password}");
