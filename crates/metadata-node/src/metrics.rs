@@ -121,6 +121,7 @@ struct StateGauges {
     rpcs_refused: Counter,
     snapshots_installed: Counter,
     unclean_elections: Counter,
+    election_timeout: Gauge<f64, AtomicU64>,
     append_records_rate: Gauge<f64, AtomicU64>,
     commit_latency_avg: Gauge<f64, AtomicU64>,
 }
@@ -304,7 +305,7 @@ impl StateGauges {
         );
         self.register_key_values(registry);
         self.register_raft_counters(registry);
-        self.register_rates(registry);
+        self.register_times(registry);
         registry.register_collector(Box::new(self.live_brokers.clone()));
     }
 
@@ -341,7 +342,12 @@ impl StateGauges {
         );
     }
 
-    fn register_rates(&self, registry: &mut Registry) {
+    fn register_times(&self, registry: &mut Registry) {
+        registry.register(
+            "dmq_raft_election_timeout_seconds",
+            "Longest election timeout at present; above the configured one while the quorum is slow",
+            self.election_timeout.clone(),
+        );
         registry.register(
             "kafka_server_raftmetrics_append_records_rate",
             "Entries per second that this node proposed as leader, over the last 30 to 60 s",
@@ -403,6 +409,7 @@ impl StateGauges {
         count(&self.rpcs_refused, raft_metrics.rpcs_refused());
         count(&self.snapshots_installed, raft_metrics.snapshots_installed());
         count(&self.unclean_elections, raft_metrics.unclean_elections());
+        self.election_timeout.set(consensus.election_timeout().as_secs_f64());
         let ProposalRates { per_second, latency_avg } = raft_metrics.recent_rates();
         self.append_records_rate.set(per_second);
         self.commit_latency_avg.set(latency_avg.map_or(f64::NAN, |avg| avg.as_secs_f64() * 1_000.0));

@@ -91,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn slow_bodies_release_their_memory_for_others() {
         let large = LargeBodies {
             memory: Arc::new(Semaphore::new(2 * SMALL_BYTES_MAX)),

@@ -25,7 +25,7 @@ use crate::{
         Consensus,
         config::RPC_BODY_BYTES_MAX,
         inbound::RpcRefusal,
-        net::{PROOF_HEADER, REQUEST_HEADER, STARTS_HEADER, STORAGE_ID_HEADER, path},
+        net::{PROOF_HEADER, REQUEST_HEADER, SLOWDOWN_HEADER, STARTS_HEADER, STORAGE_ID_HEADER, path},
         wire::{Header, InstallSnapshot, Request},
     },
 };
@@ -138,6 +138,7 @@ where
         return problem(ErrorCode::InvalidMembership, detail);
     }
     header.proof = head.headers.get(PROOF_HEADER).and_then(|proof| proof.to_str().ok()?.parse().ok());
+    header.slowdown = head.headers.get(SLOWDOWN_HEADER).and_then(|factor| factor.to_str().ok()?.parse().ok());
     let mut response = match process(header, body).await {
         Ok(answer) => match serde_json::to_vec(&answer) {
             Ok(json) => {

@@ -1,5 +1,5 @@
 //! Failure detection and pushes, with a real node and brokers that behave like separate processes
-//! on the network.
+//! on the network. The clock is paused.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,10 +12,17 @@ use axum::{
 use common::{BrokerId, BrokerStatus, IncarnationId};
 use http_api::{ErrorCode, Livez, MetadataPush, ProcessRole, PushAck, UpdateType, paths};
 use metadata_core::Event;
-use runtime::Tasks;
+use runtime::{
+    Tasks,
+    http::{HttpLimits, KnownHosts},
+};
 use serde_json::json;
 use settings::services_json::ClusterConfig;
-use tokio::{runtime::Runtime, sync::watch, time::Instant};
+use testkit::{Network, with_network};
+use tokio::{
+    sync::watch,
+    time::{Instant, advance, sleep, timeout},
+};
 use uuid::Uuid;
 
 use super::{Controller, ControllerConfig};
@@ -24,20 +31,18 @@ use crate::http::tests::harness::TestNode;
 /// A session timeout that has no effect on a test.
 const LONG: Duration = Duration::from_secs(60);
 
-/// An action within this time did not wait for a [`LONG`] session, even on a busy machine. `dmq
-/// drill run kill-broker` measures the speed on an idle machine.
-const IMMEDIATE_MAX: Duration = Duration::from_secs(10);
+/// The time to detect the end of a process: a pause of 5 ms, and a connection that is refused.
+const DETECTION: Duration = Duration::from_millis(10);
 
 /// The highest feature level that the brokers support.
 const SUPPORTED_LEVEL: u16 = 7;
 
-/// A broker with its own runtime. Ending the runtime closes its sockets like the end of a process.
+/// A broker that responds to probes and pushes.
 struct FakeBroker {
     id: i32,
     port: u16,
     incarnation: Uuid,
     tasks: Tasks,
-    runtime: Option<Runtime>,
     pushes: watch::Receiver<Vec<MetadataPush>>,
     watches: watch::Receiver<usize>,
 }
@@ -45,8 +50,6 @@ struct FakeBroker {
 impl FakeBroker {
     /// Starts a broker on `port`, or on a free port if it is 0.
     async fn start(id: i32, port: u16) -> Self {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let incarnation = Uuid::new_v4();
         let tasks = Tasks::new();
         let (sender, pushes) = watch::channel(Vec::new());
@@ -69,21 +72,10 @@ impl FakeBroker {
                 }
                 next.run(request)
             }));
-        let (port_sender, port_receiver) = tokio::sync::oneshot::channel();
-        let serving = tasks.clone();
-        runtime.spawn(async move {
-            let listener = runtime::http::bind("127.0.0.1", port).await.unwrap();
-            port_sender.send(listener.local_addr().unwrap().port()).unwrap();
-            runtime::http::serve(
-                &serving,
-                listener,
-                router,
-                runtime::http::HttpLimits::default(),
-                runtime::http::KnownHosts::default(),
-            );
-        });
-        let port = port_receiver.await.unwrap();
-        Self { id, port, incarnation, tasks, runtime: Some(runtime), pushes, watches }
+        let listener = runtime::http::bind("127.0.0.1", port).await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        runtime::http::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+        Self { id, port, incarnation, tasks, pushes, watches }
     }
 
     async fn register(&self, node: &TestNode) {
@@ -93,23 +85,8 @@ impl FakeBroker {
     /// Waits until the controller has seen the broker and watches it.
     async fn watched(&mut self) {
         self.watches.wait_for(|count| *count > 0).await.unwrap();
-    }
-
-    /// Kills the broker. On return, all of its sockets are closed.
-    async fn kill(&mut self) {
-        let runtime = self.runtime.take().unwrap();
-        tokio::task::spawn_blocking(move || runtime.shutdown_timeout(IMMEDIATE_MAX)).await.unwrap();
-        while tokio::net::TcpStream::connect(("127.0.0.1", self.port)).await.is_ok() {
-            tokio::task::yield_now().await;
-        }
-    }
-}
-
-impl Drop for FakeBroker {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
+        // The response is still on its way.
+        sleep(2 * Network::LATENCY).await;
     }
 }
 
@@ -127,262 +104,288 @@ fn status(node: &TestNode, id: i32) -> BrokerStatus {
     node.consensus.read(|state| state.broker(BrokerId(id)).unwrap().status)
 }
 
+/// Returns the time until the broker has the status.
 async fn wait_for_status(node: &TestNode, id: i32, expected: BrokerStatus) -> Duration {
     let start = Instant::now();
-    let what = format!("broker {id} to be {expected:?}");
-    node.eventually(&what, || (status(node, id) == expected).then_some(())).await;
+    let mut versions = node.consensus.watch_version();
+    let changed = versions.wait_for(|_| status(node, id) == expected);
+    assert!(timeout(2 * LONG, changed).await.is_ok(), "broker {id} is not {expected:?}");
     start.elapsed()
 }
 
-#[tokio::test]
-async fn broker_is_offline_immediately_after_its_process_was_killed() {
-    let node = TestNode::leading_with(LONG).await;
-    let mut brokers = Vec::new();
-    for id in 101..=103 {
-        brokers.push(FakeBroker::start(id, 0).await);
-        brokers.last().unwrap().register(&node).await;
-    }
-    let topic = json!({"topicName": "t", "numPartitions": 6, "replicationFactor": 3});
-    node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
-    for broker in &mut brokers {
+#[test]
+fn broker_is_offline_immediately_after_its_process_was_killed() {
+    with_network(async |network| {
+        let node = TestNode::leading_with(LONG).await;
+        let mut brokers = Vec::new();
+        for id in 101..=103 {
+            brokers.push(FakeBroker::start(id, 0).await);
+            brokers.last().unwrap().register(&node).await;
+        }
+        let topic = json!({"topicName": "t", "numPartitions": 6, "replicationFactor": 3});
+        node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
+        for broker in &mut brokers {
+            broker.watched().await;
+        }
+        network.close_port(brokers[0].port);
+        let elapsed = wait_for_status(&node, 101, BrokerStatus::Offline).await;
+        assert!(elapsed <= DETECTION, "{elapsed:?}");
+        let without_leader = node.consensus.read(metadata_core::State::offline_partitions);
+        assert_eq!(without_leader, 0);
+        assert_eq!(node.consensus.read(|state| state.leader_partitions(BrokerId(101))), 0);
+        assert_eq!(status(&node, 102), BrokerStatus::Online);
+        // A new process on the same port gets the id immediately.
+        let successor = FakeBroker::start(101, brokers[0].port).await;
+        successor.register(&node).await;
+        assert_eq!(status(&node, 101), BrokerStatus::Online);
+    });
+}
+
+#[test]
+fn processes_that_prevent_a_feature_level_are_named() {
+    with_network(async |_| {
+        let node = TestNode::leading_with(LONG).await;
+        let broker = FakeBroker::start(101, 0).await;
+        broker.register(&node).await;
+        assert_eq!(node.controller().find_older_processes(SUPPORTED_LEVEL).await, [""; 0]);
+        let older = node.controller().find_older_processes(SUPPORTED_LEVEL + 1).await;
+        assert_eq!(older, ["broker 101 supports level 7"]);
+        // No process listens on port 1.
+        node.register(102, 1).await;
+        let older = node.controller().find_older_processes(1).await;
+        assert!(older.contains(&"broker 102 does not respond".to_owned()), "{older:?}");
+    });
+}
+
+#[test]
+fn silent_broker_is_offline_after_its_session_and_returns_with_a_heartbeat() {
+    with_network(async |_| {
+        let session = Duration::from_millis(600);
+        let node = TestNode::leading_with(session).await;
+        let broker = FakeBroker::start(101, 0).await;
+        broker.register(&node).await;
+        let elapsed = wait_for_status(&node, 101, BrokerStatus::Offline).await;
+        assert!((session..=session + DETECTION).contains(&elapsed), "{elapsed:?}");
+        // The process is alive, but was silent. This response does not wait until the broker is
+        // unfenced; a later one shows it.
+        let heartbeat = "/api/v1/metadata/heartbeat/101";
+        let answer = node.send_empty(axum::http::Method::POST, heartbeat).await.expect_status(200);
+        assert_eq!(answer["brokerStatus"], "OFFLINE");
+        wait_for_status(&node, 101, BrokerStatus::Online).await;
+    });
+}
+
+#[test]
+fn paused_controller_does_not_fence_brokers() {
+    with_network(async |_| {
+        let session = Duration::from_secs(3);
+        let node = TestNode::leading_with(session).await;
+        let mut broker = FakeBroker::start(101, 0).await;
+        broker.register(&node).await;
         broker.watched().await;
-    }
-    brokers[0].kill().await;
-    let elapsed = wait_for_status(&node, 101, BrokerStatus::Offline).await;
-    assert!(elapsed < IMMEDIATE_MAX, "{elapsed:?}");
-    let without_leader = node.consensus.read(metadata_core::State::offline_partitions);
-    assert_eq!(without_leader, 0);
-    assert_eq!(node.consensus.read(|state| state.leader_partitions(BrokerId(101))), 0);
-    assert_eq!(status(&node, 102), BrokerStatus::Online);
-    // A new process on the same port gets the id immediately.
-    let successor = FakeBroker::start(101, brokers[0].port).await;
-    successor.register(&node).await;
-    assert_eq!(status(&node, 101), BrokerStatus::Online);
+        let version = node.consensus.read(metadata_core::State::version);
+        advance(session + session / 4).await;
+        // The controller refreshes before it watches another broker, and it commits its proposals
+        // before a later write.
+        let mut other = FakeBroker::start(102, 0).await;
+        other.register(&node).await;
+        other.watched().await;
+        let topic = json!({"topicName": "t", "numPartitions": 1, "replicationFactor": 1});
+        node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
+        assert_eq!(status(&node, 101), BrokerStatus::Online);
+        let statuses = node.consensus.deltas_since(version).unwrap();
+        let statuses =
+            statuses.iter().filter(|(_, event)| matches!(**event, Event::BrokerStatusChanged { .. }));
+        assert_eq!(statuses.count(), 0);
+    });
 }
 
-#[tokio::test]
-async fn processes_that_prevent_a_feature_level_are_named() {
-    let node = TestNode::leading_with(LONG).await;
-    let broker = FakeBroker::start(101, 0).await;
-    broker.register(&node).await;
-    assert_eq!(node.controller().find_older_processes(SUPPORTED_LEVEL).await, [""; 0]);
-    let older = node.controller().find_older_processes(SUPPORTED_LEVEL + 1).await;
-    assert_eq!(older, ["broker 101 supports level 7"]);
-    let free = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port();
-    node.register(102, free).await;
-    let older = node.controller().find_older_processes(1).await;
-    assert!(older.contains(&"broker 102 does not respond".to_owned()), "{older:?}");
+#[test]
+fn silent_broker_is_fenced_although_the_controller_stalls_again_and_again() {
+    with_network(async |_| {
+        let session = Duration::from_secs(1);
+        let node = TestNode::leading_with(session).await;
+        let broker = FakeBroker::start(101, 0).await;
+        broker.register(&node).await;
+        tokio::select! {
+            _ = wait_for_status(&node, 101, BrokerStatus::Offline) => {}
+            () = stall_repeatedly(session * 3 / 5) => {}
+        }
+    });
 }
 
-#[tokio::test]
-async fn silent_broker_is_offline_after_its_session_and_returns_with_a_heartbeat() {
-    let session = Duration::from_millis(600);
-    let node = TestNode::leading_with(session).await;
-    let broker = FakeBroker::start(101, 0).await;
-    broker.register(&node).await;
-    let start = Instant::now();
-    wait_for_status(&node, 101, BrokerStatus::Offline).await;
-    let elapsed = start.elapsed();
-    assert!(elapsed >= session / 2, "{elapsed:?}");
-    // The process is alive, but was silent. This response does not wait until the broker is
-    // unfenced; a later one shows it.
-    let heartbeat = "/api/v1/metadata/heartbeat/101";
-    let answer = node.send_empty(axum::http::Method::POST, heartbeat).await.expect_status(200);
-    assert_eq!(answer["brokerStatus"], "OFFLINE");
-    wait_for_status(&node, 101, BrokerStatus::Online).await;
-}
-
-#[tokio::test]
-async fn paused_controller_does_not_fence_brokers() {
-    let session = Duration::from_secs(3);
-    let node = TestNode::leading_with(session).await;
-    let mut broker = FakeBroker::start(101, 0).await;
-    broker.register(&node).await;
-    broker.watched().await;
-    let version = node.consensus.read(metadata_core::State::version);
-    // Block the whole node, which runs on this thread.
-    std::thread::sleep(session + session / 4);
-    // The controller refreshes before it watches another broker, and it commits its proposals
-    // before a later write.
-    let mut other = FakeBroker::start(102, 0).await;
-    other.register(&node).await;
-    other.watched().await;
-    let topic = json!({"topicName": "t", "numPartitions": 1, "replicationFactor": 1});
-    node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
-    assert_eq!(status(&node, 101), BrokerStatus::Online);
-    let statuses = node.consensus.deltas_since(version).unwrap();
-    let statuses = statuses.iter().filter(|(_, event)| matches!(**event, Event::BrokerStatusChanged { .. }));
-    assert_eq!(statuses.count(), 0);
-}
-
-#[tokio::test]
-async fn silent_broker_is_fenced_although_the_controller_stalls_again_and_again() {
-    let session = Duration::from_secs(1);
-    let node = TestNode::leading_with(session).await;
-    let broker = FakeBroker::start(101, 0).await;
-    broker.register(&node).await;
-    tokio::select! {
-        _ = wait_for_status(&node, 101, BrokerStatus::Offline) => {}
-        () = stall_repeatedly(session * 3 / 5) => {}
-    }
-}
-
-/// Blocks the whole node, which runs on this thread, and lets it run for a moment in between. Does
-/// not end.
+/// Stalls the whole node, and lets it run for a moment in between. Does not end.
 async fn stall_repeatedly(stall: Duration) {
     loop {
-        std::thread::sleep(stall);
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        advance(stall).await;
+        sleep(Duration::from_millis(20)).await;
     }
 }
 
-#[tokio::test]
-async fn broker_is_fenced_after_its_shutdown() {
-    let node = TestNode::leading_with(LONG).await;
-    let mut broker = FakeBroker::start(101, 0).await;
-    broker.register(&node).await;
-    broker.watched().await;
-    let body = json!({
-        "brokerEpoch": node.consensus.read(|state| state.broker(BrokerId(101)).unwrap().broker_epoch),
-        "wantShutdown": true,
+#[test]
+fn broker_is_fenced_after_its_shutdown() {
+    with_network(async |network| {
+        let node = TestNode::leading_with(LONG).await;
+        let mut broker = FakeBroker::start(101, 0).await;
+        broker.register(&node).await;
+        broker.watched().await;
+        let body = json!({
+            "brokerEpoch": node.consensus.read(|state| state.broker(BrokerId(101)).unwrap().broker_epoch),
+            "wantShutdown": true,
+        });
+        let answer = node.post("/api/v1/metadata/heartbeat/101", &body).await.expect_status(200);
+        assert_eq!(answer["brokerStatus"], "DRAINING");
+        // The broker announces its shutdown and closes its port.
+        broker.tasks.drain(Duration::from_secs(5)).await;
+        network.close_port(broker.port);
+        let elapsed = wait_for_status(&node, 101, BrokerStatus::Offline).await;
+        assert!(elapsed <= DETECTION, "{elapsed:?}");
     });
-    let answer = node.post("/api/v1/metadata/heartbeat/101", &body).await.expect_status(200);
-    assert_eq!(answer["brokerStatus"], "DRAINING");
-    // The broker announces its shutdown and closes its port.
-    broker.tasks.drain(Duration::from_secs(5)).await;
-    broker.kill().await;
-    let elapsed = wait_for_status(&node, 101, BrokerStatus::Offline).await;
-    assert!(elapsed < IMMEDIATE_MAX, "{elapsed:?}");
 }
 
-#[tokio::test]
-async fn broker_id_is_refused_while_another_process_uses_it() {
-    let node = TestNode::leading_with(LONG).await;
-    let mut first = FakeBroker::start(101, 0).await;
-    first.register(&node).await;
-    let second = FakeBroker::start(101, 0).await;
-    let refused = node.register_as(101, second.port, second.incarnation).await;
-    refused.expect_problem(ErrorCode::DuplicateBrokerId);
-    // The first process still has the id.
-    let answer =
-        node.send_empty(axum::http::Method::POST, "/api/v1/metadata/heartbeat/101").await.expect_status(200);
-    assert_eq!(answer["brokerStatus"], "ONLINE");
-    // After its end, the second process does not have to wait for a session timeout.
-    first.kill().await;
-    second.register(&node).await;
-}
-
-#[tokio::test]
-async fn suspicion_of_a_live_broker_does_not_fence_it() {
-    let node = TestNode::leading_with(LONG).await;
-    let mut broker = FakeBroker::start(101, 0).await;
-    broker.register(&node).await;
-    broker.watched().await;
-    let suspicion = json!({"suspect": 101, "reporter": 102, "reason": "connection reset"});
-    let answer = node.post(paths::SUSPICIONS, &suspicion).await.expect_status(202);
-    assert_eq!(answer["checking"], true);
-    // Further reports do not cause another check within a short time.
-    let answer = node.post(paths::SUSPICIONS, &suspicion).await.expect_status(202);
-    assert_eq!(answer["checking"], false);
-    // The same task processes this registration after the check.
-    let mut other = FakeBroker::start(102, 0).await;
-    other.register(&node).await;
-    other.watched().await;
-    assert_eq!(status(&node, 101), BrokerStatus::Online);
-}
-
-#[tokio::test]
-async fn refusing_address_proves_nothing_while_heartbeats_arrive() {
-    let node = TestNode::leading_with(Duration::from_secs(6)).await;
-    // No process listens on port 1. The test sends the heartbeats of the broker.
-    node.register(101, 1).await;
-    let deadline = Instant::now() + Duration::from_secs(1);
-    let mut interval = tokio::time::interval(Duration::from_millis(50));
-    while Instant::now() < deadline {
+#[test]
+fn broker_id_is_refused_while_another_process_uses_it() {
+    with_network(async |network| {
+        let node = TestNode::leading_with(LONG).await;
+        let first = FakeBroker::start(101, 0).await;
+        first.register(&node).await;
+        let second = FakeBroker::start(101, 0).await;
+        let refused = node.register_as(101, second.port, second.incarnation).await;
+        refused.expect_problem(ErrorCode::DuplicateBrokerId);
+        // The first process still has the id.
         let answer = node
             .send_empty(axum::http::Method::POST, "/api/v1/metadata/heartbeat/101")
             .await
             .expect_status(200);
         assert_eq!(answer["brokerStatus"], "ONLINE");
-        interval.tick().await;
-    }
-    // After a third of a session without heartbeats, the refused connection counts as proof.
-    wait_for_status(&node, 101, BrokerStatus::Offline).await;
+        // After its end, the second process does not have to wait for a session timeout.
+        network.close_port(first.port);
+        second.register(&node).await;
+    });
 }
 
-#[tokio::test]
-async fn first_push_names_the_controller_and_later_ones_new_versions() {
-    let node = TestNode::leading_with(LONG).await;
-    let mut broker = FakeBroker::start(101, 0).await;
-    broker.register(&node).await;
-    let term = node.consensus.leader().term;
-    let first = broker.pushes.wait_for(|pushes| !pushes.is_empty()).await.unwrap()[0].clone();
-    assert_eq!(first.update_type, UpdateType::ControllerChanged);
-    assert_eq!((first.controller_id.0, first.controller_term), (1, term));
-    assert_eq!(first.controller_url, node.url);
-    for n in 0..20 {
-        let topic = json!({"topicName": format!("t{n}"), "numPartitions": 1, "replicationFactor": 1});
-        node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
-    }
-    let version = node.consensus.read(metadata_core::State::version);
-    let pushes = broker.pushes.wait_for(|pushes| pushes.last().is_some_and(|push| push.version == version));
-    let pushes = pushes.await.unwrap().clone();
-    assert!(pushes[1..].iter().all(|push| push.update_type == UpdateType::MetadataChanged), "{pushes:?}");
-    assert!(pushes.is_sorted_by(|a, b| a.version <= b.version), "{pushes:?}");
-}
-
-#[tokio::test]
-async fn partitions_return_to_their_preferred_leader_when_it_is_in_sync() {
-    let node = TestNode::leading_with(LONG).await;
-    let mut brokers = Vec::new();
-    for id in [101, 102] {
-        brokers.push(FakeBroker::start(id, 0).await);
-        brokers.last().unwrap().register(&node).await;
-    }
-    for broker in &mut brokers {
+#[test]
+fn suspicion_of_a_live_broker_does_not_fence_it() {
+    with_network(async |_| {
+        let node = TestNode::leading_with(LONG).await;
+        let mut broker = FakeBroker::start(101, 0).await;
+        broker.register(&node).await;
         broker.watched().await;
-    }
-    let topic = json!({"topicName": "t", "assignments": [[101, 102]]});
-    let topic = node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
-    brokers[0].kill().await;
-    wait_for_status(&node, 101, BrokerStatus::Offline).await;
-    let successor = FakeBroker::start(101, brokers[0].port).await;
-    successor.register(&node).await;
-    let (partition, epochs) = node.consensus.read(|state| {
-        let partition = state.topic("t").unwrap().partitions[0].clone();
-        (partition, [101, 102].map(|id| state.broker(BrokerId(id)).unwrap().broker_epoch))
+        let suspicion = json!({"suspect": 101, "reporter": 102, "reason": "connection reset"});
+        let answer = node.post(paths::SUSPICIONS, &suspicion).await.expect_status(202);
+        assert_eq!(answer["checking"], true);
+        // Further reports do not cause another check within a short time.
+        let answer = node.post(paths::SUSPICIONS, &suspicion).await.expect_status(202);
+        assert_eq!(answer["checking"], false);
+        // The same task processes this registration after the check.
+        let mut other = FakeBroker::start(102, 0).await;
+        other.register(&node).await;
+        other.watched().await;
+        assert_eq!(status(&node, 101), BrokerStatus::Online);
     });
-    assert_eq!(partition.leader, Some(BrokerId(102)));
-    let change = json!({
-        "topicName": "t", "topicId": topic["topicId"], "partition": 0, "leaderEpoch": partition.leader_epoch,
-        "partitionEpoch": partition.partition_epoch,
-        "newIsr": [{"brokerId": 101, "brokerEpoch": epochs[0]}, {"brokerId": 102, "brokerEpoch": epochs[1]}],
-    });
-    let body = json!({"brokerId": 102, "brokerEpoch": epochs[1], "changes": [change]});
-    let answer = node.post("/api/v1/metadata/isr", &body).await.expect_status(200);
-    assert_eq!(answer["results"][0]["state"]["isr"], json!([101, 102]));
-    let leader = || node.consensus.read(|state| state.topic("t").unwrap().partitions[0].leader);
-    node.eventually("101 to lead again", || (leader() == Some(BrokerId(101))).then_some(())).await;
 }
 
-#[tokio::test]
-async fn next_controller_does_not_add_removed_brokers() {
-    let node = TestNode::leading_with(LONG).await;
-    let start_controller = |brokers| {
-        let config = ControllerConfig {
-            session_timeout: LONG,
-            leader_rebalance: Duration::ZERO,
-            configured_brokers: ClusterConfig::local(1, brokers).brokers,
+#[test]
+fn refusing_address_proves_nothing_while_heartbeats_arrive() {
+    with_network(async |_| {
+        let node = TestNode::leading_with(Duration::from_secs(6)).await;
+        // No process listens on port 1. The test sends the heartbeats of the broker.
+        node.register(101, 1).await;
+        let deadline = Instant::now() + Duration::from_secs(1);
+        let mut interval = tokio::time::interval(Duration::from_millis(50));
+        while Instant::now() < deadline {
+            let answer = node
+                .send_empty(axum::http::Method::POST, "/api/v1/metadata/heartbeat/101")
+                .await
+                .expect_status(200);
+            assert_eq!(answer["brokerStatus"], "ONLINE");
+            interval.tick().await;
+        }
+        // After a third of a session without heartbeats, the refused connection counts as proof.
+        wait_for_status(&node, 101, BrokerStatus::Offline).await;
+    });
+}
+
+#[test]
+fn first_push_names_the_controller_and_later_ones_new_versions() {
+    with_network(async |_| {
+        let node = TestNode::leading_with(LONG).await;
+        let mut broker = FakeBroker::start(101, 0).await;
+        broker.register(&node).await;
+        let term = node.consensus.leader().term;
+        let first = broker.pushes.wait_for(|pushes| !pushes.is_empty()).await.unwrap()[0].clone();
+        assert_eq!(first.update_type, UpdateType::ControllerChanged);
+        assert_eq!((first.controller_id.0, first.controller_term), (1, term));
+        assert_eq!(first.controller_url, node.url);
+        for n in 0..20 {
+            let topic = json!({"topicName": format!("t{n}"), "numPartitions": 1, "replicationFactor": 1});
+            node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
+        }
+        let version = node.consensus.read(metadata_core::State::version);
+        let pushes =
+            broker.pushes.wait_for(|pushes| pushes.last().is_some_and(|push| push.version == version));
+        let pushes = pushes.await.unwrap().clone();
+        assert!(pushes[1..].iter().all(|push| push.update_type == UpdateType::MetadataChanged), "{pushes:?}");
+        assert!(pushes.is_sorted_by(|a, b| a.version <= b.version), "{pushes:?}");
+    });
+}
+
+#[test]
+fn partitions_return_to_their_preferred_leader_when_it_is_in_sync() {
+    with_network(async |network| {
+        let node = TestNode::leading_with(LONG).await;
+        let mut brokers = Vec::new();
+        for id in [101, 102] {
+            brokers.push(FakeBroker::start(id, 0).await);
+            brokers.last().unwrap().register(&node).await;
+        }
+        for broker in &mut brokers {
+            broker.watched().await;
+        }
+        let topic = json!({"topicName": "t", "assignments": [[101, 102]]});
+        let topic = node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
+        network.close_port(brokers[0].port);
+        wait_for_status(&node, 101, BrokerStatus::Offline).await;
+        let successor = FakeBroker::start(101, brokers[0].port).await;
+        successor.register(&node).await;
+        let (partition, epochs) = node.consensus.read(|state| {
+            let partition = state.topic("t").unwrap().partitions[0].clone();
+            (partition, [101, 102].map(|id| state.broker(BrokerId(id)).unwrap().broker_epoch))
+        });
+        assert_eq!(partition.leader, Some(BrokerId(102)));
+        let change = json!({
+            "topicName": "t", "topicId": topic["topicId"], "partition": 0, "leaderEpoch": partition.leader_epoch,
+            "partitionEpoch": partition.partition_epoch,
+            "newIsr": [{"brokerId": 101, "brokerEpoch": epochs[0]}, {"brokerId": 102, "brokerEpoch": epochs[1]}],
+        });
+        let body = json!({"brokerId": 102, "brokerEpoch": epochs[1], "changes": [change]});
+        let answer = node.post("/api/v1/metadata/isr", &body).await.expect_status(200);
+        assert_eq!(answer["results"][0]["state"]["isr"], json!([101, 102]));
+        let leader = || node.consensus.read(|state| state.topic("t").unwrap().partitions[0].leader);
+        node.eventually("101 to lead again", || (leader() == Some(BrokerId(101))).then_some(())).await;
+    });
+}
+
+#[test]
+fn next_controller_does_not_add_removed_brokers() {
+    with_network(async |_| {
+        let node = TestNode::leading_with(LONG).await;
+        let start_controller = |brokers| {
+            let config = ControllerConfig {
+                session_timeout: LONG,
+                leader_rebalance: Duration::ZERO,
+                configured_brokers: ClusterConfig::local(1, brokers).brokers,
+            };
+            Controller::start(node.consensus.clone(), Arc::default(), config, &node.tasks)
         };
-        Controller::start(node.consensus.clone(), Arc::default(), config, &node.tasks)
-    };
-    let is_known = |id| node.consensus.read(|state| state.broker(BrokerId(id)).is_some());
-    let _first = start_controller(2);
-    node.eventually("the configured brokers", || is_known(102).then_some(())).await;
-    let removed = node.send_empty(axum::http::Method::DELETE, "/api/v1/metadata/brokers/101").await;
-    removed.expect_status(204);
-    // The next controller adds the missing brokers in the order of their ids.
-    let _second = start_controller(3);
-    node.eventually("another configured broker", || is_known(103).then_some(())).await;
-    assert!(!is_known(101));
+        let is_known = |id| node.consensus.read(|state| state.broker(BrokerId(id)).is_some());
+        let _first = start_controller(2);
+        node.eventually("the configured brokers", || is_known(102).then_some(())).await;
+        let removed = node.send_empty(axum::http::Method::DELETE, "/api/v1/metadata/brokers/101").await;
+        removed.expect_status(204);
+        // The next controller adds the missing brokers in the order of their ids.
+        let _second = start_controller(3);
+        node.eventually("another configured broker", || is_known(103).then_some(())).await;
+        assert!(!is_known(101));
+    });
 }

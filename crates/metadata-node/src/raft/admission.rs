@@ -44,6 +44,8 @@ use crate::store::OpenedDatabase;
 
 /// The timeout for a hello request to another node.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
+/// The timeout for a hello request after [`SLOW_AFTER`], so that slow nodes can form a cluster.
+const SLOW_HELLO_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout for asking other nodes what they know about this database.
 const AGE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two rounds of requests.
@@ -273,7 +275,8 @@ impl ConsensusInner {
         let started = Instant::now();
         let mut logged: Option<Instant> = None;
         loop {
-            let answers = self.query_founders().await;
+            let is_slow = started.elapsed() > SLOW_AFTER;
+            let answers = self.query_founders(if is_slow { SLOW_HELLO_TIMEOUT } else { HELLO_TIMEOUT }).await;
             match decide(id, self.identity.storage_id(), &self.founders, &answers)? {
                 Decision::Join => {
                     tracing::info!(event = "raft.admitted", "this node is joining the existing quorum");
@@ -284,7 +287,6 @@ impl ConsensusInner {
                     return self.form_cluster().await;
                 }
                 Decision::Wait(reason) => {
-                    let is_slow = started.elapsed() > SLOW_AFTER;
                     if is_slow && logged.is_none_or(|logged| logged.elapsed() > LOG_INTERVAL) {
                         logged = Some(Instant::now());
                         tracing::warn!(
@@ -303,7 +305,7 @@ impl ConsensusInner {
     /// durable as that server.
     async fn warn_of_shared_servers(&self) {
         let Some(server_id) = self.server_id else { return };
-        for hello in self.query_founders().await {
+        for hello in self.query_founders(HELLO_TIMEOUT).await {
             if hello.server_id == Some(server_id) {
                 tracing::warn!(
                     event = "raft.shared_database_server",
@@ -317,11 +319,11 @@ impl ConsensusInner {
     }
 
     /// Requests the state of all other founders, and returns the responses.
-    async fn query_founders(&self) -> Vec<Hello> {
+    async fn query_founders(&self, timeout: Duration) -> Vec<Hello> {
         let others = self.founders.iter().filter(|(id, _)| **id != self.identity.node_id());
         let requests = others.map(|(id, url)| async move {
             let member = Member::at(url);
-            match self.peers.client(*id, member).hello(HELLO_TIMEOUT).await {
+            match self.peers.client(*id, member).hello(timeout).await {
                 Ok(hello) => Some(hello),
                 Err(error) => {
                     tracing::debug!(event = "raft.hello_failed", node = %id, %error);
@@ -346,7 +348,7 @@ impl ConsensusInner {
                 return Ok(());
             }
             if is_first {
-                let answers = self.query_founders().await;
+                let answers = self.query_founders(HELLO_TIMEOUT).await;
                 if answers.iter().filter(|hello| hello.admitted).count()
                     >= confirmations_needed(self.founders.len())
                 {

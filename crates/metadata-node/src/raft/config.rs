@@ -31,7 +31,11 @@ const SNAPSHOT_EVERY_ENTRIES: u64 = 50_000;
 /// catches up from them.
 const ENTRIES_KEPT: u64 = 5_000;
 
-/// The timings of the quorum.
+/// A slow quorum extends the wait of a request only up to this time. Clients abandon an attempt
+/// after 5 s, and must receive the reason before that.
+const SLOW_WAIT_MAX: Duration = Duration::from_secs(4);
+
+/// The configured timings of the quorum. [`super::timers`] extends them while the quorum is slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timings {
     /// The interval of the leader's heartbeats.
@@ -47,9 +51,11 @@ pub(crate) struct Timings {
 }
 
 impl Timings {
-    /// The timeout for an AppendEntries: twice the longest stall that a leader can survive.
-    pub(super) fn append_timeout(&self) -> Duration {
-        (self.election_max * 2).max(Duration::from_secs(1))
+    /// The timeout of Raft's RPCs while the timeouts are longer by `factor`. It is much longer than
+    /// the election timeout of a healthy quorum, because only a late response shows that a peer is
+    /// slow rather than gone.
+    pub(super) fn rpc_timeout(&self, factor: u32) -> Duration {
+        (self.election_max * factor * 2).max(Duration::from_secs(2))
     }
 
     /// Creates timings from a heartbeat interval and the shortest and longest election timeout.
@@ -63,10 +69,11 @@ impl Timings {
         }
     }
 
-    /// How long a proposal or a linearizable read waits: long enough for two elections, and at
-    /// least two seconds.
-    pub(crate) fn wait_max(&self) -> Duration {
-        (self.election_max * 6).max(Duration::from_secs(2))
+    /// How long a proposal or a linearizable read waits while the timeouts are longer by `factor`:
+    /// long enough for two elections, and at least two seconds.
+    pub(super) fn wait_max(&self, factor: u32) -> Duration {
+        let configured = (self.election_max * 6).max(Duration::from_secs(2));
+        (self.election_max * factor * 6).min(SLOW_WAIT_MAX).max(configured)
     }
 
     /// The configuration of openraft. Options that are not set here have openraft's defaults.
@@ -83,9 +90,10 @@ impl Timings {
             // Pre-vote ensures that a node that was paused or cut off does not depose a working
             // leader when it returns.
             enable_pre_vote: Some(true),
-            // A leader without a quorum steps down and probes, so that the cluster recovers from a
-            // partial network partition (openraft #2089).
-            quorum_loss_probe_interval: Some(2 * clock::as_ms(self.election_max)),
+            // `timers::heartbeats` sends the heartbeats, and pauses them on a leader without a
+            // majority. openraft's own pause (`quorum_loss_probe_interval`) would continue after a
+            // slow majority has responded.
+            enable_heartbeat: false,
             install_snapshot_timeout: 60_000,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
             max_in_snapshot_log_to_keep: self.kept_entries,
@@ -119,8 +127,14 @@ mod tests {
             assert_eq!(config.enable_leader_restore, Some(false));
             assert_eq!(config.enable_pre_vote, Some(true));
             assert_eq!(config.allow_log_reversion, None);
-            assert!(config.quorum_loss_probe_interval.is_some());
         }
+    }
+
+    #[test]
+    fn slow_quorum_extends_the_wait_of_a_request_to_at_most_four_seconds() {
+        let waits = |timings: Timings| [1, 2, 16].map(|factor| clock::as_ms(timings.wait_max(factor)));
+        assert_eq!(waits(Timings::new(100, (200, 300))), [2_000, 3_600, 4_000]);
+        assert_eq!(waits(Timings::new(250, (750, 1000))), [6_000; 3]);
     }
 
     #[test]

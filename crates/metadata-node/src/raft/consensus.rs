@@ -26,7 +26,6 @@ use super::{
     LeaderHint, LogEntryView, RaftStatus, ReadError, Role, STORAGE_FULL,
     admission::DatabaseAge,
     bounds::KnownTerm,
-    config::Timings,
     elections::ElectionLog,
     identity::NodeIdentity,
     machine::{ApplyProgress, StateHandle, StateMachine},
@@ -34,6 +33,7 @@ use super::{
     net::Peers,
     progress::{MemberProgress, ProgressTracker},
     senders::Senders,
+    timers::{AdaptiveTimers, RaftInstant},
     types::TypeConfig,
 };
 use crate::store::{Backend, HistoryEntry, HistoryQuery, LogPosition, Store};
@@ -51,7 +51,7 @@ pub(super) struct ConsensusInner {
     pub(super) store: Store,
     pub(super) backend: Backend,
     pub(super) peers: Peers,
-    pub(super) timings: Timings,
+    pub(super) timers: Arc<AdaptiveTimers>,
     /// The voters in `services.json` with their URLs. A new cluster is formed from them.
     pub(super) founders: BTreeMap<NodeId, String>,
     /// The id of the database server, if it has one.
@@ -76,7 +76,7 @@ pub(super) struct ConsensusInner {
     /// The number of proposals awaiting their outcome.
     pub(super) waiting_proposals: AtomicUsize,
     /// On a follower: the time of the last message from the leader.
-    pub(super) last_leader_contact: watch::Sender<Option<tokio::time::Instant>>,
+    pub(super) last_leader_contact: watch::Sender<Option<RaftInstant>>,
     pub(super) raft_metrics: Arc<RaftMetrics>,
     /// The recent elections.
     pub(super) elections: Arc<ElectionLog>,
@@ -141,7 +141,13 @@ impl Consensus {
 
     /// How long a proposal or a linearizable read waits before it times out.
     pub(crate) fn wait_max(&self) -> Duration {
-        self.inner.timings.wait_max()
+        self.inner.timers.wait_max()
+    }
+
+    /// The longest election timeout at present. It exceeds the configured one while the quorum is
+    /// slow.
+    pub(crate) fn election_timeout(&self) -> Duration {
+        self.inner.timers.election_timeout()
     }
 
     /// Reads the key-value store and its recent changes under a short read lock.
@@ -308,18 +314,19 @@ impl Consensus {
 impl ConsensusInner {
     /// On a follower: whether the leader has sent a message within the last two election timeouts.
     fn is_leader_responsive(&self) -> bool {
-        self.last_leader_contact.borrow().is_none_or(|at| at.elapsed() <= self.timings.election_max * 2)
+        let silence_max = self.timers.configured().election_max * 2;
+        self.last_leader_contact.borrow().is_none_or(|at| self.timers.now() - at <= silence_max)
     }
 
     /// On a follower: records a message from the leader.
     pub(super) fn record_leader_contact(&self) {
-        self.last_leader_contact.send_replace(Some(tokio::time::Instant::now()));
+        self.last_leader_contact.send_replace(Some(self.timers.now()));
     }
 
     /// On the leader: whether a quorum has confirmed it within the lease. This only keeps a leader
     /// that was paused from reporting itself. Safety does not depend on this clock: writes need a
     /// commit, and linearizable reads need a ReadIndex.
     pub(super) fn is_lease_valid(&self) -> bool {
-        super::leader::time_since_quorum_contact(&self.raft) <= self.timings.election_max
+        super::leader::time_since_quorum_contact(&self.raft) <= self.timers.configured().election_max
     }
 }

@@ -29,7 +29,8 @@ use super::{LeaderAddress, LeaderHint, consensus::Consensus, types::TypeConfig};
 
 /// Followers start their elections one after another in the order of their ids, so that they do not
 /// split the vote. This pause is enough for a pre-vote, a vote and its commit to disk on a busy
-/// machine. The first follower does not wait.
+/// machine. The first follower does not wait. In a slow quorum, this pause and the next one grow
+/// with the election timeout.
 const ELECTION_STAGGER: Duration = Duration::from_millis(60);
 /// The pause between two attempts. The other followers may detect the failure a little later.
 const ELECTION_RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -122,10 +123,11 @@ async fn elect_early(consensus: &Consensus, hint: &LeaderHint, leader: &LeaderAd
     consensus.inner.raft_metrics.add_early_elections(1);
     let elected =
         |now: &LeaderHint| now.leader.is_some() && (now.term, &now.leader) != (hint.term, &hint.leader);
+    let timers = &consensus.inner.timers;
     let turn = ELECTION_STAGGER * u32::try_from(rank).unwrap_or(u32::MAX).min(8);
     let (mut term, mut pause) = (hint.term, turn);
     for _ in 0..ELECTION_ATTEMPTS_MAX {
-        if tokio::time::timeout(pause, hints.wait_for(elected)).await.is_ok() {
+        if tokio::time::timeout(pause * timers.factor(), hints.wait_for(elected)).await.is_ok() {
             return;
         }
         let now = hints.borrow().term;

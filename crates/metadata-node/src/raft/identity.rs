@@ -72,6 +72,7 @@ impl NodeIdentity {
             storage_id: self.0.storage_id,
             to,
             proof: None,
+            slowdown: None,
         }
     }
 

@@ -158,7 +158,12 @@ impl Consensus {
             leader_commit: body.leader_commit.map(Into::into),
             entries: entries?,
         };
-        let answer = self.inner.raft.append_entries(request).await.map_err(|_| RpcRefusal::Stopped)?;
+        // The factor must apply before the wait for the database, which may be the slow part.
+        if body.vote.term >= self.inner.hint.borrow().term.0 {
+            self.inner.timers.follow(header.slowdown.unwrap_or(1));
+        }
+        let answer = self.inner.raft.append_entries(request);
+        let answer = self.inner.timers.respond_to_leader(answer).await.map_err(|_| RpcRefusal::Stopped)?;
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             self.inner.record_leader_contact();
         }
@@ -181,6 +186,7 @@ impl Consensus {
         let numbers = bounds::check_vote_request(&self.inner.known_term, &body);
         self.inner.check_sender(header, body.vote, numbers).await?;
         self.inner.senders.record_term(header.from, body.vote.term);
+        self.inner.timers.record_candidate(header.slowdown.unwrap_or(1));
         let answer = self.inner.raft.vote(vote_request(&body)).await.map_err(|_| RpcRefusal::Stopped)?;
         let kind = if answer.vote_granted { RaftEventKind::VoteGranted } else { RaftEventKind::VoteRejected };
         self.inner.elections.record(kind, Term(body.vote.term), Some(header.from), None);

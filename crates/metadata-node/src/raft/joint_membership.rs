@@ -49,7 +49,7 @@ async fn complete(consensus: &Consensus) {
     }
     let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
     let completed = consensus.inner.raft.change_membership(no_change, KEEP_REMOVED_VOTERS);
-    if let Ok(Ok(_)) = timeout(consensus.inner.timings.wait_max(), completed).await {
+    if let Ok(Ok(_)) = timeout(consensus.inner.timers.wait_max(), completed).await {
         tracing::info!(event = "raft.change_completed", "completed an interrupted change of the quorum");
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use common::{NodeId, Term};
-use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver as _};
+use openraft::{ServerState, async_runtime::watch::WatchReceiver as _};
 use runtime::{StopSignal, TaskKind, Tasks, clock};
 use tokio::sync::watch;
 
@@ -120,7 +120,7 @@ pub(super) fn member_progress(
     let answered = data.heartbeat.iter().flatten().filter_map(|(id, at)| Some((id, at.as_ref()?)));
     let members: BTreeMap<NodeId, MemberProgress> = answered
         .map(|(id, at)| {
-            let answered_ms = now_ms.saturating_sub(clock::as_ms(at.elapsed()));
+            let answered_ms = now_ms.saturating_sub(clock::as_ms(at.real().elapsed()));
             (*id, MemberProgress { matched: matched(id), answered_ms })
         })
         .collect();
@@ -133,12 +133,19 @@ pub(super) fn member_progress(
 /// openraft lets such a leader keep its role. But that leader must not act as the controller,
 /// because it receives no heartbeats and would fence live brokers. A sole voter is a majority on
 /// its own.
+///
+/// The result can be compared with the configured timeouts: it is the real time, including stalls,
+/// divided by the factor that the acknowledged message carried. A leader that was paused can
+/// therefore not extend its lease by raising the factor afterwards.
 pub(super) fn time_since_quorum_contact(raft: &openraft::Raft<TypeConfig, StateMachine>) -> Duration {
-    let is_only_voter =
-        raft.server_metrics().borrow_watched().membership_config.membership().voter_ids().nth(1).is_none();
     let acked = raft.data_metrics().borrow_watched().last_quorum_acked;
     match acked {
-        Some(at) if !is_only_voter => at.elapsed(),
+        Some(at) if !is_only_voter(raft) => at.real().elapsed() / at.factor(),
         _ => Duration::ZERO,
     }
+}
+
+/// Whether the quorum has a single voter.
+pub(super) fn is_only_voter(raft: &openraft::Raft<TypeConfig, StateMachine>) -> bool {
+    raft.server_metrics().borrow_watched().membership_config.membership().voter_ids().nth(1).is_none()
 }

@@ -103,7 +103,7 @@ impl Consensus {
         let raft = &self.inner.raft;
         raft.trigger().transfer_leader(to).await.map_err(|_| MembershipError::ShuttingDown)?;
         let mut hints = self.watch_leader();
-        let time_limit = self.inner.timings.election_max * 4;
+        let time_limit = (self.election_timeout() * 4).min(self.wait_max());
         let transferred = hints.wait_for(|hint| hint.is(to));
         match timeout(time_limit, transferred).await {
             Ok(Ok(hint)) => Ok(hint.clone()),
@@ -256,7 +256,7 @@ impl Consensus {
             let waited_ms = clock::as_ms(started.elapsed());
             MembershipError::OutcomeUnknown { waited_ms }
         };
-        let time_limit = self.inner.timings.wait_max();
+        let time_limit = self.inner.timers.wait_max();
         let Ok(_one_by_one) = timeout(time_limit, self.inner.membership_lock.lock()).await else {
             return Err(MembershipError::InProgress);
         };

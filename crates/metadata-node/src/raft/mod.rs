@@ -9,6 +9,7 @@
 //! | `joint_membership` | completing interrupted changes of the voters |
 //! | `forward` | commands for the key-value store on their way to the leader |
 //! | `leader`, `failover` | the known leader; early elections when the leader's process has ended |
+//! | `timers` | heartbeats; longer timeouts while the quorum is slow |
 //! | `elections`, `terms` | the last elections and leaders, for people |
 //! | `bounds`, `senders` | checks of the numbers and the senders of RPCs |
 //! | `full_disk` | stepping down while the database accepts no writes |
@@ -17,12 +18,12 @@
 //! | `progress`, `metrics` | the progress of the members; counters |
 //! | `machine` | applying entries, snapshots |
 //! | `log_store` | openraft's log storage on top of `store` |
-//! | `boxed_tasks` | the runtime of openraft |
+//! | `async_runtime` | the runtime of openraft |
 //! | `net`, `inbound`, `wire`, `identity` | RPCs to and from other nodes, and their format |
 
 mod admission;
+mod async_runtime;
 pub(crate) mod bounds;
-mod boxed_tasks;
 pub(crate) mod config;
 mod consensus;
 mod elections;
@@ -53,6 +54,7 @@ pub(crate) mod term_reset;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod timers;
 pub(crate) mod types;
 pub(crate) mod wire;
 

@@ -104,7 +104,7 @@ impl ConsensusInner {
     /// writes only after a quorum has acknowledged it, usually within milliseconds. Until then,
     /// nothing is proposed, and the proposal waits instead of failing.
     async fn propose(&self, command: LogCommand, started: Instant) -> Result<Decision, ProposeError> {
-        let deadline = started + self.timings.wait_max();
+        let deadline = started + self.timers.wait_max();
         match self.attempt(command.clone(), started, deadline).await {
             ProposeAttempt::Decided(decided) => return Ok(decided),
             ProposeAttempt::Failed(error) => return Err(error),
@@ -121,7 +121,7 @@ impl ConsensusInner {
     /// Waits until a quorum has acknowledged the new leader, for at most one election timeout.
     pub(super) async fn wait_until_established(&self, deadline: Instant) {
         let mut hint = self.hint.clone();
-        let confirmed = Instant::now() + self.timings.election_max;
+        let confirmed = Instant::now() + self.timers.election_timeout();
         let established = hint.wait_for(|hint| hint.is_self || hint.leader.is_some());
         // The second attempt is made even if this times out.
         let _ = timeout_at(confirmed.min(deadline), established).await;

@@ -37,7 +37,7 @@ impl Consensus {
     pub(crate) async fn propose_kv(&self, writes: Vec<KvWrite>) {
         let inner = &*self.inner;
         let started = Instant::now();
-        let deadline = started + inner.timings.wait_max();
+        let deadline = started + inner.timers.wait_max();
         let is_full = inner.store.is_full();
         let mut serialized = Vec::with_capacity(writes.len());
         for KvWrite { proposal, result } in writes {

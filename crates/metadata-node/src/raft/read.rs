@@ -24,7 +24,7 @@ impl Consensus {
     pub(crate) async fn linearizable(&self) -> Result<(), ReadError> {
         let inner = &*self.inner;
         let started = Instant::now();
-        let deadline = started + inner.timings.wait_max();
+        let deadline = started + inner.timers.wait_max();
         let mut progress = inner.applied.watch_progress();
         let mut hints = inner.hint.clone();
         loop {
@@ -41,7 +41,7 @@ impl Consensus {
                 }
             }
             // The leader may remain the same, for example if only one request has failed.
-            let retry_at = deadline.min(Instant::now() + inner.timings.heartbeat);
+            let retry_at = deadline.min(Instant::now() + inner.timers.configured().heartbeat);
             let is_stopped = matches!(timeout_at(retry_at, hints.changed()).await, Ok(Err(_)));
             if is_stopped || Instant::now() >= deadline {
                 let waited_ms = clock::as_ms(started.elapsed());
@@ -60,6 +60,10 @@ impl ConsensusInner {
     async fn local_read_index(&self) -> Result<Option<u64>, ReadError> {
         if Mutant::ReadWithoutQuorum.is_active() {
             return Ok(Some(self.applied.watch_progress().borrow().index));
+        }
+        // A read would send a heartbeat.
+        if self.timers.is_silent() {
+            return Ok(None);
         }
         match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
             Ok(linearizer) => Ok(Some(linearizer.read_log_id().index())),

@@ -43,8 +43,10 @@ use super::{
 
 /// How often the digests of all members are refreshed.
 const REFRESH: Duration = Duration::from_secs(5);
-/// The timeout for one card request.
+/// The timeout for a card request that an RPC waits for.
 const CARD_TIMEOUT: Duration = Duration::from_millis(500);
+/// The timeout for a card request in the background. A slow peer can only be verified in this way.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(4);
 /// The minimum interval between two card requests that unknown proofs from one sender trigger.
 const CARD_PAUSE: Duration = Duration::from_millis(50);
 /// The minimum interval between rounds of address lookups for unknown senders.
@@ -162,13 +164,13 @@ pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
     let inner = &*consensus.inner;
     let refresh = async {
         loop {
-            inner.fetch_cards(CARD_TIMEOUT).await;
+            inner.fetch_cards(REFRESH_TIMEOUT).await;
             let next = Instant::now() + REFRESH;
             while timeout_at(next, inner.senders.has_restarted.notified()).await.is_ok() {
                 let restarted = std::mem::take(
                     &mut *inner.senders.restarted.lock().unwrap_or_else(PoisonError::into_inner),
                 );
-                join_all(restarted.into_iter().map(|id| inner.fetch_card(id, CARD_TIMEOUT))).await;
+                join_all(restarted.into_iter().map(|id| inner.fetch_card(id, REFRESH_TIMEOUT))).await;
                 sleep(CARD_PAUSE).await;
             }
         }

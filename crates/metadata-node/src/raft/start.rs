@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::{
     admission::DatabaseAge,
+    async_runtime::with_timers,
     bounds::TERM_MAX,
     config::{Timings, TimingsError},
     consensus::{Consensus, ConsensusInner},
@@ -30,6 +31,7 @@ use super::{
     net::Peers,
     progress::ProgressTracker,
     senders::{self, Senders},
+    timers::{AdaptiveTimers, heartbeats},
     types::TypeConfig,
 };
 use crate::store::{OpenedDatabase, Store};
@@ -78,11 +80,12 @@ fn check_term(id: NodeId, opened: &OpenedDatabase) -> Result<(), ConsensusError>
 async fn start_core(
     id: NodeId,
     config: Arc<openraft::Config>,
+    timers: &Arc<AdaptiveTimers>,
     peers: Peers,
     log: LogStore,
     machine: StateMachine,
 ) -> Result<openraft::Raft<TypeConfig, StateMachine>, ConsensusError> {
-    let started = openraft::Raft::new(id, config, peers, log, machine).await;
+    let started = with_timers(Arc::clone(timers), openraft::Raft::new(id, config, peers, log, machine)).await;
     let raft = started.map_err(|error| ConsensusError::Raft(error.to_string()))?;
     raft.runtime_config().elect(false);
     // Wait for the core to start. Until then, the metrics describe an empty node, and other nodes
@@ -108,19 +111,21 @@ impl Consensus {
         let log = LogStore::new(store.clone(), opened);
         let raft_metrics = Arc::new(RaftMetrics::default());
         let machine = StateMachine::open(store.clone(), config.cluster_id, Arc::clone(&raft_metrics)).await?;
-        let (applied, log_bytes) = (machine.applied(), machine.log_bytes());
+        let applied = machine.applied();
+        let log_bytes = machine.log_bytes();
         let known_term = log.known_term();
         let elections = Arc::new(ElectionLog::new(config.node_id));
+        let timers = Arc::new(AdaptiveTimers::new(config.timings, tasks.running_clock()));
         let peers = Peers::new(
             identity.clone(),
-            config.timings.append_timeout(),
+            Arc::clone(&timers),
             report_sender,
             config.founders.clone(),
             Arc::clone(&applied),
             Arc::clone(&known_term),
             Arc::clone(&elections),
         );
-        let raft = start_core(config.node_id, openraft_config, peers.clone(), log, machine).await?;
+        let raft = start_core(config.node_id, openraft_config, &timers, peers.clone(), log, machine).await?;
         let progress = Arc::new(ProgressTracker::default());
         let watcher = leader::LeaderWatcher {
             id: config.node_id,
@@ -133,35 +138,33 @@ impl Consensus {
             // Twice the lease, so that a leader survives a short stall.
             quorum_timeout: 2 * config.timings.election_max,
         };
-        let hint = leader::watch(watcher, tasks);
-        let consensus = Self {
-            inner: Arc::new(ConsensusInner {
-                identity,
-                raft,
-                applied,
-                store,
-                backend: opened.backend,
-                peers,
-                timings: config.timings,
-                founders: config.founders,
-                server_id: opened.server_id,
-                has_formed_cluster: AtomicBool::new(false),
-                has_history: opened.vote.is_some() || opened.last_log.is_some() || opened.purged.is_some(),
-                age: DatabaseAge::of(opened),
-                known_term,
-                senders: Senders::default(),
-                hint,
-                admitted: watch::Sender::new(false),
-                recovered: watch::Sender::new(false),
-                last_log_at_start: opened.last_log.or(opened.purged),
-                waiting_proposals: AtomicUsize::new(0),
-                last_leader_contact: watch::Sender::new(None),
-                raft_metrics,
-                elections,
-                progress,
-                membership_lock: tokio::sync::Mutex::default(),
-            }),
+        let inner = ConsensusInner {
+            identity,
+            raft,
+            applied,
+            store,
+            backend: opened.backend,
+            peers,
+            timers,
+            founders: config.founders,
+            server_id: opened.server_id,
+            has_formed_cluster: AtomicBool::new(false),
+            has_history: opened.vote.is_some() || opened.last_log.is_some() || opened.purged.is_some(),
+            age: DatabaseAge::of(opened),
+            known_term,
+            senders: Senders::default(),
+            hint: leader::watch(watcher, tasks),
+            admitted: watch::Sender::new(false),
+            recovered: watch::Sender::new(false),
+            last_log_at_start: opened.last_log.or(opened.purged),
+            waiting_proposals: AtomicUsize::new(0),
+            last_leader_contact: watch::Sender::new(None),
+            raft_metrics,
+            elections,
+            progress,
+            membership_lock: tokio::sync::Mutex::default(),
         };
+        let consensus = Self { inner: Arc::new(inner) };
         consensus.start_tasks(reports, log_bytes, tasks);
         Ok(consensus)
     }
@@ -184,6 +187,8 @@ impl Consensus {
         tasks.spawn(TaskKind::Background, "raft.senders", |stop| senders::run(this, stop));
         let this = self.clone();
         tasks.spawn(TaskKind::Raft, "raft.full_disk", |stop| full_disk::run(this, stop));
+        let this = self.clone();
+        tasks.spawn(TaskKind::Raft, "raft.heartbeats", |stop| heartbeats::run(this, stop));
         let this = self.clone();
         tasks.spawn(TaskKind::Raft, "raft.failover", |stop| failover::run(this, stop));
         let this = self.clone();

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::value::{RawValue, to_raw_value};
 use uuid::Uuid;
 
-use super::boxed_tasks::BoxedTasks;
+use super::async_runtime::RaftRuntime;
 
 openraft::declare_raft_types!(
     /// Standard Raft has one leader per term, so a log id is (term, index).
@@ -24,7 +24,7 @@ openraft::declare_raft_types!(
         Node = Member,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>,
-        AsyncRuntime = BoxedTasks,
+        AsyncRuntime = RaftRuntime,
 );
 
 /// (term, index) of an entry.

@@ -38,6 +38,9 @@ pub(crate) struct Header {
     /// not part of the JSON, because older versions refuse unknown fields.
     #[serde(skip)]
     pub(crate) proof: Option<ProcessSecret>,
+    /// The sender's factor from the HTTP header [`SLOWDOWN_HEADER`](super::net::SLOWDOWN_HEADER).
+    #[serde(skip)]
+    pub(crate) slowdown: Option<u32>,
 }
 
 /// A request with its header.

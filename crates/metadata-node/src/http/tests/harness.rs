@@ -137,8 +137,7 @@ impl TestNode {
             cluster_id,
             node_id: NodeId(id),
             founders: founders.clone(),
-            // On a busy machine, shorter timeouts could depose the leader during a test.
-            timings: Timings::new(200, (1_000, 1_500)),
+            timings: Timings::new(100, (200, 300)),
         };
         let consensus = Consensus::start(config, store.clone(), &opened, &tasks).await.unwrap();
         let config = ControllerConfig {

@@ -12,7 +12,8 @@ use http_api::ErrorCode;
 use metadata_core::{State, command::FEATURE_LEVEL_MAX};
 use runtime::{ClientSession, clock};
 use serde_json::{Value, json};
-use tokio::time::{Instant, timeout};
+use testkit::with_network;
+use tokio::time::{Instant, advance, sleep, timeout};
 use tower::ServiceExt as _;
 use uuid::Uuid;
 
@@ -43,56 +44,60 @@ async fn increment(node: &TestNode, key: &str, request_id: Uuid) -> TestResponse
     node.send(request.body(Body::from(r#"{"add": 1}"#)).unwrap()).await
 }
 
-#[tokio::test]
-async fn keys_are_written_read_and_deleted() {
-    let node = TestNode::leading().await;
-    let written = put(&node, "app/db", json!({"value": {"host": "db1"}})).await.expect_status(200);
-    let revision = written["revision"].as_u64().unwrap();
-    let requested = Instant::now();
-    let read = node.get(&format!("{KEYS}/app/db?consistency=linearizable")).await.expect_status(200);
-    let (stale_ms, elapsed_ms) = (read["staleMs"].as_u64().unwrap(), clock::as_ms(requested.elapsed()));
-    assert!(stale_ms <= elapsed_ms + 1, "the state is newer than the request: {read}, {elapsed_ms} ms");
-    assert_eq!((&read["key"], &read["value"]), (&json!("app/db"), &json!({"host": "db1"})));
-    assert_eq!((&read["revision"], &read["createdRevision"]), (&json!(revision), &json!(revision)));
+#[test]
+fn keys_are_written_read_and_deleted() {
+    with_network(async |_| {
+        let node = TestNode::leading().await;
+        let written = put(&node, "app/db", json!({"value": {"host": "db1"}})).await.expect_status(200);
+        let revision = written["revision"].as_u64().unwrap();
+        let requested = Instant::now();
+        let read = node.get(&format!("{KEYS}/app/db?consistency=linearizable")).await.expect_status(200);
+        let (stale_ms, elapsed_ms) = (read["staleMs"].as_u64().unwrap(), clock::as_ms(requested.elapsed()));
+        assert!(stale_ms <= elapsed_ms + 1, "the state is newer than the request: {read}, {elapsed_ms} ms");
+        assert_eq!((&read["key"], &read["value"]), (&json!("app/db"), &json!({"host": "db1"})));
+        assert_eq!((&read["revision"], &read["createdRevision"]), (&json!(revision), &json!(revision)));
 
-    let outdated = put(&node, "app/db", json!({"value": 1, "ifRevision": 0})).await;
-    let problem = outdated.expect_problem(ErrorCode::RevisionMismatch);
-    assert_eq!(problem.fields["revision"], revision);
-    put(&node, "app/db", json!({"value": 1, "ifRevision": revision})).await.expect_status(200);
-    put(&node, "other", json!({"value": null})).await.expect_status(200);
-    let list = node.get(&format!("{KEYS}?prefix=app/")).await.expect_status(200);
-    assert_eq!((list["keys"].as_array().unwrap().len(), &list["keys"][0]["value"]), (1, &json!(1)));
-    let first = node.get(&format!("{KEYS}?limit=1")).await.expect_status(200);
-    let second = node.get(&format!("{KEYS}?limit=1&after=app/db")).await.expect_status(200);
-    assert_eq!((&first["next"], second.get("next")), (&json!("app/db"), None));
-    assert_eq!(second["keys"][0]["key"], "other");
-    put(&node, "/registry/a", json!({"value": 1})).await.expect_status(200);
-    assert_eq!(node.get(&format!("{KEYS}//registry/a")).await.expect_status(200)["key"], "/registry/a");
+        let outdated = put(&node, "app/db", json!({"value": 1, "ifRevision": 0})).await;
+        let problem = outdated.expect_problem(ErrorCode::RevisionMismatch);
+        assert_eq!(problem.fields["revision"], revision);
+        put(&node, "app/db", json!({"value": 1, "ifRevision": revision})).await.expect_status(200);
+        put(&node, "other", json!({"value": null})).await.expect_status(200);
+        let list = node.get(&format!("{KEYS}?prefix=app/")).await.expect_status(200);
+        assert_eq!((list["keys"].as_array().unwrap().len(), &list["keys"][0]["value"]), (1, &json!(1)));
+        let first = node.get(&format!("{KEYS}?limit=1")).await.expect_status(200);
+        let second = node.get(&format!("{KEYS}?limit=1&after=app/db")).await.expect_status(200);
+        assert_eq!((&first["next"], second.get("next")), (&json!("app/db"), None));
+        assert_eq!(second["keys"][0]["key"], "other");
+        put(&node, "/registry/a", json!({"value": 1})).await.expect_status(200);
+        assert_eq!(node.get(&format!("{KEYS}//registry/a")).await.expect_status(200)["key"], "/registry/a");
 
-    let deleted = node.send_empty(Method::DELETE, &format!("{KEYS}/app/db")).await.expect_status(200);
-    assert_eq!(deleted["deleted"], true);
-    node.get(&format!("{KEYS}/app/db")).await.expect_problem(ErrorCode::UnknownKey);
-    let log = node.get("/api/v1/raft/log").await.body;
-    assert!(log.contains(r#""kv":null"#) && !log.contains("db1"), "{log}");
+        let deleted = node.send_empty(Method::DELETE, &format!("{KEYS}/app/db")).await.expect_status(200);
+        assert_eq!(deleted["deleted"], true);
+        node.get(&format!("{KEYS}/app/db")).await.expect_problem(ErrorCode::UnknownKey);
+        let log = node.get("/api/v1/raft/log").await.body;
+        assert!(log.contains(r#""kv":null"#) && !log.contains("db1"), "{log}");
+    });
 }
 
-#[tokio::test]
-async fn any_node_accepts_a_request_and_a_retry_counts_once() {
-    let nodes = quorum().await;
-    for number in 1..=9_u64 {
-        let request_id = Uuid::new_v4();
-        let first = &nodes[usize::try_from(number).unwrap() % 3];
-        let added = increment(first, "visits", request_id).await.expect_status(200);
-        assert_eq!(added["value"], number);
-        for node in &nodes {
-            assert_eq!(increment(node, "visits", request_id).await.expect_status(200), added);
-            let own = format!("{KEYS}/visits?minRevision={}", added["revision"]);
-            assert_eq!(node.get(&own).await.expect_status(200)["value"], number);
+#[test]
+fn any_node_accepts_a_request_and_a_retry_counts_once() {
+    with_network(async |_| {
+        let nodes = quorum().await;
+        for number in 1..=9_u64 {
+            let request_id = Uuid::new_v4();
+            let first = &nodes[usize::try_from(number).unwrap() % 3];
+            let added = increment(first, "visits", request_id).await.expect_status(200);
+            assert_eq!(added["value"], number);
+            for node in &nodes {
+                assert_eq!(increment(node, "visits", request_id).await.expect_status(200), added);
+                let own = format!("{KEYS}/visits?minRevision={}", added["revision"]);
+                assert_eq!(node.get(&own).await.expect_status(200)["value"], number);
+            }
         }
-    }
-    let body = json!({"value": "a"});
-    put(&nodes[1], "text", body).await.expect_status(200);
-    increment(&nodes[2], "text", Uuid::new_v4()).await.expect_problem(ErrorCode::NotANumber);
+        let body = json!({"value": "a"});
+        put(&nodes[1], "text", body).await.expect_status(200);
+        increment(&nodes[2], "text", Uuid::new_v4()).await.expect_problem(ErrorCode::NotANumber);
+    });
 }
 
 #[tokio::test]
@@ -109,30 +114,34 @@ async fn a_batch_changes_all_keys_or_none() {
     assert_eq!(node.get(&format!("{KEYS}/n")).await.expect_status(200)["value"], 5);
 }
 
-#[tokio::test]
-async fn a_lock_goes_to_the_next_client_when_its_holder_ends() {
-    let nodes = quorum().await;
-    let start = async |node: &TestNode| {
-        let session = node.post("/api/v1/kv/sessions", &json!({"ttlMs": 60_000})).await.expect_status(201);
-        session["session"].as_str().unwrap().to_owned()
-    };
-    let lock = |session: &str| json!({"value": 1, "ifRevision": 0, "session": session, "maxWaitMs": 60_000});
-    let (first, second) = (start(&nodes[1]).await, start(&nodes[2]).await);
-    let held = put(&nodes[1], "lock", lock(&first)).await.expect_status(200);
-    let mut waiting = Box::pin(put(&nodes[2], "lock", lock(&second)));
-    assert!(
-        timeout(Duration::from_millis(100), &mut waiting).await.is_err(),
-        "the first client has the lock"
-    );
-    let session = format!("/api/v1/kv/sessions/{first}");
-    nodes[2].send_empty(Method::POST, &session).await.expect_status(200);
-    nodes[0].send_empty(Method::DELETE, &session).await.expect_status(204);
-    let next = waiting.await.expect_status(200);
-    assert!(next["revision"].as_u64() > held["revision"].as_u64(), "the revision is a fencing token");
-    nodes[2].send_empty(Method::POST, &session).await.expect_problem(ErrorCode::UnknownSession);
+#[test]
+fn a_lock_goes_to_the_next_client_when_its_holder_ends() {
+    with_network(async |_| {
+        let nodes = quorum().await;
+        let start = async |node: &TestNode| {
+            let session =
+                node.post("/api/v1/kv/sessions", &json!({"ttlMs": 60_000})).await.expect_status(201);
+            session["session"].as_str().unwrap().to_owned()
+        };
+        let lock =
+            |session: &str| json!({"value": 1, "ifRevision": 0, "session": session, "maxWaitMs": 60_000});
+        let (first, second) = (start(&nodes[1]).await, start(&nodes[2]).await);
+        let held = put(&nodes[1], "lock", lock(&first)).await.expect_status(200);
+        let mut waiting = Box::pin(put(&nodes[2], "lock", lock(&second)));
+        assert!(
+            timeout(Duration::from_millis(100), &mut waiting).await.is_err(),
+            "the first client has the lock"
+        );
+        let session = format!("/api/v1/kv/sessions/{first}");
+        nodes[2].send_empty(Method::POST, &session).await.expect_status(200);
+        nodes[0].send_empty(Method::DELETE, &session).await.expect_status(204);
+        let next = waiting.await.expect_status(200);
+        assert!(next["revision"].as_u64() > held["revision"].as_u64(), "the revision is a fencing token");
+        nodes[2].send_empty(Method::POST, &session).await.expect_problem(ErrorCode::UnknownSession);
+    });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_repeated_request_for_a_lock_returns_its_token() {
     let node = TestNode::leading().await;
     let lock = async |request_id: Uuid| {
@@ -147,7 +156,7 @@ async fn a_repeated_request_for_a_lock_returns_its_token() {
     assert_eq!(lock(request_id).await.expect_status(200), held);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn keys_and_sessions_expire() {
     let node = TestNode::leading().await;
     let session = node.post("/api/v1/kv/sessions", &json!({"ttlMs": 1_000})).await.expect_status(201);
@@ -159,20 +168,19 @@ async fn keys_and_sessions_expire() {
     node.get(&format!("{KEYS}/stays")).await.expect_status(200);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sessions_do_not_end_while_the_controller_is_paused() {
     let node = TestNode::leading().await;
-    let (ttl, started) = (Duration::from_secs(1), Instant::now());
     node.post("/api/v1/kv/sessions", &json!({"ttlMs": 1_000})).await.expect_status(201);
-    let before_pause = started.elapsed();
-    // Block the whole node, which runs on this thread.
-    std::thread::sleep(ttl + ttl / 2);
+    let mut progress = node.consensus.watch_progress();
+    // The controller starts the time to live within this time.
+    sleep(Duration::from_millis(100)).await;
+    advance(Duration::from_secs(60)).await;
     let resumed = Instant::now();
-    let has_ended = || node.consensus.read_keys(|kv, _| (kv.session_count() == 0).then_some(()));
-    node.eventually("the end of the session", has_ended).await;
-    // A pause counts as 200 ms.
-    let counted = before_pause + Duration::from_millis(200) + resumed.elapsed();
-    assert!(counted >= ttl, "{counted:?}");
+    progress.wait_for(|_| node.consensus.read_keys(|kv, _| kv.session_count() == 0)).await.unwrap();
+    // A pause counts as 100 to 200 ms, depending on the last tick of the clock.
+    let elapsed_ms = clock::as_ms(resumed.elapsed());
+    assert!((700..=850).contains(&elapsed_ms), "{elapsed_ms} ms");
 }
 
 #[tokio::test]
@@ -240,23 +248,26 @@ async fn read_until(data: &mut BodyDataStream, end: &str) -> String {
     text
 }
 
-#[tokio::test]
-async fn a_stream_continues_without_gaps_or_sends_everything() {
-    let nodes = quorum().await;
-    let first = put(&nodes[0], "a/1", json!({"value": 1})).await.expect_status(200)["revision"].clone();
-    put(&nodes[0], "b", json!({"value": 1})).await.expect_status(200);
-    let put_both = json!({"do": [{"put": {"key": "a/2", "value": 2}}, {"put": {"key": "a/3", "value": 3}}]});
-    let both = nodes[0].post("/api/v1/kv/batch", &put_both).await.expect_status(200)["revision"].clone();
-    let text = stream_until(&nodes[1], &format!("prefix=a/&since={first}"), "a/3").await;
-    let expected = format!(
-        "data: {{\"key\":\"a/2\",\"value\":2,\"revision\":{both}}}\n\nid: {both}\ndata: \
+#[test]
+fn a_stream_continues_without_gaps_or_sends_everything() {
+    with_network(async |_| {
+        let nodes = quorum().await;
+        let first = put(&nodes[0], "a/1", json!({"value": 1})).await.expect_status(200)["revision"].clone();
+        put(&nodes[0], "b", json!({"value": 1})).await.expect_status(200);
+        let put_both =
+            json!({"do": [{"put": {"key": "a/2", "value": 2}}, {"put": {"key": "a/3", "value": 3}}]});
+        let both = nodes[0].post("/api/v1/kv/batch", &put_both).await.expect_status(200)["revision"].clone();
+        let text = stream_until(&nodes[1], &format!("prefix=a/&since={first}"), "a/3").await;
+        let expected = format!(
+            "data: {{\"key\":\"a/2\",\"value\":2,\"revision\":{both}}}\n\nid: {both}\ndata: \
          {{\"key\":\"a/3\",\"value\":3,\"revision\":{both}}}\n\n"
-    );
-    assert_eq!(text, expected, "only the last event of a batch has an id");
+        );
+        assert_eq!(text, expected, "only the last event of a batch has an id");
 
-    let text = stream_until(&nodes[2], "prefix=a/", "complete").await;
-    assert!(text.starts_with("id:\nevent: reset\n"), "{text}");
-    assert_eq!(text.matches("\"key\"").count(), 3, "{text}");
+        let text = stream_until(&nodes[2], "prefix=a/", "complete").await;
+        assert!(text.starts_with("id:\nevent: reset\n"), "{text}");
+        assert_eq!(text.matches("\"key\"").count(), 3, "{text}");
+    });
 }
 
 #[tokio::test]
@@ -316,42 +327,45 @@ async fn a_node_without_the_log_does_not_claim_that_the_feature_level_is_too_low
     increment(&empty, "a", Uuid::new_v4()).await.expect_status(503);
 }
 
-#[tokio::test]
-async fn without_a_majority_streams_end_and_polls_fail() {
-    let mut nodes = quorum().await;
-    let alone = nodes.pop().unwrap();
-    alone.eventually("the recovery", || alone.consensus.is_recovered().then_some(())).await;
-    let mut stream = open_stream(&alone, "prefix=").await;
-    read_until(&mut stream, "complete").await;
-    for node in &nodes {
-        node.tasks.drain(Duration::from_secs(5)).await;
-    }
-    alone.eventually("no leader", || alone.consensus.leader().leader.is_none().then_some(())).await;
-    tokio::time::pause();
-    let text = read_until(&mut stream, "\n\n").await;
-    assert!(text.starts_with("event: problem\n") && text.contains("QUORUM_UNAVAILABLE"), "{text}");
-    assert!(stream.next().await.is_none());
-    for path in ["/api/v1/kv/stream", "/api/v1/kv/changes?since=0"] {
-        alone.get(path).await.expect_problem(ErrorCode::QuorumUnavailable);
-    }
+#[test]
+fn without_a_majority_streams_end_and_polls_fail() {
+    with_network(async |_| {
+        let mut nodes = quorum().await;
+        let alone = nodes.pop().unwrap();
+        alone.eventually("the recovery", || alone.consensus.is_recovered().then_some(())).await;
+        let mut stream = open_stream(&alone, "prefix=").await;
+        read_until(&mut stream, "complete").await;
+        for node in &nodes {
+            node.tasks.drain(Duration::from_secs(5)).await;
+        }
+        alone.eventually("no leader", || alone.consensus.leader().leader.is_none().then_some(())).await;
+        let text = read_until(&mut stream, "\n\n").await;
+        assert!(text.starts_with("event: problem\n") && text.contains("QUORUM_UNAVAILABLE"), "{text}");
+        assert!(stream.next().await.is_none());
+        for path in ["/api/v1/kv/stream", "/api/v1/kv/changes?since=0"] {
+            alone.get(path).await.expect_problem(ErrorCode::QuorumUnavailable);
+        }
+    });
 }
 
-#[tokio::test]
-async fn without_a_majority_plain_reads_report_their_age() {
-    let mut nodes = quorum().await;
-    let written = put(&nodes[0], "a", json!({"value": 1})).await.expect_status(200);
-    let alone = nodes.pop().unwrap();
-    let fresh = format!("{KEYS}/a?minRevision={}&maxStalenessMs=60000", written["revision"]);
-    alone.get(&fresh).await.expect_status(200);
-    for node in &nodes {
-        node.tasks.drain(Duration::from_secs(5)).await;
-    }
-    let stopped = Instant::now();
-    alone.eventually("no leader", || alone.consensus.leader().leader.is_none().then_some(())).await;
-    let outage_ms = clock::as_ms(stopped.elapsed());
-    let read = alone.get(&format!("{KEYS}/a")).await.expect_status(200);
-    assert!(read["staleMs"].as_u64().unwrap() >= outage_ms, "{read} after an outage of {outage_ms} ms");
-    alone.get(&format!("{KEYS}/a?maxStalenessMs=1")).await.expect_problem(ErrorCode::QuorumUnavailable);
-    let refused = put(&alone, "a", json!({"value": 2})).await;
-    assert!(matches!(refused.status.as_u16(), 503 | 504), "{refused:?}");
+#[test]
+fn without_a_majority_plain_reads_report_their_age() {
+    with_network(async |_| {
+        let mut nodes = quorum().await;
+        let written = put(&nodes[0], "a", json!({"value": 1})).await.expect_status(200);
+        let alone = nodes.pop().unwrap();
+        let fresh = format!("{KEYS}/a?minRevision={}&maxStalenessMs=60000", written["revision"]);
+        alone.get(&fresh).await.expect_status(200);
+        for node in &nodes {
+            node.tasks.drain(Duration::from_secs(5)).await;
+        }
+        let stopped = Instant::now();
+        alone.eventually("no leader", || alone.consensus.leader().leader.is_none().then_some(())).await;
+        let outage_ms = clock::as_ms(stopped.elapsed());
+        let read = alone.get(&format!("{KEYS}/a")).await.expect_status(200);
+        assert!(read["staleMs"].as_u64().unwrap() >= outage_ms, "{read} after an outage of {outage_ms} ms");
+        alone.get(&format!("{KEYS}/a?maxStalenessMs=1")).await.expect_problem(ErrorCode::QuorumUnavailable);
+        let refused = put(&alone, "a", json!({"value": 2})).await;
+        assert!(matches!(refused.status.as_u16(), 503 | 504), "{refused:?}");
+    });
 }

@@ -4,7 +4,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
 };
 
 use common::NodeId;
@@ -18,6 +17,7 @@ use crate::raft::{
     elections::ElectionLog,
     identity::NodeIdentity,
     machine::StateHandle,
+    timers::AdaptiveTimers,
     types::{Member, TypeConfig},
 };
 
@@ -43,8 +43,7 @@ pub(crate) struct Peers {
 /// The state that all clients share.
 pub(super) struct PeerContext {
     pub(super) identity: NodeIdentity,
-    /// The timeout of an AppendEntries.
-    pub(super) append_timeout: Duration,
+    pub(super) timers: Arc<AdaptiveTimers>,
     pub(super) reports: mpsc::Sender<PeerReport>,
     /// The URLs in `services.json`. They take precedence over the URLs in the membership, which can
     /// be outdated after a move. Requests and responses carry the identity, so an outdated address
@@ -64,7 +63,7 @@ pub(super) struct PeerContext {
 impl Peers {
     pub(crate) fn new(
         identity: NodeIdentity,
-        append_timeout: Duration,
+        timers: Arc<AdaptiveTimers>,
         reports: mpsc::Sender<PeerReport>,
         founders: BTreeMap<NodeId, String>,
         applied: Arc<StateHandle>,
@@ -72,17 +71,8 @@ impl Peers {
         elections: Arc<ElectionLog>,
     ) -> Self {
         let (idle, lost) = Default::default();
-        let context = PeerContext {
-            identity,
-            append_timeout,
-            reports,
-            founders,
-            known_term,
-            applied,
-            elections,
-            idle,
-            lost,
-        };
+        let context =
+            PeerContext { identity, timers, reports, founders, known_term, applied, elections, idle, lost };
         Self { context: Arc::new(context) }
     }
 

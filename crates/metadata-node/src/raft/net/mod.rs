@@ -8,4 +8,6 @@ mod peer;
 
 pub(crate) use connection::{Body, Connection};
 pub(crate) use factory::{PeerReport, Peers};
-pub(crate) use peer::{PROOF_HEADER, PeerClient, REQUEST_HEADER, STARTS_HEADER, STORAGE_ID_HEADER, path};
+pub(crate) use peer::{
+    PROOF_HEADER, PeerClient, REQUEST_HEADER, SLOWDOWN_HEADER, STARTS_HEADER, STORAGE_ID_HEADER, path,
+};

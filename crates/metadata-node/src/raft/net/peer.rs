@@ -22,6 +22,7 @@ use openraft::{
     },
 };
 use serde::{Serialize, de::DeserializeOwned};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
@@ -63,6 +64,8 @@ pub(crate) const PROOF_HEADER: HeaderName = HeaderName::from_static("x-raft-proo
 /// Carries the number of times that the responding node has opened its database. Absent until the
 /// node participates.
 pub(crate) const STARTS_HEADER: HeaderName = HeaderName::from_static("x-raft-starts");
+/// Carries the factor by which the sender's timeouts are longer than configured. Absent if it is 1.
+pub(crate) const SLOWDOWN_HEADER: HeaderName = HeaderName::from_static("x-raft-slowdown");
 /// Carries the [`Request`] during a snapshot transfer, since the HTTP body holds the snapshot
 /// itself.
 pub(crate) const REQUEST_HEADER: HeaderName = HeaderName::from_static("x-raft-request");
@@ -164,12 +167,15 @@ impl PeerClient {
         let header = self.context.identity.header_to(self.id);
         let request = Bytes::from(serde_json::to_vec(&Request { header, body })?);
         let body = || Full::new(request.clone()).map_err(|never| match never {}).boxed_unsync();
-        let headers = [
-            (header::CONTENT_TYPE, HeaderValue::from_static("application/json")),
-            (PROOF_HEADER, self.proof.clone()),
-        ];
-        let headers = if WITHOUT_PROOF.contains(&path) { &headers[..1] } else { &headers[..] };
-        let answer = tokio::time::timeout(timeout, self.exchange(path, headers, body))
+        let mut headers = vec![(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))];
+        if !WITHOUT_PROOF.contains(&path) {
+            headers.push((PROOF_HEADER, self.proof.clone()));
+        }
+        let factor = self.context.timers.factor();
+        if factor > 1 {
+            headers.push((SLOWDOWN_HEADER, factor.into()));
+        }
+        let answer = tokio::time::timeout(timeout, self.exchange(path, &headers, body))
             .await
             .unwrap_or(Err(PeerError::Timeout(timeout)));
         Ok(serde_json::from_slice(&answer?)?)
@@ -248,8 +254,9 @@ impl PeerClient {
         &mut self,
         path: &'static str,
         rpc: VoteRequest<TypeConfig>,
-        timeout: Duration,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let timeout = self.context.timers.rpc_timeout();
+        let sent = Instant::now();
         let request = wire::VoteRequest {
             vote: rpc.vote.into(),
             last_log_id: rpc.last_log_id.map(Into::into),
@@ -263,6 +270,7 @@ impl PeerClient {
                 Ok(answer)
             })
             .map_err(|error| self.rpc_error(RPCTypes::Vote, timeout, &error))?;
+        self.context.timers.record_vote_response(sent);
         Ok(VoteResponse::<TypeConfig>::new(
             Vote::from(answer.vote),
             answer.last_log_id.map(Into::into),
@@ -274,17 +282,17 @@ impl PeerClient {
 /// The responses to a stream of AppendEntries.
 type ResponseStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
+/// Except for snapshots, the timeouts that openraft suggests are too short for a slow peer; see
+/// [`Timings::rpc_timeout`](crate::raft::config::Timings::rpc_timeout).
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = SnapshotData;
 
-    /// Uses a longer timeout than the heartbeat interval that openraft suggests. Otherwise, a
-    /// follower with a short disk stall would receive the same entries repeatedly.
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let timeout = self.context.append_timeout;
+        let timeout = self.context.timers.rpc_timeout();
         let entries: Result<Vec<_>, _> = rpc.entries.into_iter().map(WireEntry::from_entry).collect();
         let request = AppendEntries {
             vote: rpc.vote.into(),
@@ -326,19 +334,22 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.record_request(RaftEventKind::VoteRequested, &rpc);
-        self.ask_for_vote(path::REQUEST_VOTE, rpc, option.hard_ttl()).await
+        self.ask_for_vote(path::REQUEST_VOTE, rpc).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        if self.context.timers.is_leader_waiting() {
+            return Err(RPCError::Network(NetworkError::from_string("the leader is waiting for this node")));
+        }
         self.record_request(RaftEventKind::PreVoteRequested, &rpc);
-        self.ask_for_vote(path::PRE_VOTE, rpc, option.hard_ttl()).await
+        self.ask_for_vote(path::PRE_VOTE, rpc).await
     }
 
     async fn full_snapshot(
@@ -379,9 +390,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let timeout = option.hard_ttl();
+        let timeout = self.context.timers.rpc_timeout();
         let request = wire::TransferLeader {
             vote: (*req.from_leader()).into(),
             to: *req.to_node_id(),

@@ -5,9 +5,12 @@ use std::{collections::BTreeMap, future::Future, path::PathBuf, sync::Mutex, tim
 use common::{BrokerId, ClusterId, NodeId};
 use local_cluster::ports::ReservedPort;
 use metadata_core::{Command, CommandResult, Proposal};
-use runtime::{TaskHandle, TaskKind, Tasks};
+use runtime::{
+    TaskHandle, TaskKind, Tasks,
+    http::{HttpLimits, KnownHosts},
+};
 use tempfile::TempDir;
-use tokio::{net::TcpListener, time::timeout};
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::{
@@ -126,7 +129,7 @@ impl Quorum {
             timings: self.timings,
         };
         let consensus = Consensus::start(config, store, &opened, &tasks).await.unwrap();
-        let listener = TcpListener::bind(url.strip_prefix("http://").unwrap()).await.unwrap();
+        let listener = runtime::http::bind("127.0.0.1", port_of(url)).await.unwrap();
         let livez = http_api::Livez {
             alive: true,
             role: http_api::ProcessRole::MetadataNode,
@@ -136,9 +139,7 @@ impl Quorum {
             max_feature_level: None,
         };
         let app = raft_rpc::router(consensus.clone()).merge(runtime::http::livez(&tasks, livez));
-        tasks.spawn(TaskKind::Listener, "http", |stop| async move {
-            stop.or(async { axum::serve(listener, app).await }).await;
-        });
+        runtime::http::serve(&tasks, listener, app, HttpLimits::default(), KnownHosts::default());
         let joining = consensus.clone();
         #[expect(clippy::disallowed_methods, reason = "a test that checks the result of the task")]
         let admitted = tokio::spawn(async move { joining.admit().await });
@@ -153,6 +154,11 @@ impl Quorum {
         drop(node.consensus);
         node.tasks.drain(Duration::from_secs(5)).await;
         node.writer.ended().await;
+    }
+
+    /// Returns the port of a founder.
+    pub(super) fn port(&self, id: u64) -> u16 {
+        port_of(&self.founders[&NodeId(id)])
     }
 
     pub(super) fn node(&self, id: u64) -> &Consensus {
@@ -214,6 +220,10 @@ impl Quorum {
             futures_util::future::join_all(writes).await;
         }
     }
+}
+
+fn port_of(url: &str) -> u16 {
+    url.rsplit_once(':').unwrap().1.parse().unwrap()
 }
 
 pub(super) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {

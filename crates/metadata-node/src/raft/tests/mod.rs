@@ -1,5 +1,6 @@
-//! Quorums of several nodes in one process, with real sockets and databases in memory. Tests that
-//! kill processes are in the crate's `tests/` directory.
+//! Quorums of several nodes in one process, with databases in memory. Tests that depend on time use
+//! `testkit::with_network`, the others real sockets. Tests that kill processes are in the
+//! crate `system-tests`.
 
 mod crashes;
 mod harness;
@@ -8,4 +9,5 @@ mod older_copies;
 mod quorum;
 mod recovery;
 mod snapshots;
+mod starvation;
 mod term_reset;

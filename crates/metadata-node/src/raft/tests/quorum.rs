@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use common::{ClusterId, NodeId};
 use testkit::{Fault, FaultProxy};
-use tokio::time::timeout;
+use testkit::{LinkFault, with_network};
+use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 use super::harness::{Quorum, proposal, within};
@@ -139,23 +140,23 @@ async fn restarted_node_never_reports_an_empty_log() {
 }
 
 /// A leader whose port refuses connections is replaced long before its lease ends.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_that_is_gone_is_replaced_before_its_lease_ends() {
-    let mut quorum = Quorum::new(3);
-    // The ordinary timeouts would take at least six seconds.
-    quorum.timings = Timings::new(500, (3000, 4000));
-    for id in 1..=3 {
-        quorum.start(id).await;
-    }
-    let leader = quorum.leader().await;
-    quorum.write_many(10).await;
-    quorum.stop(leader).await;
-    let stopped = std::time::Instant::now();
-    quorum.write(Uuid::new_v4()).await.result.unwrap();
-    let outage = stopped.elapsed();
-    assert!(outage < std::time::Duration::from_secs(3), "{outage:?}");
-    let early: u64 = quorum.nodes.values().map(|node| node.consensus.raft_metrics().early_elections()).sum();
-    assert!(early >= 1);
+#[test]
+fn leader_that_is_gone_is_replaced_before_its_lease_ends() {
+    with_network(async |network| {
+        let mut quorum = Quorum::started(3).await;
+        let leader = quorum.leader().await;
+        quorum.write_many(10).await;
+        quorum.converged().await;
+        let stopped = Instant::now();
+        network.close_port(quorum.port(leader));
+        quorum.stop(leader).await;
+        quorum.write(Uuid::new_v4()).await.result.unwrap();
+        // The lease alone would take 300 ms.
+        assert!(stopped.elapsed() <= Duration::from_millis(50), "{:?}", stopped.elapsed());
+        let early: u64 =
+            quorum.nodes.values().map(|node| node.consensus.raft_metrics().early_elections()).sum();
+        assert!(early >= 1);
+    });
 }
 
 /// Without its Raft core, a node must not continue to respond to HTTP requests.
@@ -192,19 +193,18 @@ async fn start_behind_proxies(quorum: &mut Quorum) -> Vec<FaultProxy> {
     proxies
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn linearizable_read_survives_a_failed_request_to_the_leader() {
-    let mut quorum = Quorum::new(3);
-    quorum.timings = Timings::new(500, (3000, 4000));
-    let proxies = start_behind_proxies(&mut quorum).await;
-    let leader = quorum.leader().await;
-    let follower = leader % 3 + 1;
-    let proxy = &proxies[usize::try_from(leader).unwrap() - 1];
-    proxy.set(NodeId(follower), Fault::Reset);
-    let mut read = Box::pin(quorum.node(follower).linearizable());
-    assert!(timeout(Duration::from_millis(200), &mut read).await.is_err(), "the leader is unreachable");
-    proxy.set(NodeId(follower), Fault::None);
-    within("the read", read).await.unwrap();
+#[test]
+fn linearizable_read_survives_a_failed_request_to_the_leader() {
+    with_network(async |network| {
+        let quorum = Quorum::started(3).await;
+        let leader = quorum.leader().await;
+        let follower = leader % 3 + 1;
+        network.set_fault(follower, quorum.port(leader), LinkFault::Reset);
+        let mut read = Box::pin(quorum.node(follower).linearizable());
+        assert!(timeout(Duration::from_millis(200), &mut read).await.is_err(), "the leader is unreachable");
+        network.heal();
+        within("the read", read).await.unwrap();
+    });
 }
 
 /// A broken connection proves nothing: the leader still responds, so it is not replaced.

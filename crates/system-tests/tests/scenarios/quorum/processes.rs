@@ -99,16 +99,16 @@ async fn paused_leader_refuses_requests_after_it_has_resumed() {
 /// A broken connection does not prove that a process has ended, so the leader stays.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_or_killed_follower_does_not_depose_the_leader() {
-    let mut quorum = Quorum::start_patient(3).await.with_broker().await;
+    let mut quorum = Quorum::start(3).await.with_broker().await;
     let leader = quorum.leader().await;
     let follower = (1..=3).find(|id| *id != leader.id.0).unwrap();
     for round in 0..2 {
         quorum.process(follower).pause().unwrap();
         // This is longer than any election timeout. Writes must succeed while the follower is
         // paused.
-        let start = Instant::now();
+        let end = Instant::now() + Duration::from_millis(2200);
         let mut number = 0;
-        while start.elapsed() < Duration::from_millis(2200) {
+        while Instant::now() < end {
             create_topic(&quorum.client, &format!("p-{round}-{number}")).await.unwrap();
             number += 1;
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -18,7 +18,7 @@ use http_api::{
 use local_cluster::{Leadership, Member, Observer, Process, Role, ports::ReservedPort};
 use metadata_client::{CallError, HttpClient, MetadataClient, MetadataClientOptions, api};
 use runtime::{TaskKind, Tasks, http::HttpLimits};
-use settings::services_json::{ClusterConfig, DatabaseUrl, MetadataNodeEntry, TimingProfile};
+use settings::services_json::{ClusterConfig, DatabaseUrl, MetadataNodeEntry};
 use tempfile::TempDir;
 use testkit::dmq;
 use tokio::sync::Mutex;
@@ -36,7 +36,6 @@ pub(crate) struct Quorum {
     pub(crate) processes: BTreeMap<u64, Process>,
     pub(crate) observer: Observer,
     pub(crate) client: MetadataClient,
-    config: ClusterConfig,
     _ports: Vec<ReservedPort>,
     _broker: Tasks,
 }
@@ -45,19 +44,6 @@ impl Quorum {
     /// Starts `size` nodes with SQLite, and waits for a leader.
     pub(crate) async fn start(size: u64) -> Self {
         let mut quorum = Self::prepare(size).await;
-        for id in 1..=size {
-            quorum.start_node(id).await;
-        }
-        quorum.leader().await;
-        quorum
-    }
-
-    /// Like [`Self::start`], with timeouts that are long enough for a busy machine: heartbeats
-    /// every 250 ms, elections after one second.
-    pub(crate) async fn start_patient(size: u64) -> Self {
-        let mut quorum = Self::prepare(size).await;
-        quorum.config.raft = TimingProfile::Remote.raft();
-        std::fs::write(quorum.services(), quorum.config.to_json()).unwrap();
         for id in 1..=size {
             quorum.start_node(id).await;
         }
@@ -91,7 +77,6 @@ impl Quorum {
             processes: BTreeMap::new(),
             observer: Observer::new(urls),
             client,
-            config,
             _ports: ports,
             _broker: Tasks::new(),
         }

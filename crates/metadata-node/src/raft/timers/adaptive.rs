@@ -1,0 +1,149 @@
+//! [`AdaptiveTimers`]: the timeouts of one node at present.
+
+use std::{
+    future::Future,
+    pin::pin,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use runtime::{RunningClock, clock::as_ms, lock::abort_if_poisoned};
+use tokio::time::{Instant, timeout};
+
+use super::{
+    clock::{RaftClock, RaftInstant},
+    slowdown::Slowdown,
+};
+use crate::raft::config::Timings;
+
+/// The timers of one node.
+#[derive(Debug)]
+pub(crate) struct AdaptiveTimers {
+    timings: Timings,
+    /// Lock order: the slowdown first, then the clock.
+    slowdown: Mutex<Slowdown>,
+    clock: RaftClock,
+    /// See [`Self::is_silent`].
+    pub(super) is_silent: AtomicBool,
+    /// The number of requests from a leader that have been waiting for this node's database for
+    /// longer than a heartbeat interval.
+    overdue_responses: AtomicUsize,
+}
+
+/// Counts an overdue response until it is dropped, even if the request is canceled.
+struct OverdueResponse<'a>(&'a AtomicUsize);
+
+impl Drop for OverdueResponse<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl AdaptiveTimers {
+    pub(in crate::raft) fn new(timings: Timings, running: RunningClock) -> Self {
+        Self {
+            timings,
+            slowdown: Mutex::new(Slowdown::new(timings.election_max)),
+            clock: RaftClock::new(running),
+            is_silent: AtomicBool::new(false),
+            overdue_responses: AtomicUsize::new(0),
+        }
+    }
+
+    /// The configured timings.
+    pub(in crate::raft) fn configured(&self) -> &Timings {
+        &self.timings
+    }
+
+    /// Reads the clock of openraft.
+    pub(in crate::raft) fn now(&self) -> RaftInstant {
+        self.clock.now()
+    }
+
+    /// The factor by which the timeouts are longer than configured. It is 1 in a healthy quorum.
+    pub(in crate::raft) fn factor(&self) -> u32 {
+        self.now().factor()
+    }
+
+    /// The longest election timeout at present. It is also the leader's lease.
+    pub(in crate::raft) fn election_timeout(&self) -> Duration {
+        self.timings.election_max * self.factor()
+    }
+
+    /// See [`Timings::rpc_timeout`].
+    pub(in crate::raft) fn rpc_timeout(&self) -> Duration {
+        self.timings.rpc_timeout(self.factor())
+    }
+
+    /// See [`Timings::wait_max`].
+    pub(in crate::raft) fn wait_max(&self) -> Duration {
+        self.timings.wait_max(self.factor())
+    }
+
+    /// Whether this leader must not send heartbeats at present, because it has lost its majority.
+    pub(in crate::raft) fn is_silent(&self) -> bool {
+        self.is_silent.load(Ordering::Relaxed)
+    }
+
+    /// Adopts the factor in a message from the leader.
+    pub(in crate::raft) fn follow(&self, factor: u32) {
+        self.update(|slowdown, now| slowdown.follow(now, factor));
+    }
+
+    /// Records the factor in a candidate's request for a vote.
+    pub(in crate::raft) fn record_candidate(&self, factor: u32) {
+        self.update(|slowdown, now| slowdown.record_factor(now, factor));
+    }
+
+    /// Records a response to a vote or pre-vote request that this node sent at `sent`.
+    pub(in crate::raft) fn record_vote_response(&self, sent: Instant) {
+        self.update(|slowdown, now| slowdown.record_vote_response(now, sent));
+    }
+
+    /// Waits for this node's response to a request from the leader.
+    pub(in crate::raft) async fn respond_to_leader<T>(&self, response: impl Future<Output = T>) -> T {
+        let mut response = pin!(response);
+        if let Ok(response) = timeout(self.timings.heartbeat, &mut response).await {
+            return response;
+        }
+        self.overdue_responses.fetch_add(1, Ordering::Relaxed);
+        let _overdue = OverdueResponse(&self.overdue_responses);
+        response.await
+    }
+
+    /// Whether the leader is waiting for this node. It sends its next heartbeat only after the
+    /// response, so its silence does not indicate a failure.
+    pub(in crate::raft) fn is_leader_waiting(&self) -> bool {
+        self.overdue_responses.load(Ordering::Relaxed) > 0
+    }
+
+    /// Changes the slowdown, and applies its factor to the clock.
+    pub(super) fn update(&self, change: impl FnOnce(&mut Slowdown, Instant)) {
+        let mut slowdown = abort_if_poisoned(self.slowdown.lock());
+        let now = Instant::now();
+        change(&mut slowdown, now);
+        let factor = slowdown.factor(now);
+        let previous = self.clock.set_factor(factor);
+        drop(slowdown);
+        let timeout_ms = as_ms(self.timings.election_max * factor);
+        if factor > previous {
+            tracing::warn!(
+                event = "raft.timeout_raised",
+                timeout_ms,
+                factor,
+                "the quorum is slow; raising the election timeout. Check the CPU, the databases and the \
+                 network of the metadata nodes"
+            );
+        } else if factor < previous {
+            tracing::info!(
+                event = "raft.timeout_lowered",
+                timeout_ms,
+                factor,
+                "lowering the election timeout"
+            );
+        }
+    }
+}
