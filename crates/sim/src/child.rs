@@ -36,7 +36,7 @@ const REPORT: &str = "report.json";
 const MEMORY: &str = "/dev/shm";
 
 /// The stack size of a simulation. All hosts share this stack.
-const STACK_BYTES: usize = 32 * 1024 * 1024;
+pub(crate) const STACK_BYTES: usize = 32 * 1024 * 1024;
 
 /// How plans are run.
 #[derive(Debug, Clone, Copy, Default)]
@@ -62,8 +62,7 @@ impl Runner {
     fn run_child(&self, plan: &Plan, deadline: Option<Instant>) -> Result<Option<Report>, String> {
         let failed = |action: &str, error: io::Error| format!("cannot {action}: {error}");
         let program = env::current_exe().map_err(|error| failed("find this program", error))?;
-        let directory = TempDir::new_in(MEMORY).or_else(|_| TempDir::new());
-        let directory = directory.map_err(|error| failed("create a directory", error))?;
+        let directory = temporary_directory().map_err(|error| failed("create a directory", error))?;
         let mut command = Command::new(program);
         command.arg("--child").arg(directory.path()).stdin(Stdio::piped()).stdout(Stdio::null());
         if let Some(mutant) = self.mutant {
@@ -88,6 +87,11 @@ impl Runner {
         let report = report.map_err(|error| failed("read the report", error))?;
         serde_json::from_slice(&report).map(Some).map_err(|error| format!("the report is invalid: {error}"))
     }
+}
+
+/// Creates a directory for the files of a run.
+pub(crate) fn temporary_directory() -> io::Result<TempDir> {
+    TempDir::new_in(MEMORY).or_else(|_| TempDir::new())
 }
 
 /// Returns the simulated time in the file `progress`.

@@ -15,7 +15,7 @@ pub(crate) const CLIENTS: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 1);
 const PORT: u16 = 9091;
 
 /// The port on which each broker serves Kafka clients.
-const KAFKA_PORT: u16 = 9092;
+pub(crate) const KAFKA_PORT: u16 = 9092;
 
 /// Returns the address of the server with this id.
 pub(crate) fn address(id: u16) -> Ipv4Addr {
@@ -44,16 +44,20 @@ pub(crate) fn config_with_nodes(plan: &Plan, ids: impl Iterator<Item = u16>) -> 
         node.id = NodeId(id.into());
         (node.host, node.port, node.url) = (address(id).to_string(), PORT, url(id));
     }
-    let broker = |id: u16| BrokerEntry {
-        host: address(id).to_string(),
-        url: url(id),
-        ..BrokerEntry::local(id.into(), PORT, Some(KAFKA_PORT))
-    };
     config.broker.leader_rebalance = Duration::from_millis(plan.leader_rebalance_ms);
     // Keep the same ratios between these timeouts as the defaults have.
     config.broker.session_timeout = Duration::from_millis(plan.session_ms);
     config.broker.heartbeat = config.broker.session_timeout / 6;
     config.broker.request_timeout = config.broker.session_timeout / 3;
-    config.brokers = plan.broker_ids().map(broker).collect();
+    config.brokers = plan.broker_ids().map(broker_entry).collect();
     config
+}
+
+/// Returns the entry of a broker in `services.json`.
+pub(crate) fn broker_entry(id: u16) -> BrokerEntry {
+    BrokerEntry {
+        host: address(id).to_string(),
+        url: url(id),
+        ..BrokerEntry::local(id.into(), PORT, Some(KAFKA_PORT))
+    }
 }

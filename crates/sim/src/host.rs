@@ -13,6 +13,7 @@ use std::{
 
 use tokio::{
     runtime::{Builder, Runtime},
+    task::LocalSet,
     time::{Instant, advance, sleep_until},
 };
 use transport::simulation::{Connecting, SimulatedHost, SimulatedListener, run_on};
@@ -40,6 +41,8 @@ struct Environment {
 
 /// A running process. Its runtime has a clock of its own.
 struct Process {
+    /// The task of a [script](Host::start_script).
+    script: Option<LocalSet>,
     runtime: Runtime,
     started: Instant,
     /// The time since the start, according to the clock of the runtime.
@@ -102,7 +105,16 @@ impl Host {
             runtime.spawn(main);
             runtime.block_on(async { Instant::now() })
         });
-        self.process = Some(Process { runtime, started, elapsed_ms: 0, missed_ms: 0 });
+        self.process = Some(Process { script: None, runtime, started, elapsed_ms: 0, missed_ms: 0 });
+        Ok(())
+    }
+
+    /// Like [`Host::start`], for a future that cannot be sent to another thread.
+    pub(crate) fn start_script(&mut self, script: impl Future<Output = ()> + 'static) -> io::Result<()> {
+        self.start(async {})?;
+        if let Some(process) = &mut self.process {
+            process.script.insert(LocalSet::new()).spawn_local(script);
+        }
         Ok(())
     }
 
@@ -119,13 +131,15 @@ impl Host {
         let missed_ms = std::mem::take(&mut process.missed_ms);
         process.elapsed_ms += missed_ms + 1;
         let end = process.started + Duration::from_millis(process.elapsed_ms);
-        run_on(Arc::clone(&self.environment) as Arc<dyn SimulatedHost>, || {
-            process.runtime.block_on(async {
-                if missed_ms > 0 {
-                    advance(Duration::from_millis(missed_ms)).await;
-                }
-                sleep_until(end).await;
-            });
+        let step = async {
+            if missed_ms > 0 {
+                advance(Duration::from_millis(missed_ms)).await;
+            }
+            sleep_until(end).await;
+        };
+        run_on(Arc::clone(&self.environment) as Arc<dyn SimulatedHost>, || match &process.script {
+            Some(script) => script.block_on(&process.runtime, step),
+            None => process.runtime.block_on(step),
         });
     }
 

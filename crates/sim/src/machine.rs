@@ -28,6 +28,8 @@ pub(crate) struct Machine {
     process: Process,
     /// The time at which the process restarts, if it is not running.
     start_at_ms: u64,
+    /// The delay before a process that has exited starts again.
+    pub(crate) restart_pause_ms: u64,
     paused_until_ms: u64,
     /// The time until which a metadata node uses a substitute database, if it does.
     other_database_until_ms: Option<u64>,
@@ -71,6 +73,7 @@ impl Machine {
             network: Arc::clone(network),
             process: Process::default(),
             start_at_ms: 0,
+            restart_pause_ms: RESTART_PAUSE_MS,
             paused_until_ms: 0,
             other_database_until_ms: None,
         }
@@ -100,13 +103,13 @@ impl Machine {
         self.host.step(now_ms, now_ms < self.paused_until_ms);
         // Until the end of this step, the process has only seen errors of its disk.
         if self.server.has_lost_power() {
-            self.cut_power(now_ms, RESTART_PAUSE_MS);
+            self.cut_power(now_ms, self.restart_pause_ms);
             return Ok(Some(format!("{} has lost power", self.id).into()));
         }
         let ended = self.process.report().ended.take();
         let Some(result) = ended else { return Ok(event) };
         let may_fail = self.server.may_fail();
-        self.crash(now_ms, RESTART_PAUSE_MS);
+        self.crash(now_ms, self.restart_pause_ms);
         match result {
             Ok(()) => Ok(Some(format!("{} has shut down", self.id).into())),
             Err(error) if may_fail => Ok(Some(Event::with_reason(format!("{} has failed", self.id), error))),
@@ -168,6 +171,11 @@ impl Machine {
             drop(probe);
             self.process.tasks.shutdown().request(ShutdownReason::Requested("a planned restart".to_owned()));
         });
+    }
+
+    /// Starts a process in the next step, unless one is running.
+    pub(crate) fn start_soon(&mut self) {
+        self.start_at_ms = 0;
     }
 
     pub(crate) fn pause(&mut self, until_ms: u64) {

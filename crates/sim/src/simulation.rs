@@ -21,7 +21,7 @@ use crate::{
     panics,
     plan::{Plan, longest_calm_ms, stream},
     report::{Failure, FailureKind, Report},
-    servers::{BrokerServer, DiskContent, MetadataServer, Server},
+    servers::{BrokerServer, DiskContent, MetadataServer, Server, broker},
     speed,
     triggers::{Logged, Schedule},
     workload::{History, Phase, Progress},
@@ -68,17 +68,18 @@ pub(crate) fn run(plan: &Plan, directory: &Path) -> Result<Report, String> {
     })
 }
 
-struct Simulation<'a> {
-    plan: &'a Plan,
+/// A cluster and its clients. [`run`] or a scenario advances it step by step.
+pub(crate) struct Simulation<'a> {
+    pub(crate) plan: &'a Plan,
     directory: &'a Path,
-    now_ms: u64,
-    network: Arc<Network>,
-    machines: Vec<Machine>,
-    clients: Host,
+    pub(crate) now_ms: u64,
+    pub(crate) network: Arc<Network>,
+    pub(crate) machines: Vec<Machine>,
+    pub(crate) clients: Host,
     history: History,
-    synced: SyncedRecords,
+    pub(crate) synced: SyncedRecords,
     invariants: Invariants,
-    events: EventLog,
+    pub(crate) events: EventLog,
     /// Determines the order of the hosts in each step.
     order: Rng,
     schedule: Schedule,
@@ -113,15 +114,15 @@ fn machines(
     }
     for id in plan.broker_ids() {
         let data_dir = directory.join(format!("broker-{id}"));
-        let broker = BrokerServer::new(id, plan, &services, &data_dir, synced.clone())?;
-        let server = Server::Broker(Box::new(broker));
+        let settings = broker::load_settings(id, &services, &data_dir, broker::settings_of_plan(plan))?;
+        let server = Server::Broker(Box::new(BrokerServer::new(id, plan, settings, synced.clone())));
         machines.push(Machine::new(id, address(id), network, server));
     }
     Ok(machines)
 }
 
 impl<'a> Simulation<'a> {
-    fn new(plan: &'a Plan, directory: &'a Path) -> Result<Self, String> {
+    pub(crate) fn new(plan: &'a Plan, directory: &'a Path) -> Result<Self, String> {
         let (fastest_ms, slowest_ms) = plan.latency_ms;
         let network = Arc::new(Network::new(fastest_ms..=slowest_ms.max(fastest_ms), stream(plan.seed, 2)));
         network.delay_wakeups(plan.wakeup_delay_ms, stream(plan.seed, 4));
@@ -191,7 +192,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// Advances the cluster by 1 ms.
-    fn step(&mut self) -> Result<(), Failure> {
+    pub(crate) fn step(&mut self) -> Result<(), Failure> {
         if self.now_ms.is_multiple_of(1_000) {
             // A failure to write this file does not affect the result of the run.
             let _ = fs::write(self.directory.join(PROGRESS), self.now_ms.to_string());

@@ -1,13 +1,8 @@
 //! A broker follows its controller through elections, failures and outdated information.
 
-use std::time::{Duration, Instant};
-
 use broker::Settings;
 use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion, NodeId, Term};
-use futures_util::future::join_all;
-use http::{HeaderName, HeaderValue};
-use http_api::{ErrorCode, Problem, UpdateType, headers, storage::ReplicaRole};
-use metadata_client::{HttpClient, HttpRequest};
+use http_api::{ErrorCode, UpdateType, paths, storage::ReplicaRole};
 use metadata_core::Command;
 use runtime::StartError;
 use tempfile::TempDir;
@@ -87,32 +82,6 @@ async fn a_new_broker_registers_and_loads_the_metadata() {
     broker.stop().await.unwrap();
 }
 
-/// Clients do not repeat a request after 404.
-#[tokio::test]
-async fn a_broker_without_metadata_does_not_report_groups_and_queues_as_missing() {
-    let (quorum, dir) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
-    quorum.remove_leader();
-    let broker = BrokerFixture::start(BrokerFixture::settings(quorum.urls(), dir.path())).await;
-    let paths = ["groups", "groups/g", "groups/g/dead", "queues", "queues/q"];
-    let paths = paths.map(|path| format!("/api/v1/{path}"));
-    for response in join_all(paths.iter().map(|path| broker.get(path))).await {
-        let problem: Problem = response.json().unwrap();
-        assert_eq!(problem.code, ErrorCode::CoordinatorNotAvailable);
-    }
-    quorum.elect(1);
-    eventually("the broker is ready", async || broker.readiness().await.ready).await;
-    for path in ["groups/g", "queues/q"] {
-        assert_eq!(broker.get(&format!("/api/v1/{path}")).await.status, 404, "{path}");
-    }
-    // The broker that forwards a request has newer metadata, because it has found the coordinator.
-    let mut forwarded = HttpRequest::get(format!("{}/api/v1/groups/g", broker.url())).timeout(WAIT_TIMEOUT);
-    let sender = (HeaderName::from_static(headers::FORWARDED_BY), HeaderValue::from_static("102"));
-    forwarded.headers.push(sender);
-    let problem: Problem = HttpClient::default().send(forwarded).await.unwrap().json().unwrap();
-    assert_eq!(problem.code, ErrorCode::CoordinatorNotAvailable);
-    broker.stop().await.unwrap();
-}
-
 #[tokio::test]
 async fn the_controller_is_found_while_other_nodes_are_down_or_silent() {
     let quorum = Quorum::start(3).await;
@@ -123,18 +92,6 @@ async fn the_controller_is_found_while_other_nodes_are_down_or_silent() {
     let nodes = vec![quorum.url(2), silent_url, quorum.url(1)];
     let broker = BrokerFixture::start(BrokerFixture::settings(nodes, dir.path())).await;
     eventually("the broker follows the controller", async || broker.link_status().following).await;
-}
-
-#[tokio::test]
-async fn heartbeats_have_the_configured_interval_and_contain_the_metadata_version() {
-    let (quorum, _dir, _broker) = ready_broker().await;
-    let count = || quorum.state().heartbeats.len();
-    let (before, start) = (count(), Instant::now());
-    eventually("twenty heartbeats have arrived", async || count() >= before + 20).await;
-    let interval = start.elapsed() / 20;
-    assert!(interval >= Duration::from_millis(45), "{interval:?}");
-    let version = quorum.version();
-    assert_eq!(quorum.state().heartbeats.last().unwrap().1.metadata_version, Some(version));
 }
 
 #[tokio::test]
@@ -227,8 +184,10 @@ async fn the_broker_follows_the_leader_that_a_503_response_names() {
 #[tokio::test]
 async fn after_three_failures_the_broker_searches_for_the_controller() {
     let (quorum, _dir, broker) = ready_broker().await;
-    quorum.stop(1).await;
+    // Node 1 never names its successor, and the first search already finds node 2.
+    quorum.state().stale_leaders.insert(1, (1, 1));
     quorum.elect(2);
+    quorum.stop(1).await;
     eventually("node 2 receives heartbeats", async || quorum.last_heartbeat_node() == Some(2)).await;
     let status = broker.status().await;
     assert_eq!(status.heartbeat.rediscoveries, 1);
@@ -306,22 +265,6 @@ async fn a_broker_ends_when_a_newer_process_registers_with_its_id() {
 }
 
 #[tokio::test]
-async fn a_broker_does_not_start_while_its_id_is_in_use() {
-    let quorum = Quorum::start(1).await;
-    quorum.register_broker(101);
-    quorum.state().previous_is_gone = false;
-    let dir = tempfile::tempdir().unwrap();
-    let mut settings = BrokerFixture::settings(quorum.urls(), dir.path());
-    settings.session_timeout = Duration::from_millis(300);
-    let wait = settings.session_timeout * 2;
-    let broker = BrokerFixture::start(settings).await;
-    let start = Instant::now();
-    let error = wait_for_end(broker).await;
-    assert_eq!(error.exit_code(), 3, "{error}");
-    assert!(start.elapsed() >= wait, "the broker must wait for two session timeouts");
-}
-
-#[tokio::test]
 async fn a_broker_of_another_cluster_ends() {
     let quorum = Quorum::start(1).await;
     let dir = tempfile::tempdir().unwrap();
@@ -355,4 +298,37 @@ async fn a_shutdown_without_a_controller_does_not_wait() {
         quorum.stop(node).await;
     }
     stop_in_time(broker).await;
+}
+
+#[tokio::test]
+async fn metrics_have_the_documented_names() {
+    let (quorum, _dir, broker) = ready_broker_without_heartbeats().await;
+    quorum.create_topic("orders", 2, &[101]);
+    send_push(&broker, &quorum.push(UpdateType::MetadataChanged)).await;
+    // The broker creates the directories before it counts them and before it leads the partitions.
+    eventually("the metrics contain both replicas", async || {
+        let response = broker.get(paths::METRICS).await;
+        let text = std::str::from_utf8(&response.body).unwrap();
+        ["dmq_broker_replica_directories 2\n", "kafka_server_replicamanager_leadercount 2\n"]
+            .iter()
+            .all(|line| text.contains(line))
+    })
+    .await;
+    let response = broker.get(paths::METRICS).await;
+    let text = std::str::from_utf8(&response.body).unwrap();
+    for line in [
+        "kafka_server_replicamanager_partitioncount 2",
+        "kafka_server_replicamanager_leadercount 2",
+        "kafka_server_replicamanager_underreplicatedpartitions 0",
+        "dmq_broker_following 1",
+        "dmq_broker_replica_directories 2",
+        "dmq_broker_metadata_lag 0",
+        "dmq_broker_rediscoveries_total 0",
+        "dmq_broker_metadata_pulls_total{kind=\"full\"} 1",
+        "dmq_broker_metadata_pushes_total{applied=\"true\"} 1",
+    ] {
+        assert!(text.lines().any(|metric| metric == line), "`{line}` is missing in\n{text}");
+    }
+    assert!(text.contains("dmq_broker_heartbeat_duration_seconds_bucket"));
+    assert!(text.contains("process_resident_memory_bytes"));
 }

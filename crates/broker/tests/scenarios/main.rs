@@ -1,25 +1,11 @@
-//! Tests of a whole broker, in the process of the test, with simulated metadata nodes.
-//!
-//! All of them are in one binary, because linking the broker takes longer than most tests.
-//! `cargo test -p broker --test scenarios share_groups` runs one module.
+//! Tests of a whole broker that need real disks, or metadata nodes whose responses the test
+//! controls. They run in real time, so they only wait for conditions and assert no durations. All
+//! other tests of a broker are in `crates/sim/tests/scenarios`.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "test helpers may panic")]
 
-mod admin;
-mod consumer_groups;
-mod cut_off;
 mod data_dirs;
-mod dead_letters;
+mod feature_levels;
 mod following;
-mod group_reading;
-mod groups;
-mod jobs;
-mod kafka;
-mod own_client;
-mod permissions;
-mod quotas;
 mod replicas;
-mod rest;
-mod share_groups;
 mod support;
-mod transactions;

@@ -1,7 +1,7 @@
 //! The broker creates replica directories when partitions are assigned to it. It deletes them only
 //! after a committed deletion or reassignment.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path};
 
 use common::{TopicId, TopicName};
 use metadata_core::{Command, command::FEATURE_LEVEL_MAX};
@@ -28,25 +28,6 @@ fn metadata_for(id: TopicId) -> String {
 
 fn check(readiness: &http_api::Readiness, name: &str) -> http_api::Check {
     readiness.checks.iter().find(|check| check.name == name).unwrap().clone()
-}
-
-#[tokio::test]
-async fn directories_of_a_deleted_topic_are_renamed_and_removed_later() {
-    let (quorum, dir) = quorum_and_dir().await;
-    let mut settings = BrokerFixture::settings(quorum.urls(), dir.path());
-    settings.delete_delay = Duration::from_secs(3);
-    let broker = BrokerFixture::start_ready(settings).await;
-    quorum.create_topic("orders", 2, &[101]);
-    quorum.create_topic("other", 1, &[101]);
-    eventually("the directories exist", async || broker.dirs().len() == 3).await;
-    fs::write(dir.path().join("orders-0/00000000000000000000.log"), "records").unwrap();
-    quorum.delete_topic("orders");
-    eventually("the directories are renamed", async || {
-        let dirs = broker.dirs();
-        dirs.len() == 3 && dirs.iter().filter(|dir| dir.ends_with("-delete")).count() == 2
-    })
-    .await;
-    eventually("the directories are removed", async || broker.dirs() == ["other-0"]).await;
 }
 
 #[tokio::test]

@@ -154,7 +154,11 @@ impl SimulatedListener for Port {
         let Some(backlog) = state.listeners.get_mut(&self.address) else { return Poll::Pending };
         while let Some(id) = backlog.waiting.pop_front() {
             let Some(connection) = state.connections.get(&id) else { continue };
-            let peer = SocketAddr::from(connection.end(Side::Client).address);
+            let mut peer = connection.end(Side::Client).address;
+            if state.local_host == Some(*peer.ip()) {
+                peer.set_ip(Ipv4Addr::LOCALHOST);
+            }
+            let peer = SocketAddr::from(peer);
             let network = Arc::clone(&self.network);
             let socket = Socket { network, connection: id, side: Side::Server, peer };
             return Poll::Ready((SimulatedStream::new(socket), peer));

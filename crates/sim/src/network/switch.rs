@@ -39,6 +39,8 @@ pub(super) struct NetworkState {
     due: BinaryHeap<Reverse<(u64, u64)>>,
     next_connection: u64,
     pub(super) listeners: BTreeMap<SocketAddrV4, Backlog>,
+    /// A host whose connections appear to come from the loopback address.
+    pub(super) local_host: Option<Ipv4Addr>,
     hash: EventHash,
 }
 
@@ -67,12 +69,18 @@ impl Network {
             due: BinaryHeap::new(),
             next_connection: 0,
             listeners: BTreeMap::new(),
+            local_host: None,
             hash: EventHash::default(),
         }))
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, NetworkState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets the future connections of a host appear to come from the machine that accepts them.
+    pub(crate) fn make_local(&self, host: Ipv4Addr) {
+        self.state().local_host = Some(host);
     }
 
     /// Delays some wakeups by up to `delay_max_ms` after their sockets become ready.

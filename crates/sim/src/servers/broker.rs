@@ -30,7 +30,7 @@ use crate::{
 
 /// Returns the settings shared by all brokers, with short group sessions and few partitions for
 /// internal topics.
-fn broker_settings(plan: &Plan) -> Vec<String> {
+pub(crate) fn settings_of_plan(plan: &Plan) -> Vec<String> {
     let mut settings = Drill::RebalanceStorm.broker_settings();
     settings.extend([
         format!("replica.lag.time.max.ms={}", plan.replica_lag_ms),
@@ -52,9 +52,41 @@ fn broker_settings(plan: &Plan) -> Vec<String> {
     settings
 }
 
+/// Returns the settings of a broker of the cluster that the file `services` describes. Its small
+/// files are in `data_dir`. `set` contains settings as `name=value`.
+///
+/// # Errors
+/// Returns an error if the configuration is invalid.
+pub(crate) fn load_settings(
+    id: u16,
+    services: &Path,
+    data_dir: &Path,
+    set: Vec<String>,
+) -> Result<Settings, String> {
+    let options = Options {
+        id: BrokerId(id.into()),
+        services: Some(services.to_owned()),
+        host: None,
+        port: None,
+        kafka_port: None,
+        advertised_kafka_port: None,
+        listeners: Vec::new(),
+        advertised_listeners: Vec::new(),
+        data_dir: vec![join_paths([data_dir.to_string_lossy()]).into()],
+        file_delete_delay_ms: 60_000,
+        // The free space of the real disk must not influence a run.
+        min_free_bytes: 0,
+        controlled_shutdown_timeout_ms: 5_000,
+        allowed_hosts: Vec::new(),
+        set,
+    };
+    Settings::load(&options).map_err(|error| error.to_string())
+}
+
 /// A broker.
 pub(crate) struct BrokerServer {
-    settings: Settings,
+    /// The settings of the next process.
+    pub(crate) settings: Settings,
     disk: SimDisk,
     observer: DiskObserver,
     /// Whether to copy the disk at each start.
@@ -71,37 +103,8 @@ pub(crate) struct BrokerServer {
 }
 
 impl BrokerServer {
-    /// Creates a broker of the cluster that the file `services` describes. Its small files are in
-    /// `data_dir`.
-    ///
-    /// # Errors
-    /// Returns an error if the configuration is invalid.
-    pub(crate) fn new(
-        id: u16,
-        plan: &Plan,
-        services: &Path,
-        data_dir: &Path,
-        synced: SyncedRecords,
-    ) -> Result<Self, String> {
-        let options = Options {
-            id: BrokerId(id.into()),
-            services: Some(services.to_owned()),
-            host: None,
-            port: None,
-            kafka_port: None,
-            advertised_kafka_port: None,
-            listeners: Vec::new(),
-            advertised_listeners: Vec::new(),
-            data_dir: vec![join_paths([data_dir.to_string_lossy()]).into()],
-            file_delete_delay_ms: 60_000,
-            // The free space of the real disk must not influence a run.
-            min_free_bytes: 0,
-            controlled_shutdown_timeout_ms: 5_000,
-            allowed_hosts: Vec::new(),
-            set: broker_settings(plan),
-        };
-        let settings = Settings::load(&options).map_err(|error| error.to_string())?;
-        Ok(Self {
+    pub(crate) fn new(id: u16, plan: &Plan, settings: Settings, synced: SyncedRecords) -> Self {
+        Self {
             settings,
             disk: empty_disk(),
             observer: DiskObserver::new(id, synced),
@@ -110,7 +113,7 @@ impl BrokerServer {
             has_other_disk: false,
             full_until_ms: None,
             random: stream(plan.seed, id.into()),
-        })
+        }
     }
 
     pub(super) fn start(&mut self, process: Process) -> ServerMain {
@@ -188,6 +191,15 @@ impl BrokerServer {
         if self.disk.damage(&path, flip).is_ok() {
             self.observer.expect_losses();
         }
+    }
+
+    /// Changes a file of a replica's log. The path is relative to the data directory.
+    ///
+    /// # Errors
+    /// Returns an error if the file does not exist.
+    pub(crate) fn damage_file(&self, path: &Path, alter: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
+        let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
+        self.disk.damage(&disk.linked_file(&self.settings.data_dir.join(path))?, alter)
     }
 
     /// Reads the high watermark of a partition of [`TOPIC`] from the files of the broker.

@@ -1,6 +1,6 @@
 //! The servers of the cluster, and the faults of their disks.
 
-mod broker;
+pub(crate) mod broker;
 mod metadata;
 mod observed_disk;
 

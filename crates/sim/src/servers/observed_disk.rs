@@ -133,7 +133,7 @@ impl ObservedDisk {
     }
 
     /// Returns the path of a file on the simulated disk.
-    fn linked_file(&self, path: &Path) -> io::Result<PathBuf> {
+    pub(super) fn linked_file(&self, path: &Path) -> io::Result<PathBuf> {
         let (dir, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
         Ok(self.linked_dir(dir)?.join(name))
     }

@@ -24,6 +24,15 @@ pub(crate) async fn eventually(what: &str, condition: impl AsyncFnMut() -> bool)
     testkit::wait_until(what, WAIT_TIMEOUT, condition).await;
 }
 
+/// Returns a client whose requests fail only after [`WAIT_TIMEOUT`].
+pub(super) fn http_client() -> HttpClient {
+    HttpClient::new(HttpOptions {
+        connect_timeout: WAIT_TIMEOUT,
+        request_timeout: WAIT_TIMEOUT,
+        ..HttpOptions::default()
+    })
+}
+
 /// A running broker.
 pub(crate) struct BrokerFixture {
     pub(crate) tasks: Tasks,
@@ -33,7 +42,8 @@ pub(crate) struct BrokerFixture {
 }
 
 impl BrokerFixture {
-    /// The default settings, but with ten times as many heartbeats and shorter timeouts.
+    /// Returns settings with frequent heartbeats. Sessions and requests do not time out during a
+    /// test, however slow the machine is.
     pub(crate) fn settings(metadata_nodes: Vec<String>, data_dir: &Path) -> Settings {
         Settings {
             broker_id: BrokerId(101),
@@ -50,10 +60,9 @@ impl BrokerFixture {
             more_data_dirs: Vec::new(),
             metadata_nodes,
             heartbeat_interval: Duration::from_millis(50),
-            // Long enough for several heartbeats, even on a busy machine.
-            session_timeout: Duration::from_secs(3),
-            request_timeout: Duration::from_secs(1),
-            metadata_refresh: Duration::from_secs(60),
+            session_timeout: WAIT_TIMEOUT * 10,
+            request_timeout: WAIT_TIMEOUT * 2,
+            metadata_refresh: WAIT_TIMEOUT * 10,
             shutdown_timeout: Duration::from_secs(2),
             delete_delay: Duration::from_millis(100),
             min_free_bytes: 0,
@@ -67,11 +76,7 @@ impl BrokerFixture {
     /// Like [`BrokerFixture::settings`], but with a single heartbeat at the start, so that the
     /// broker learns of changes only through pushes.
     pub(crate) fn settings_without_heartbeats(metadata_nodes: Vec<String>, data_dir: &Path) -> Settings {
-        Settings {
-            heartbeat_interval: WAIT_TIMEOUT * 2,
-            session_timeout: WAIT_TIMEOUT * 10,
-            ..Self::settings(metadata_nodes, data_dir)
-        }
+        Settings { heartbeat_interval: WAIT_TIMEOUT * 2, ..Self::settings(metadata_nodes, data_dir) }
     }
 
     /// A Kafka listener on any free port.
@@ -83,10 +88,7 @@ impl BrokerFixture {
         let tasks = Tasks::new();
         let data_dir = settings.data_dir.clone();
         let broker = Broker::start(settings, &tasks).await.unwrap();
-        // Long enough for long polls.
-        let http =
-            HttpClient::new(HttpOptions { request_timeout: WAIT_TIMEOUT * 2, ..HttpOptions::default() });
-        Self { tasks, broker, data_dir, http }
+        Self { tasks, broker, data_dir, http: http_client() }
     }
 
     /// Starts a broker and waits until it is ready.
@@ -121,20 +123,6 @@ impl BrokerFixture {
 
     pub(crate) async fn get(&self, path: &str) -> HttpResponse {
         self.http.send(HttpRequest::get(format!("{}{path}", self.url()))).await.unwrap()
-    }
-
-    pub(crate) async fn post(&self, path: &str, body: &serde_json::Value) -> HttpResponse {
-        self.http.send(HttpRequest::post_json(format!("{}{path}", self.url()), body)).await.unwrap()
-    }
-
-    pub(crate) async fn put(&self, path: &str, body: Vec<u8>) -> HttpResponse {
-        let mut request = HttpRequest::new(http::Method::PUT, format!("{}{path}", self.url()));
-        request.body = Some(body.into());
-        self.http.send(request).await.unwrap()
-    }
-
-    pub(crate) async fn delete(&self, path: &str) -> HttpResponse {
-        self.http.send(HttpRequest::new(http::Method::DELETE, format!("{}{path}", self.url()))).await.unwrap()
     }
 
     pub(crate) async fn status(&self) -> StorageStatus {

@@ -1,29 +1,22 @@
-//! The HTTP handlers of the simulated metadata nodes.
+//! The HTTP handlers of the scripted metadata nodes.
 
 use axum::{
     Json, Router,
     extract::{Path, Query, State},
     http::{HeaderMap, StatusCode},
     response::{IntoResponse, Response},
-    routing::{delete, get, patch, post},
+    routing::{get, patch, post},
 };
 use common::{BrokerId, BrokerStatus, DirectoryId, IncarnationId, NodeId, Term};
 use http_api::{
-    AlterTopicRequest, BrokerInfo, ClusterImage, ClusterMetadata, ControllerInfo, CreateTopicRequest, Delta,
-    DeltaSet, ErrorCode, HeartbeatRequest, HeartbeatResponse, Problem, RegisterBrokerRequest,
-    RegisterBrokerResponse, TopicInfo,
-    acls::{AlterAclsRequest, AlterAclsResponse},
+    BrokerInfo, ClusterImage, ClusterMetadata, ControllerInfo, Delta, DeltaSet, ErrorCode, HeartbeatRequest,
+    HeartbeatResponse, Problem, RegisterBrokerRequest, RegisterBrokerResponse, TopicInfo,
     broker_configs::{AlterBrokerConfigsRequest, BrokerConfigsInfo},
-    elections::{ElectLeadersRequest, ElectLeadersResponse},
-    features::{FeatureLevel, SetFeatureLevelRequest},
     group_configs::{AlterGroupConfigsRequest, GroupConfigsInfo},
     headers,
-    internal_topics::CreateInternalTopicRequest,
     isr::{AlterIsrRequest, AlterIsrResponse},
     paths,
-    producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
     query::{ClusterQuery, HistoryQuery},
-    quotas::{AlterQuotasRequest, QuotaList},
 };
 use metadata_core::{
     Command, CommandOutcome,
@@ -33,48 +26,18 @@ use uuid::Uuid;
 
 use super::{QuorumState, SharedState};
 
-async fn alter_acls(State(node): NodeState, Json(request): Json<AlterAclsRequest>) -> Response {
-    let removed: Vec<_> = {
-        let state = node.1.lock().unwrap();
-        request.remove.iter().map(|filter| state.metadata.access().acls().matching(filter)).collect()
-    };
-    let command = Command::AlterAcls { added: request.add, removed: removed.concat() };
-    apply_and_respond(&node, command, |state, _| {
-        let metadata_version = state.metadata.version();
-        Json(AlterAclsResponse { removed, metadata_version }).into_response()
-    })
-}
-
-async fn alter_quotas(State(node): NodeState, Json(request): Json<AlterQuotasRequest>) -> Response {
-    let AlterQuotasRequest { entity, limits } = request;
-    apply_and_respond(&node, Command::AlterQuotas { entity, limits }, |state, _| {
-        let metadata_version = state.metadata.version();
-        Json(QuotaList { quotas: Vec::new(), metadata_version }).into_response()
-    })
-}
-
 type NodeState = State<(u64, SharedState)>;
 
 pub(super) fn router(id: u64, quorum: SharedState) -> Router {
     Router::new()
         .route(paths::CONTROLLER, get(controller))
         .route(paths::BROKERS, post(register))
-        .route(paths::BROKER, delete(remove_broker))
         .route(paths::HEARTBEAT, post(heartbeat))
         .route(paths::CLUSTER, get(cluster))
         .route(paths::ISR, post(alter_isr))
-        .route(paths::INTERNAL_TOPICS, post(create_internal_topic))
-        .route(paths::PRODUCER_IDS, post(allocate_producer_ids))
         .route(paths::HISTORY, get(history))
-        .route(paths::TOPICS, post(create_topic))
-        .route(paths::TOPIC, patch(alter_topic).delete(delete_topic))
         .route(paths::BROKER_CONFIGS, patch(alter_all_brokers))
-        .route(paths::CONFIGS_OF_BROKER, patch(alter_broker))
         .route(paths::CONFIGS_OF_GROUP, patch(alter_group))
-        .route(paths::FEATURES, get(feature_level).post(set_feature_level))
-        .route(paths::ACLS, post(alter_acls))
-        .route(paths::QUOTAS, patch(alter_quotas))
-        .route(paths::ELECTIONS, post(elect))
         .with_state((id, quorum))
 }
 
@@ -282,35 +245,6 @@ async fn cluster(State((_, quorum)): NodeState, Query(query): Query<ClusterQuery
     })))
 }
 
-async fn create_internal_topic(
-    State((id, quorum)): NodeState,
-    Json(request): Json<CreateInternalTopicRequest>,
-) -> Response {
-    let mut state = quorum.lock().unwrap();
-    if let Err(response) = state.check_leader(id) {
-        return response;
-    }
-    let CreateInternalTopicRequest { topic_name, num_partitions, replication_factor, configs, .. } = request;
-    let command = Command::CreateTopic {
-        topic_name,
-        topic_id: common::TopicId(Uuid::new_v4()),
-        num_partitions,
-        replication_factor,
-        configs,
-        assignments: None,
-        placement_seed: 0,
-        internal: true,
-    };
-    match state.apply(command).result {
-        Ok(CommandOutcome::Topic { topic }) => {
-            (StatusCode::CREATED, Json(TopicInfo::from(topic.as_ref().clone()))).into_response()
-        }
-        Ok(other) => panic!("{other:?}"),
-        Err(metadata_core::Rejection::TopicAlreadyExists { .. }) => problem(ErrorCode::TopicAlreadyExists),
-        Err(rejection) => rejected(&rejection),
-    }
-}
-
 /// Applies changes by which a broker leaves the ISR. Leaders get no result, because their followers
 /// in the tests do not keep up and would be removed.
 async fn alter_isr(State(node): NodeState, Json(request): Json<AlterIsrRequest>) -> Response {
@@ -325,20 +259,6 @@ async fn alter_isr(State(node): NodeState, Json(request): Json<AlterIsrRequest>)
             let results = results.into_iter().map(Into::into).collect();
             let metadata_version = state.metadata.version();
             Json(AlterIsrResponse { metadata_version, results }).into_response()
-        }
-        other => panic!("{other:?}"),
-    })
-}
-
-async fn allocate_producer_ids(
-    State(node): NodeState,
-    Json(request): Json<AllocateProducerIdsRequest>,
-) -> Response {
-    let AllocateProducerIdsRequest { broker_id, broker_epoch } = request;
-    let command = Command::AllocateProducerIds { broker_id, broker_epoch, first_of_cluster: None };
-    apply_and_respond(&node, command, |_, outcome| match outcome {
-        CommandOutcome::ProducerIds { first, count } => {
-            Json(AllocateProducerIdsResponse { first_producer_id: first, count }).into_response()
         }
         other => panic!("{other:?}"),
     })
@@ -381,97 +301,15 @@ fn apply_and_respond(
     }
 }
 
-async fn create_topic(State(node): NodeState, Json(request): Json<CreateTopicRequest>) -> Response {
-    let command = Command::CreateTopic {
-        topic_name: common::TopicName::new(&request.topic_name).unwrap(),
-        topic_id: common::TopicId(Uuid::new_v4()),
-        num_partitions: request.num_partitions.map_or(-1, |number| i32::try_from(number).unwrap()),
-        replication_factor: request.replication_factor.map_or(-1, |number| i16::try_from(number).unwrap()),
-        configs: request.configs,
-        assignments: request.assignments,
-        placement_seed: 0,
-        internal: false,
-    };
-    apply_and_respond(&node, command, |_, outcome| match outcome {
-        CommandOutcome::Topic { topic } => {
-            (StatusCode::CREATED, Json(TopicInfo::from(topic.as_ref().clone()))).into_response()
-        }
-        other => panic!("{other:?}"),
-    })
-}
-
-async fn delete_topic(State(node): NodeState, Path(name): Path<String>) -> Response {
-    let command = Command::DeleteTopic { topic_name: common::TopicName::new(&name).unwrap(), time_ms: None };
-    apply_and_respond(&node, command, |_, outcome| match outcome {
-        CommandOutcome::TopicDeleted => StatusCode::NO_CONTENT.into_response(),
-        other => panic!("{other:?}"),
-    })
-}
-
-async fn alter_topic(
-    State(node): NodeState,
-    Path(name): Path<String>,
-    Json(request): Json<AlterTopicRequest>,
-) -> Response {
-    let command = Command::AlterTopic {
-        topic_name: common::TopicName::new(&name).unwrap(),
-        num_partitions: request.num_partitions.map(|number| i32::try_from(number).unwrap()),
-        configs: request.configs,
-        assignments: request.assignments,
-        placement_seed: 0,
-    };
-    apply_and_respond(&node, command, |_, outcome| match outcome {
-        CommandOutcome::Topic { topic } => Json(TopicInfo::from(topic.as_ref().clone())).into_response(),
-        other => panic!("{other:?}"),
-    })
-}
-
-async fn elect(State(node): NodeState, Json(request): Json<ElectLeadersRequest>) -> Response {
-    assert!(!request.unclean);
-    let partitions = request.partitions.into_iter().map(|it| (it.topic_name, it.partition)).collect();
-    apply_and_respond(&node, Command::ElectPreferredLeaders { partitions }, |state, outcome| match outcome {
-        CommandOutcome::Elections { elected, results } => {
-            let results = results.into_iter().map(Into::into).collect();
-            let metadata_version = state.metadata.version();
-            Json(ElectLeadersResponse { elected, metadata_version, results }).into_response()
-        }
-        other => panic!("{other:?}"),
-    })
-}
-
-async fn remove_broker(State(node): NodeState, Path(broker_id): Path<BrokerId>) -> Response {
-    apply_and_respond(&node, Command::RemoveBroker { broker_id }, |_, _| {
-        StatusCode::NO_CONTENT.into_response()
-    })
-}
-
 async fn alter_all_brokers(
     State(node): NodeState,
     Json(request): Json<AlterBrokerConfigsRequest>,
 ) -> Response {
-    alter_configs(&node, None, request)
-}
-
-async fn alter_broker(
-    State(node): NodeState,
-    Path(id): Path<BrokerId>,
-    Json(request): Json<AlterBrokerConfigsRequest>,
-) -> Response {
-    alter_configs(&node, Some(id), request)
-}
-
-fn alter_configs(
-    node: &(u64, SharedState),
-    broker_id: Option<BrokerId>,
-    request: AlterBrokerConfigsRequest,
-) -> Response {
-    let command = Command::AlterBrokerConfigs { broker_id, configs: request.configs };
-    apply_and_respond(node, command, |state, _| {
-        let configs_by_broker = state.metadata.broker_configs();
-        let of_broker = |id| configs_by_broker.broker(id).cloned().unwrap_or_default();
-        let configs = broker_id.map_or_else(|| configs_by_broker.cluster_wide().clone(), of_broker);
-        let metadata_version = state.metadata.version();
-        Json(BrokerConfigsInfo { broker_id, configs, metadata_version }).into_response()
+    let command = Command::AlterBrokerConfigs { broker_id: None, configs: request.configs };
+    apply_and_respond(&node, command, |state, _| {
+        let configs = state.metadata.broker_configs().cluster_wide().clone();
+        Json(BrokerConfigsInfo { broker_id: None, configs, metadata_version: state.metadata.version() })
+            .into_response()
     })
 }
 
@@ -485,23 +323,5 @@ async fn alter_group(
         let configs = state.metadata.group_configs().get(&group_id).cloned().unwrap_or_default();
         let metadata_version = state.metadata.version();
         Json(GroupConfigsInfo { group_id, configs, metadata_version }).into_response()
-    })
-}
-
-async fn feature_level(State((_, quorum)): NodeState) -> Json<FeatureLevel> {
-    let state = quorum.lock().unwrap();
-    Json(FeatureLevel {
-        level: state.metadata.feature_level(),
-        max_level: metadata_core::command::FEATURE_LEVEL_MAX,
-        metadata_version: state.metadata.version(),
-    })
-}
-
-async fn set_feature_level(State(node): NodeState, Json(request): Json<SetFeatureLevelRequest>) -> Response {
-    let level = request.level;
-    let level_max = metadata_core::command::FEATURE_LEVEL_MAX;
-    apply_and_respond(&node, Command::SetFeatureLevel { level, level_max }, |state, _| {
-        let metadata_version = state.metadata.version();
-        Json(FeatureLevel { level, max_level: level_max, metadata_version }).into_response()
     })
 }

@@ -1,4 +1,4 @@
-//! Simulated metadata nodes for the tests of a broker.
+//! Scripted metadata nodes for the tests of a broker.
 //!
 //! The nodes respond like real ones, from the state machine of `metadata-core`. Elections and
 //! failures happen only when a test triggers them.
@@ -6,7 +6,6 @@
 #![allow(clippy::result_large_err, reason = "test helpers may be slow")]
 
 pub(crate) mod fixture;
-pub(crate) mod groups;
 mod handlers;
 pub(crate) mod kafka;
 
@@ -26,7 +25,7 @@ use metadata_core::{
 use runtime::{Tasks, http::HttpLimits};
 use uuid::Uuid;
 
-/// The simulated quorum.
+/// The scripted quorum.
 pub(crate) struct Quorum {
     state: SharedState,
     nodes: Vec<Node>,
@@ -164,18 +163,6 @@ impl Quorum {
         topic_id
     }
 
-    /// Increases the number of partitions of a topic.
-    pub(crate) fn add_partitions(&self, name: &str, num_partitions: i32) {
-        let command = Command::AlterTopic {
-            topic_name: TopicName::new(name).unwrap(),
-            num_partitions: Some(num_partitions),
-            configs: BTreeMap::new(),
-            assignments: None,
-            placement_seed: 0,
-        };
-        self.apply(command).result.unwrap();
-    }
-
     /// Moves partition 0 of a topic to these brokers, and adds all of them to the ISR.
     pub(crate) fn reassign(&self, topic: &str, replicas: &[i32]) {
         let name = TopicName::new(topic).unwrap();
@@ -216,33 +203,6 @@ impl Quorum {
     pub(crate) fn register_broker(&self, id: i32) {
         let command = handlers::registration(BrokerId(id), Uuid::new_v4(), "localhost".into(), 9, None, true);
         self.apply(command).result.unwrap();
-    }
-
-    /// Like [`Quorum::register_broker`], with a port for Kafka clients.
-    pub(crate) fn register_with_kafka_port(&self, id: i32) {
-        let mut command =
-            handlers::registration(BrokerId(id), Uuid::new_v4(), "localhost".into(), 9, None, true);
-        if let Command::RegisterBroker { kafka_port, .. } = &mut command {
-            *kafka_port = Some(9);
-        }
-        self.apply(command).result.unwrap();
-    }
-
-    /// Like [`Quorum::register_broker`], with a listener such as `EXTERNAL://host:9092`.
-    pub(crate) fn register_with_listener(&self, id: i32, listener: &str) {
-        let mut command =
-            handlers::registration(BrokerId(id), Uuid::new_v4(), "localhost".into(), 9, None, true);
-        if let Command::RegisterBroker { listeners, .. } = &mut command {
-            listeners.push(listener.parse().unwrap());
-        }
-        self.apply(command).result.unwrap();
-    }
-
-    /// Fences a broker.
-    pub(crate) fn fence(&self, id: i32) {
-        let broker_id = BrokerId(id);
-        let broker_epoch = self.state().metadata.broker(broker_id).unwrap().broker_epoch;
-        self.apply(Command::FenceBrokers { brokers: vec![(broker_id, broker_epoch)] }).result.unwrap();
     }
 
     /// Discards the deltas of all previous versions, so that brokers need the full metadata.
@@ -298,10 +258,8 @@ impl QuorumState {
 /// Sends a push to a broker, as the controller does.
 pub(crate) async fn send_push(broker: &BrokerFixture, push: &MetadataPush) -> PushAck {
     let url = format!("{}{}", broker.url(), http_api::paths::STORAGE_METADATA);
-    let response = metadata_client::HttpClient::default()
-        .send(metadata_client::HttpRequest::post_json(url, push))
-        .await
-        .unwrap();
+    let response =
+        fixture::http_client().send(metadata_client::HttpRequest::post_json(url, push)).await.unwrap();
     assert_eq!(response.status, 200, "{:?}", response.body);
     response.json().unwrap()
 }

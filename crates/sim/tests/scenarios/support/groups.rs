@@ -1,7 +1,5 @@
 //! A broker that coordinates consumer groups.
 
-use std::path::Path;
-
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -10,11 +8,11 @@ use kafka_wire::{
     },
 };
 use serde_json::Value;
-use tempfile::TempDir;
+use sim::{SimCluster, eventually};
 
 use super::{
-    BrokerFixture, Quorum, eventually,
-    kafka::{Client, start_with_orders},
+    BrokerFixture,
+    kafka::{Client, start},
 };
 
 /// Settings of most tests: the first rebalance of a group starts without a delay.
@@ -29,17 +27,17 @@ const GROUP: i8 = 32;
 const GROUPS: usize = 40;
 
 /// Starts a broker that coordinates all groups and has a topic `orders` with two partitions.
-pub(crate) async fn start_coordinator(quorum: &Quorum, dir: &TempDir, config: &[&str]) -> BrokerFixture {
-    let broker = start_with_orders(quorum, dir, config).await;
+pub(crate) async fn start_coordinator(cluster: &SimCluster, config: &[&str]) -> BrokerFixture {
+    let broker = start(cluster, config).await;
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
     eventually("the broker coordinates all groups", async || {
-        let mut client = Client::new(&broker);
-        let found = client.call(6, &find);
+        let mut client = Client::new(&broker).await;
+        let found = client.call(6, &find).await;
         let groups = ["g".to_owned(), "h".to_owned()].into_iter();
         let groups = groups.chain((0..GROUPS).map(|n| format!("group-{n}"))).collect();
         let describe = DescribeGroupsRequest { groups, ..Default::default() };
         found.coordinators[0].node_id == 101
-            && client.call(5, &describe).groups.iter().all(|group| group.error_code.is_none())
+            && client.call(5, &describe).await.groups.iter().all(|group| group.error_code.is_none())
     })
     .await;
     broker
@@ -54,7 +52,7 @@ pub(crate) async fn post_to_group(broker: &BrokerFixture, path: &str, request: V
 }
 
 /// Changes a setting of group `g`.
-pub(crate) fn set_group_config(broker: &BrokerFixture, name: &str, value: &str) {
+pub(crate) async fn set_group_config(broker: &BrokerFixture, name: &str, value: &str) {
     let config =
         AlterableConfig { name: name.into(), value: Some(value.into()), ..AlterableConfig::default() };
     let resource =
@@ -63,18 +61,13 @@ pub(crate) fn set_group_config(broker: &BrokerFixture, name: &str, value: &str) 
         resources: vec![resource],
         ..IncrementalAlterConfigsRequest::default()
     };
-    let response = Client::new(broker).call(1, &request);
+    let response = broker.call(1, &request).await;
     assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
 }
 
-/// Changes a bit in the first batch of a replica, such as `__jobs-0`. The broker must not run.
-pub(crate) fn damage_log(data_dir: &Path, replica: &str) {
-    let mut entries = std::fs::read_dir(data_dir).unwrap().map(Result::unwrap);
-    let log = entries.find(|entry| entry.file_name().to_str().unwrap().starts_with(replica)).unwrap();
-    let segment = log.path().join("00000000000000000000.log");
-    let mut bytes = std::fs::read(&segment).unwrap();
-    bytes[70] ^= 1;
-    std::fs::write(&segment, bytes).unwrap();
+/// Changes a bit in the first batch of a replica, such as `__jobs-0`. Broker 101 must not run.
+pub(crate) async fn damage_log(cluster: &SimCluster, replica: &str) {
+    cluster.damage_log(101, &format!("{replica}/00000000000000000000.log"), 70).await;
 }
 
 /// Waits until a readiness check reports a partition that cannot be loaded. Returns its detail.

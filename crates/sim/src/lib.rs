@@ -1,5 +1,7 @@
-//! `cargo xtask sim`: runs a cluster with simulated time, network and disks from one seed. See
-//! `docs/simulation.md`.
+//! Runs a cluster with simulated time, network and disks. See `docs/simulation.md`.
+//!
+//! - [`run_command`] is `cargo xtask sim`, which derives clients and faults from a seed.
+//! - [`scenario()`] runs a test whose script controls a [`SimCluster`].
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -33,6 +35,7 @@ mod plan;
 mod quorum;
 mod records;
 mod report;
+mod scenario;
 mod search;
 mod servers;
 mod shrink;
@@ -41,6 +44,8 @@ mod speed;
 mod topics;
 mod triggers;
 mod workload;
+
+pub use scenario::{SimCluster, Stopwatch, eventually, scenario, scenario_with_nodes, sleep_ms};
 
 #[derive(Parser)]
 #[command(name = "cargo xtask sim", about = "Simulates a cluster from one seed")]
@@ -101,7 +106,8 @@ fn parse_mutant(name: &str) -> Result<Mutant, String> {
     mutant.ok_or_else(|| format!("unknown mutant; expected one of {:?}", Mutant::ALL))
 }
 
-fn main() -> ExitCode {
+/// Runs the command that the arguments of this process select.
+pub fn run_command() -> ExitCode {
     match commands::run(&Args::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {

@@ -1,0 +1,270 @@
+//! [`SimCluster`]: the servers and the network, as the script of a scenario controls them.
+
+use std::{
+    cell::RefCell,
+    fs,
+    net::Ipv4Addr,
+    panic::Location,
+    path::{Path, PathBuf},
+    rc::Rc,
+};
+
+use broker::Settings;
+use kafka_client::Address;
+use metadata_client::{Call, HttpClient, HttpRequest, MetadataClient, MetadataClientOptions, api};
+use settings::services_json::ClusterConfig;
+use tokio::sync::oneshot;
+
+use super::eventually;
+use crate::{
+    cluster::{self, CLIENTS, KAFKA_PORT, address},
+    machine::Machine,
+    plan::Plan,
+    servers::{BrokerServer, Server, broker::load_settings},
+    simulation::Simulation,
+};
+
+/// The duration of a fault that only the script ends.
+pub(super) const FOREVER_MS: u64 = u64::MAX / 2;
+
+type Change = Box<dyn FnOnce(&mut Simulation<'_>)>;
+
+/// A simulated cluster. Clones control the same cluster.
+///
+/// Servers are identified by their ids: metadata nodes from 1, brokers usually from 101. A server
+/// that has stopped or crashed stays down until the script starts it again. Each change takes
+/// effect in the next millisecond. All methods panic if they cannot do their work.
+#[derive(Clone)]
+pub struct SimCluster {
+    /// The changes for the end of this step. The script runs inside of a step, where it cannot end
+    /// the runtime of another host.
+    changes: Rc<RefCell<Vec<Change>>>,
+    config: ClusterConfig,
+    directory: PathBuf,
+    metadata: MetadataClient,
+}
+
+impl SimCluster {
+    pub(super) fn new(plan: &Plan, directory: &Path) -> Self {
+        let config = cluster::config(plan);
+        let metadata = MetadataClient::new(
+            HttpClient::default(),
+            config.metadata_urls(),
+            MetadataClientOptions::default(),
+        );
+        Self { changes: Rc::default(), config, directory: directory.to_owned(), metadata }
+    }
+
+    /// Applies the changes that the script has requested in the last step.
+    pub(super) fn apply_changes(&self, simulation: &mut Simulation<'_>) {
+        for change in self.changes.take() {
+            change(simulation);
+        }
+    }
+
+    /// Waits until the first controller has raised the feature level of the new cluster.
+    pub(super) async fn wait_for_controller(&self) {
+        eventually("the cluster has the highest feature level", async || {
+            let features = self.metadata.call(&api::latest_feature_level()).await;
+            features.is_ok_and(|features| features.level == features.max_level)
+        })
+        .await;
+    }
+
+    /// Returns the base URL of a server's REST API.
+    pub fn url(&self, server: u16) -> String {
+        cluster::url(server)
+    }
+
+    /// Returns the address of a broker's default Kafka listener.
+    pub fn kafka_address(&self, broker: u16) -> Address {
+        Address::new(address(broker).to_string(), KAFKA_PORT)
+    }
+
+    /// Returns the IP address of all clients, including the script.
+    pub fn client_address(&self) -> Ipv4Addr {
+        CLIENTS
+    }
+
+    /// Lets new connections of the clients come from the loopback address. Without TLS, servers
+    /// accept passwords only from there.
+    pub async fn make_clients_local(&self) {
+        self.change(|simulation| simulation.network.make_local(CLIENTS)).await;
+    }
+
+    /// Returns the real directory with the small files of a broker. Its logs are in memory.
+    pub fn data_dir(&self, broker: u16) -> PathBuf {
+        self.directory.join(format!("broker-{broker}"))
+    }
+
+    /// Sends a request to the metadata nodes. It must succeed.
+    #[track_caller]
+    pub fn call<T>(&self, call: Call<T>) -> impl Future<Output = T> {
+        let caller = Location::caller();
+        async move { self.metadata.call(&call).await.unwrap_or_else(|error| panic!("{caller}: {error}")) }
+    }
+
+    /// Starts brokers, and waits until they are ready. `set` contains settings as `name=value`.
+    ///
+    /// The internal topics that they create have at most as many replicas as this call starts
+    /// brokers. A broker that has run before keeps its data.
+    pub async fn start_brokers(&self, brokers: &[u16], set: &[&str]) {
+        for id in brokers {
+            self.launch_broker(Settings { brokers: brokers.len(), ..self.broker_settings(*id, set) }).await;
+        }
+        for id in brokers {
+            self.wait_until_ready(*id).await;
+        }
+    }
+
+    /// Returns the default settings of a single broker, for [`SimCluster::launch_broker`].
+    pub fn broker_settings(&self, broker: u16, set: &[&str]) -> Settings {
+        let config = ClusterConfig { brokers: vec![cluster::broker_entry(broker)], ..self.config.clone() };
+        let services = self.directory.join(format!("services-{broker}.json"));
+        fs::write(&services, config.to_json()).expect("the directory of the scenario is writable");
+        let set = set.iter().map(|setting| (*setting).to_owned()).collect();
+        load_settings(broker, &services, &self.data_dir(broker), set)
+            .unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// Starts a broker with any settings. Does not wait for it.
+    pub async fn launch_broker(&self, settings: Settings) {
+        let id = u16::try_from(settings.broker_id.0).expect("the id of a broker is part of its address");
+        self.change(move |simulation| {
+            if simulation.machines.iter().any(|machine| machine.id == id) {
+                broker(simulation, id).settings = settings;
+                return start(simulation, id);
+            }
+            let server = BrokerServer::new(id, simulation.plan, settings, simulation.synced.clone());
+            let mut machine =
+                Machine::new(id, address(id), &simulation.network, Server::Broker(Box::new(server)));
+            machine.restart_pause_ms = FOREVER_MS;
+            simulation.machines.push(machine);
+        })
+        .await;
+    }
+
+    /// Waits until a server reports that it is ready.
+    pub async fn wait_until_ready(&self, server: u16) {
+        let request = HttpRequest::get(format!("{}{}", self.url(server), http_api::paths::READYZ));
+        eventually(&format!("{server} is ready"), async || {
+            self.metadata.http().send(request.clone()).await.is_ok_and(|response| response.status == 200)
+        })
+        .await;
+    }
+
+    /// Starts a server again, with its previous settings. Does not wait for it.
+    pub async fn start(&self, server: u16) {
+        self.change(move |simulation| start(simulation, server)).await;
+    }
+
+    /// Shuts a server down, as SIGTERM does, and waits until it has ended without an error.
+    pub async fn stop(&self, server: u16) {
+        self.fault(format!("{server} shuts down"), move |simulation| machine(simulation, server).shut_down())
+            .await;
+        let is_running = move |simulation: &mut Simulation<'_>| machine(simulation, server).host.is_running();
+        while self.change(is_running).await {}
+    }
+
+    /// Shuts a server down, starts it again, and waits until it is ready.
+    pub async fn restart(&self, server: u16) {
+        self.stop(server).await;
+        self.start(server).await;
+        self.wait_until_ready(server).await;
+    }
+
+    /// Kills the process of a server, as SIGKILL does.
+    pub async fn crash(&self, server: u16) {
+        self.fault(format!("{server} crashes"), move |simulation| {
+            let now_ms = simulation.now_ms;
+            machine(simulation, server).crash(now_ms, FOREVER_MS);
+        })
+        .await;
+    }
+
+    /// Pauses the process of a server, as SIGSTOP does. Does not wait until it resumes.
+    pub async fn pause(&self, server: u16, for_ms: u64) {
+        self.fault(format!("{server} pauses for {for_ms} ms"), move |simulation| {
+            let until_ms = simulation.now_ms + for_ms;
+            machine(simulation, server).pause(until_ms);
+        })
+        .await;
+    }
+
+    /// Holds back all data between two servers, until [`SimCluster::heal`].
+    pub async fn partition(&self, one: u16, other: u16) {
+        let event = format!("{one} is separated from {other}");
+        self.fault(event, move |simulation| separate(simulation, one, other)).await;
+    }
+
+    /// Separates a server from all others, until [`SimCluster::heal`]. Clients still reach it.
+    pub async fn isolate(&self, server: u16) {
+        self.fault(format!("{server} is isolated"), move |simulation| {
+            for other in simulation.machines.iter().filter(|machine| machine.id != server) {
+                separate(simulation, server, other.id);
+            }
+        })
+        .await;
+    }
+
+    /// Ends all faults of the network. The data that was held back arrives.
+    pub async fn heal(&self) {
+        self.fault("the network is healed".to_owned(), |simulation| simulation.network.repair()).await;
+    }
+
+    /// Lets the wall clock of a server jump.
+    pub async fn move_clock(&self, server: u16, by_ms: i64) {
+        let event = format!("the clock of {server} jumps by {by_ms} ms");
+        self.fault(event, move |simulation| machine(simulation, server).host.move_clock(by_ms)).await;
+    }
+
+    /// Flips a bit in a file of a broker's logs. `file` is relative to the data directory.
+    pub async fn damage_log(&self, broker_id: u16, file: &str, position: usize) {
+        let file = PathBuf::from(file);
+        self.fault(format!("{} of {broker_id} is damaged", file.display()), move |simulation| {
+            let flip =
+                |bytes: &mut Vec<u8>| *bytes.get_mut(position).expect("the file has this position") ^= 1;
+            broker(simulation, broker_id).damage_file(&file, flip).expect("the file exists");
+        })
+        .await;
+    }
+
+    /// Applies a change, and adds it to the events that a failed scenario prints.
+    async fn fault(&self, event: String, apply: impl FnOnce(&mut Simulation<'_>) + 'static) {
+        self.change(move |simulation| {
+            simulation.events.add(simulation.now_ms, event);
+            apply(simulation);
+        })
+        .await;
+    }
+
+    /// Runs `apply` before the next step, and returns its result.
+    async fn change<R: 'static>(&self, apply: impl FnOnce(&mut Simulation<'_>) -> R + 'static) -> R {
+        let (sender, result) = oneshot::channel();
+        self.changes.borrow_mut().push(Box::new(move |simulation| drop(sender.send(apply(simulation)))));
+        result.await.expect("the simulation applies each change")
+    }
+}
+
+fn machine<'a>(simulation: &'a mut Simulation<'_>, id: u16) -> &'a mut Machine {
+    let machine = simulation.machines.iter_mut().find(|machine| machine.id == id);
+    machine.unwrap_or_else(|| panic!("the cluster has no server {id}"))
+}
+
+fn start(simulation: &mut Simulation<'_>, id: u16) {
+    let machine = machine(simulation, id);
+    assert!(!machine.host.is_running(), "{id} is already running");
+    machine.start_soon();
+}
+
+fn broker<'a>(simulation: &'a mut Simulation<'_>, id: u16) -> &'a mut BrokerServer {
+    match &mut machine(simulation, id).server {
+        Server::Broker(broker) => broker,
+        Server::Metadata(_) => panic!("{id} is a metadata node; expected a broker"),
+    }
+}
+
+fn separate(simulation: &Simulation<'_>, one: u16, other: u16) {
+    simulation.network.block(address(one), address(other), FOREVER_MS);
+    simulation.network.block(address(other), address(one), FOREVER_MS);
+}

@@ -1,0 +1,287 @@
+//! Dead letters (KIP-1191): records that a share group does not deliver again are copied to a
+//! topic, and can be sent back.
+
+use std::collections::BTreeSet;
+
+use common::Offset;
+use kafka_wire::ErrorCode;
+use record_batch::{BatchBuilder, Compression};
+use serde_json::{Value, json};
+use sim::{SimCluster, eventually, scenario};
+
+use crate::support::{
+    BrokerFixture,
+    groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
+    kafka::{batch, produce_request},
+    metadata::find_topic,
+};
+
+const SETTINGS: &[&str] =
+    &["share.coordinator.state.topic.num.partitions=2", "group.share.delivery.count.limit=2"];
+
+/// The topic for the dead letters of a group. If it is empty, the broker creates one.
+const TOPIC_SETTING: &str = "errors.deadletterqueue.topic.name";
+
+async fn start(cluster: &SimCluster) -> BrokerFixture {
+    let broker = start_coordinator(cluster, &[NO_REBALANCE_DELAY, SETTINGS].concat()).await;
+    let written = broker.call(9, &produce_request(-1, 0, batch(&["a", "b", "c"]))).await;
+    assert_eq!(written.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    broker
+}
+
+async fn poll(broker: &BrokerFixture) -> Value {
+    post_to_group(broker, "poll", json!({"topics": ["orders"], "maxWaitMs": 20_000, "leaseMs": 60_000})).await
+}
+
+/// Waits until the group has this number of dead letters, and returns them.
+async fn dead_letters(broker: &BrokerFixture, count: usize) -> Vec<Value> {
+    let mut letters = Vec::new();
+    eventually("the dead letters are written", async || {
+        let response: Value = broker.get("/api/v1/groups/g/dead").await.json().unwrap();
+        // The response to a failed request has no list.
+        let Some(listed) = response["deadLetters"].as_array() else { return false };
+        letters.clone_from(listed);
+        letters.len() == count
+    })
+    .await;
+    letters
+}
+
+#[test]
+fn rejected_records_become_dead_letters_and_can_be_sent_back() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        assert!(dead_letters(&broker, 0).await.is_empty());
+        let polled = poll(&broker).await;
+        let second = json!([{"topic": "orders", "partition": 0, "offset": 1}]);
+        let reject =
+            json!({"lease": polled["lease"], "records": second, "reject": true, "error": "no address"});
+        assert_eq!(post_to_group(&broker, "ack", reject).await["acknowledged"], 1);
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"]})).await;
+
+        let letter = dead_letters(&broker, 1).await.remove(0);
+        let position = (&letter["topic"], &letter["partition"], &letter["offset"], &letter["deliveryCount"]);
+        assert_eq!(position, (&json!("orders"), &json!(0), &json!(1), &json!(1)));
+        assert_eq!((&letter["value"], &letter["error"]), (&json!("b"), &json!("no address")));
+        eventually("the record is archived", async || {
+            let group: Value = broker.get("/api/v1/groups/g").await.json().unwrap();
+            group["lag"] == 0
+        })
+        .await;
+
+        // A dry run changes nothing.
+        let dry_run = post_to_group(&broker, "redrive", json!({"errorContains": "address"})).await;
+        assert_eq!((&dry_run["dryRun"], &dry_run["deadLetters"][0]["id"]), (&json!(true), &letter["id"]));
+        assert_eq!(dead_letters(&broker, 1).await.len(), 1);
+        let other =
+            post_to_group(&broker, "redrive", json!({"errorContains": "disk", "dryRun": false})).await;
+        assert_eq!(other["deadLetters"], json!([]));
+
+        let sent = post_to_group(&broker, "redrive", json!({"ids": [letter["id"]], "dryRun": false})).await;
+        assert_eq!(sent["deadLetters"][0]["offset"], 3, "{sent}");
+        assert_eq!(dead_letters(&broker, 0).await.len(), 0);
+        let again = post_to_group(&broker, "redrive", json!({"dryRun": false})).await;
+        assert_eq!(again["deadLetters"], json!([]));
+        let polled = poll(&broker).await;
+        assert_eq!(
+            (&polled["records"][0]["offset"], &polled["records"][0]["value"]),
+            (&json!(3), &json!("b"))
+        );
+        broker.stop().await;
+    });
+}
+
+/// The dead letter contained the number of deliveries as the reason.
+#[test]
+fn a_rejection_of_the_last_delivery_is_the_reason_of_the_dead_letter() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let polled = poll(&broker).await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "records": [], "release": true}))
+            .await;
+        let polled = poll(&broker).await;
+        assert_eq!(polled["records"][0]["deliveryCount"], 2, "{polled}");
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        assert_eq!(dead_letters(&broker, 1).await[0]["error"], "rejected by a consumer");
+        broker.stop().await;
+    });
+}
+
+/// The leader has the reason only in memory until then.
+#[test]
+fn a_rejection_waits_for_its_dead_letter() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let polled = poll(&broker).await;
+        let reject = async |offset: i64| {
+            let records = json!([{"topic": "orders", "partition": 0, "offset": offset}]);
+            let request =
+                json!({"lease": polled["lease"], "records": records, "reject": true, "error": "no"});
+            assert_eq!(post_to_group(&broker, "ack", request).await["acknowledged"], 1);
+        };
+        reject(0).await;
+        // The first dead letter also creates the topic, which can take longer.
+        dead_letters(&broker, 1).await;
+        reject(1).await;
+        let listed: Value = broker.get("/api/v1/groups/g/dead").await.json().unwrap();
+        assert_eq!(listed["deadLetters"].as_array().map(Vec::len), Some(2), "{listed}");
+        broker.stop().await;
+    });
+}
+
+/// Writes a record with this size to partition 1, and a small one after it.
+async fn produce_large(broker: &BrokerFixture, bytes: usize) {
+    let mut records = BatchBuilder::new(Compression::Zstd);
+    records.record(1_000, None, Some(&vec![b'x'; bytes])).record(1_000, None, Some(b"after"));
+    let request = produce_request(-1, 1, records.build(Offset(0)).unwrap().into());
+    assert_eq!(
+        broker.call(9, &request).await.responses[0].partition_responses[0].error_code,
+        ErrorCode::NONE
+    );
+}
+
+/// Polls until the record after the large one arrives. Returns all responses with records.
+async fn poll_past_large(broker: &BrokerFixture) -> Vec<Value> {
+    let mut responses = Vec::new();
+    loop {
+        let request = json!({"topics": ["orders"], "maxWaitMs": 30_000, "leaseMs": 600_000});
+        let polled = post_to_group(broker, "poll", request).await;
+        let records = polled["records"].as_array().unwrap();
+        assert!(!records.is_empty(), "the group has stopped");
+        let is_past = records.iter().any(|record| record["value"] == "after");
+        responses.push(polled);
+        if is_past {
+            return responses;
+        }
+    }
+}
+
+/// Returns the response whose only record has a value of this size.
+fn find_large(responses: &[Value], bytes: usize) -> &Value {
+    let is_large = |polled: &&Value| match polled["records"].as_array().unwrap().as_slice() {
+        [record] => record["value"].as_str().unwrap().len() == bytes && record["deliveryCount"] == 1,
+        _ => false,
+    };
+    responses.iter().find(is_large).expect("the large record is returned alone")
+}
+
+#[test]
+fn a_record_of_64_mib_is_polled_alone() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        produce_large(&broker, 64 << 20).await;
+        let responses = poll_past_large(&broker).await;
+        let lease = &find_large(&responses, 64 << 20)["lease"];
+        assert_eq!(post_to_group(&broker, "ack", json!({"lease": lease})).await["acknowledged"], 1);
+        broker.stop().await;
+    });
+}
+
+/// The dead letter had the number of deliveries as its reason.
+#[test]
+fn a_record_that_is_too_large_for_a_poll_is_a_dead_letter_with_this_reason() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        set_group_config(&broker, "errors.deadletterqueue.copy.record.enable", "false").await;
+        produce_large(&broker, 66 << 20).await;
+        poll_past_large(&broker).await;
+        let letter = dead_letters(&broker, 1).await.remove(0);
+        assert_eq!((&letter["partition"], &letter["offset"]), (&json!(1), &json!(0)));
+        assert!(letter["error"].as_str().unwrap().starts_with("a poll over REST cannot return"), "{letter}");
+        broker.stop().await;
+    });
+}
+
+/// The dead letter of a record above 16 MiB had neither key nor value.
+#[test]
+fn a_record_that_is_too_large_for_a_page_is_copied_and_sent_back() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        produce_large(&broker, 17 << 20).await;
+        let size = async |offset: i64| {
+            let path = format!("/api/v1/topics/orders/partitions/1/records?offset={offset}");
+            let problem: Value = broker.get(&path).await.json().unwrap();
+            assert_eq!(problem["code"], "RECORD_TOO_LARGE", "{problem}");
+            problem["value"].as_u64().unwrap()
+        };
+        let responses = poll_past_large(&broker).await;
+        let lease = &find_large(&responses, 17 << 20)["lease"];
+        post_to_group(&broker, "ack", json!({"lease": lease, "reject": true})).await;
+        let letter = dead_letters(&broker, 1).await.remove(0);
+        assert_eq!((&letter["partition"], &letter["value"]), (&json!(1), &Value::Null));
+        assert!(letter["largeBytes"].as_u64().unwrap() > size(0).await, "the headers are longer");
+        let sent = post_to_group(&broker, "redrive", json!({"ids": [letter["id"]], "dryRun": false})).await;
+        assert_eq!(sent["deadLetters"][0]["offset"], 2, "{sent}");
+        assert_eq!(size(2).await, size(0).await);
+        broker.stop().await;
+    });
+}
+
+#[test]
+fn groups_that_share_a_topic_list_and_send_back_only_their_own_dead_letters() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        set_group_config(&broker, TOPIC_SETTING, "dlq.other").await;
+        let polled = poll(&broker).await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        let ids: Vec<Value> =
+            dead_letters(&broker, 3).await.iter().map(|letter| letter["id"].clone()).collect();
+        let post_to_other = async |path: &str, request: Value| -> Value {
+            broker.post(&format!("/api/v1/groups/other/{path}"), &request).await.json().unwrap()
+        };
+        post_to_other("poll", json!({"topics": ["orders"], "maxWaitMs": 20_000})).await;
+        let listed: Value = broker.get("/api/v1/groups/other/dead").await.json().unwrap();
+        assert_eq!((&listed["topic"], &listed["deadLetters"]), (&json!("dlq.other"), &json!([])));
+        for request in [json!({"ids": ids, "dryRun": false}), json!({"dryRun": false})] {
+            let sent = post_to_other("redrive", request).await;
+            assert_eq!(sent["deadLetters"], json!([]), "{sent}");
+        }
+        let sent = post_to_group(&broker, "redrive", json!({"dryRun": false})).await;
+        assert_eq!(sent["deadLetters"].as_array().map(Vec::len), Some(3), "{sent}");
+        broker.stop().await;
+    });
+}
+
+/// KAFKA-20672: without a consumer, dead letters waited forever after a failover.
+#[test]
+fn dead_letters_that_wait_are_written_after_a_restart() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        set_group_config(&broker, TOPIC_SETTING, "missing").await;
+        let polled = poll(&broker).await;
+        let reject = json!({"lease": polled["lease"], "reject": true, "error": "no address"});
+        assert_eq!(post_to_group(&broker, "ack", reject).await["acknowledged"], 3);
+        broker.stop().await;
+        let broker = start(cluster).await;
+        assert!(find_topic(cluster, "dlq.g").await.is_none());
+        set_group_config(&broker, TOPIC_SETTING, "").await;
+        eventually("the topic exists", async || find_topic(cluster, "dlq.g").await.is_some()).await;
+        let letters = dead_letters(&broker, 3).await;
+        let values: BTreeSet<_> = letters.iter().filter_map(|letter| letter["value"].as_str()).collect();
+        assert_eq!(values, BTreeSet::from(["a", "b", "c"]));
+        broker.stop().await;
+    });
+}
+
+#[test]
+fn records_that_are_delivered_too_often_become_dead_letters() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        // The last delivery contains a single record, so that one bad record does not archive
+        // others.
+        for (delivery, count) in [(1, 3), (2, 1), (2, 1), (2, 1)] {
+            let polled = poll(&broker).await;
+            assert_eq!(polled["records"].as_array().unwrap().len(), count, "{polled}");
+            assert_eq!(polled["records"][0]["deliveryCount"], delivery, "{polled}");
+            post_to_group(&broker, "ack", json!({"lease": polled["lease"], "records": [], "release": true}))
+                .await;
+        }
+        let letters = dead_letters(&broker, 3).await;
+        assert_eq!(letters[0]["error"], "delivered 2 times, which is the limit");
+        // They survive a restart, like any other record.
+        broker.stop().await;
+        let broker = start(cluster).await;
+        assert_eq!(dead_letters(&broker, 3).await, letters);
+        broker.stop().await;
+    });
+}

@@ -1,0 +1,25 @@
+//! Tests of brokers with real metadata nodes, in simulated time. See "Write a scenario" in
+//! `docs/simulation.md`.
+//!
+//! All of them are in one binary, because linking the servers takes longer than most tests.
+//! `cargo test -p sim --test scenarios share_groups` runs one module.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "test helpers may panic")]
+
+mod admin;
+mod consumer_groups;
+mod cut_off;
+mod dead_letters;
+mod group_reading;
+mod groups;
+mod jobs;
+mod kafka;
+mod lifecycle;
+mod own_client;
+mod permissions;
+mod quotas;
+mod rest;
+mod share_groups;
+mod simulator;
+mod support;
+mod transactions;

@@ -1,0 +1,371 @@
+//! Transactions with both generations of the protocol: with the client library `kafka-client`, and
+//! with single requests that the library never sends.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use bytes::Bytes;
+use common::{Audience, BrokerId, BrokerKey, Offset, PartitionId};
+use http_api::paths;
+use kafka_client::{
+    ClusterOptions, Consumer, ConsumerOptions, GroupMetadata, IsolationLevel, NewRecord, ProducerOptions,
+    StartAt, TopicPartition, TransactionError, TransactionOptions, TransactionalProducer,
+};
+use kafka_wire::{
+    ErrorCode,
+    messages::{
+        DescribeTransactionsRequest, InitProducerIdRequest, OffsetFetchRequest, WriteTxnMarkersRequest,
+        offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics},
+        write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic},
+    },
+};
+use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
+use serde_json::{Value, json};
+use sim::{SimCluster, Stopwatch, eventually, scenario};
+use tokio::time::timeout;
+
+use crate::support::{
+    BrokerFixture, WAIT_TIMEOUT,
+    groups::{NO_REBALANCE_DELAY, start_coordinator},
+    kafka::{Client, produce_request},
+    metadata::create_topic,
+};
+
+/// The levels of `transaction.version` with different protocols.
+const VERSIONS: [i16; 2] = [1, 2];
+
+/// A transaction timeout that no test reaches.
+const NO_TIMEOUT: Duration = Duration::from_secs(600);
+
+async fn start(cluster: &SimCluster) -> BrokerFixture {
+    let config = [NO_REBALANCE_DELAY, &["transaction.state.log.num.partitions=1"]].concat();
+    start_coordinator(cluster, &config).await
+}
+
+/// Starts a producer with the transactional id `copier`.
+async fn producer(broker: &BrokerFixture, version: i16, timeout: Duration) -> TransactionalProducer {
+    let options =
+        TransactionOptions { timeout, transaction_version_max: version, ..TransactionOptions::new("copier") };
+    TransactionalProducer::init(
+        broker.kafka_cluster(ClusterOptions::default()),
+        ProducerOptions::default(),
+        options,
+    )
+    .await
+    .unwrap()
+}
+
+/// Writes a record to the topic `orders` and waits until it is in the log.
+async fn write(producer: &TransactionalProducer, partition: i32, value: &str) {
+    let record = NewRecord { timestamp_ms: 1_000, key: None, value: Some(value.as_bytes()), headers: &[] };
+    let delivery = producer.send("orders", Some(PartitionId(partition)), &record).await.unwrap();
+    delivery.acked().await.unwrap();
+}
+
+/// Returns the first `count` values that a `read_committed` consumer receives, sorted.
+async fn read_committed(broker: &BrokerFixture, count: usize) -> Vec<String> {
+    let options =
+        ConsumerOptions { isolation_level: IsolationLevel::ReadCommitted, ..ConsumerOptions::default() };
+    let mut consumer = Consumer::new(broker.kafka_cluster(ClusterOptions::default()), options);
+    let start = |id| (TopicPartition::new("orders", PartitionId(id)), StartAt::Offset(Offset(0)));
+    consumer.assign([start(0), start(1)]).await.unwrap();
+    let mut values = Vec::new();
+    while values.len() < count {
+        let fetched = timeout(WAIT_TIMEOUT, consumer.next()).await.expect("there were no records in time");
+        let read = fetched.unwrap().for_each_record(|record| {
+            values.push(String::from_utf8(record.value.unwrap().to_vec()).unwrap());
+            true
+        });
+        read.unwrap();
+    }
+    values.sort();
+    values
+}
+
+/// Returns the state of the transactional id `copier`, or the error code.
+async fn state(broker: &BrokerFixture) -> String {
+    let request = DescribeTransactionsRequest { transactional_ids: vec!["copier".into()] };
+    let described = broker.call(0, &request).await.transaction_states.remove(0);
+    match described.error_code {
+        ErrorCode::NONE => described.transaction_state,
+        code => code.to_string(),
+    }
+}
+
+/// Returns the offset of group `g` for partition 0, or `None` while a transaction can change it.
+async fn stable_offset(broker: &BrokerFixture) -> Option<i64> {
+    let topic = OffsetFetchRequestTopics {
+        name: "orders".into(),
+        partition_indexes: vec![0],
+        ..OffsetFetchRequestTopics::default()
+    };
+    let group = OffsetFetchRequestGroup {
+        group_id: "g".into(),
+        topics: Some(vec![topic]),
+        ..OffsetFetchRequestGroup::default()
+    };
+    let request =
+        OffsetFetchRequest { groups: vec![group], require_stable: true, ..OffsetFetchRequest::default() };
+    let response = broker.call(9, &request).await;
+    let partition = &response.groups[0].topics[0].partitions[0];
+    match partition.error_code {
+        ErrorCode::UNSTABLE_OFFSET_COMMIT => None,
+        code => {
+            assert_eq!(code, ErrorCode::NONE);
+            Some(partition.committed_offset)
+        }
+    }
+}
+
+#[test]
+fn consumers_read_only_committed_transactions() {
+    for version in VERSIONS {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            let mut producer = producer(&broker, version, NO_TIMEOUT).await;
+            for (value, commits) in [("a", false), ("b", true), ("c", false), ("d", true)] {
+                producer.begin().await.unwrap();
+                for partition in [0, 1] {
+                    write(&producer, partition, value).await;
+                }
+                let ended = if commits { producer.commit().await } else { producer.abort().await };
+                ended.unwrap();
+            }
+            assert_eq!(read_committed(&broker, 4).await, ["b", "b", "d", "d"]);
+            broker.stop().await;
+        });
+    }
+}
+
+#[test]
+fn offsets_are_committed_with_the_transaction() {
+    for version in VERSIONS {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            let mut producer = producer(&broker, version, NO_TIMEOUT).await;
+            let group = GroupMetadata::without_member("g");
+            let offsets =
+                |offset| BTreeMap::from([(TopicPartition::new("orders", PartitionId(0)), Offset(offset))]);
+            producer.begin().await.unwrap();
+            write(&producer, 1, "copy").await;
+            producer.send_offsets(&group, &offsets(5)).await.unwrap();
+            assert_eq!(stable_offset(&broker).await, None);
+            producer.commit().await.unwrap();
+            eventually("the offset is visible", async || stable_offset(&broker).await == Some(5)).await;
+
+            producer.begin().await.unwrap();
+            producer.send_offsets(&group, &offsets(9)).await.unwrap();
+            producer.abort().await.unwrap();
+            eventually("the offset is not changed", async || stable_offset(&broker).await == Some(5)).await;
+            broker.stop().await;
+        });
+    }
+}
+
+#[test]
+fn a_new_producer_fences_the_previous_one() {
+    for version in VERSIONS {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            let mut previous = producer(&broker, version, NO_TIMEOUT).await;
+            previous.begin().await.unwrap();
+            write(&previous, 0, "previous").await;
+            let mut current = producer(&broker, version, NO_TIMEOUT).await;
+            let refused = previous.commit().await;
+            assert!(matches!(refused, Err(TransactionError::Fenced(_))), "{refused:?}");
+            current.begin().await.unwrap();
+            write(&current, 0, "current").await;
+            current.commit().await.unwrap();
+            assert_eq!(read_committed(&broker, 1).await, ["current"]);
+            broker.stop().await;
+        });
+    }
+}
+
+#[test]
+fn a_transaction_that_is_open_for_too_long_is_aborted() {
+    for version in VERSIONS {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            let mut producer = producer(&broker, version, Duration::from_secs(10)).await;
+            producer.begin().await.unwrap();
+            write(&producer, 0, "late").await;
+            let open = Stopwatch::start();
+            for (ms, expected) in [(9_900, "Ongoing"), (10_100, "CompleteAbort")] {
+                open.sleep_until_ms(ms).await;
+                assert_eq!(state(&broker).await, expected, "after {ms} ms");
+            }
+            let refused = producer.commit().await;
+            assert!(matches!(refused, Err(TransactionError::Fenced(_))), "{refused:?}");
+            broker.stop().await;
+        });
+    }
+}
+
+/// Sends a marker for `orders-0` as a client, with the highest epoch of a coordinator.
+async fn write_marker(broker: &BrokerFixture, producer: (i64, i16), is_commit: bool) -> ErrorCode {
+    let marker = WritableTxnMarker {
+        producer_id: producer.0,
+        producer_epoch: producer.1,
+        transaction_result: is_commit,
+        topics: vec![WritableTxnMarkerTopic { name: "orders".into(), partition_indexes: vec![0] }],
+        coordinator_epoch: i32::MAX,
+        transaction_version: 0,
+    };
+    let request = WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
+    let response = broker.call(1, &request).await;
+    response.markers[0].topics[0].partitions[0].error_code
+}
+
+#[test]
+fn clients_can_abort_an_open_transaction_in_a_partition() {
+    for version in VERSIONS {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            let mut producer = producer(&broker, version, NO_TIMEOUT).await;
+            producer.begin().await.unwrap();
+            write(&producer, 0, "aborted").await;
+            write(&producer, 1, "committed").await;
+            let request = DescribeTransactionsRequest { transactional_ids: vec!["copier".into()] };
+            let described = broker.call(0, &request).await.transaction_states.remove(0);
+            let (id, epoch) = (described.producer_id, described.producer_epoch);
+
+            assert_eq!(
+                write_marker(&broker, (id, epoch), true).await,
+                ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+            );
+            // This epoch would fence the producer.
+            assert_eq!(
+                write_marker(&broker, (id, epoch + 1), false).await,
+                ErrorCode::INVALID_PRODUCER_EPOCH
+            );
+            for _ in 0..2 {
+                assert_eq!(write_marker(&broker, (id, epoch), false).await, ErrorCode::NONE);
+            }
+            producer.commit().await.unwrap();
+            // The coordinator is not fenced.
+            producer.begin().await.unwrap();
+            write(&producer, 0, "next").await;
+            producer.commit().await.unwrap();
+            assert_eq!(read_committed(&broker, 2).await, ["committed", "next"]);
+            broker.stop().await;
+        });
+    }
+}
+
+#[test]
+fn markers_with_a_forged_proof_are_refused() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let topic = WritableTxnMarkerTopic { name: "orders".into(), partition_indexes: vec![0] };
+        let marker =
+            WritableTxnMarker { producer_id: 7, topics: vec![topic], ..WritableTxnMarker::default() };
+        let own_key = BrokerKey::new([7; 32]).prove_to(Audience::Broker(BrokerId(101)));
+        for proof in [own_key.to_bytes(), b"no proof".to_vec()] {
+            let request = WriteTxnMarkersRequest { markers: vec![marker.clone()], proof: proof.into() };
+            let response = broker.call(1, &request).await;
+            let code = response.markers[0].topics[0].partitions[0].error_code;
+            assert_eq!(code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+        }
+        broker.stop().await;
+    });
+}
+
+/// Returns the committed values of `orders-0`.
+async fn committed_values(broker: &BrokerFixture) -> Vec<String> {
+    let path = paths::partition_records("orders", PartitionId(0));
+    let page: Value = broker.get(&format!("{path}?isolation=readCommitted")).await.json().unwrap();
+    let records = page["records"].as_array().unwrap().iter();
+    records.map(|record| record["value"].as_str().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn a_rest_request_writes_to_several_topics_or_to_none() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        create_topic(cluster, "payments", 1, &[101]).await;
+        let write = async |order: &str, partition: i32| {
+            let topics = json!([
+                {"topic": "orders", "records": [{"value": order, "partition": 0}]},
+                {"topic": "payments", "records": [{"value": "paid", "partition": partition}]},
+            ]);
+            let response = broker.post(paths::TRANSACTIONS, &json!({"topics": topics})).await;
+            (response.status.as_u16(), response.json::<Value>().unwrap())
+        };
+        let (status, written) = write("first", 0).await;
+        assert_eq!(status, 200, "{written}");
+        let payment = &written["topics"][1];
+        assert_eq!((&payment["topic"], &payment["records"][0]["offset"]), (&"payments".into(), &0.into()));
+        // The first record is already sent when the second one is refused.
+        let (status, problem) = write("refused", 9).await;
+        assert_eq!((status, &problem["code"]), (404, &"UNKNOWN_PARTITION".into()));
+        assert_eq!(write("second", 0).await.0, 200);
+        eventually("the committed records are visible", async || {
+            committed_values(&broker).await == ["first", "second"]
+        })
+        .await;
+        broker.stop().await;
+    });
+}
+
+#[test]
+fn transactions_survive_a_restart() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let mut committed = producer(&broker, 2, NO_TIMEOUT).await;
+        committed.begin().await.unwrap();
+        write(&committed, 0, "first").await;
+        committed.commit().await.unwrap();
+        committed.begin().await.unwrap();
+        write(&committed, 0, "open").await;
+        broker.stop().await;
+
+        let broker = start(cluster).await;
+        eventually("the transaction is still open", async || state(&broker).await == "Ongoing").await;
+        let mut next = producer(&broker, 2, NO_TIMEOUT).await;
+        next.begin().await.unwrap();
+        write(&next, 0, "second").await;
+        next.commit().await.unwrap();
+        assert_eq!(read_committed(&broker, 2).await, ["first", "second"]);
+        broker.stop().await;
+    });
+}
+
+/// Returns a transactional batch.
+fn batch(producer: ProducerStamp) -> Bytes {
+    let mut builder = BatchBuilder::default().producer(producer).transactional();
+    builder.record(1_000, None, Some(b"value")).build(Offset(0)).unwrap().into()
+}
+
+#[test]
+fn a_batch_needs_a_transaction_that_contains_its_partition() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        // Waits until the broker coordinates transactions.
+        drop(producer(&broker, 1, NO_TIMEOUT).await);
+        let mut client = Client::new(&broker).await;
+        let init = InitProducerIdRequest {
+            transactional_id: Some("copier".into()),
+            transaction_timeout_ms: 60_000,
+            ..InitProducerIdRequest::default()
+        };
+        let identity = client.call(4, &init).await;
+        assert_eq!(identity.error_code, ErrorCode::NONE);
+        let id = ProducerId(identity.producer_id);
+        let mut send = async |version, epoch, transactional_id: Option<&str>| {
+            let stamp = ProducerStamp { id, epoch, base_sequence: 0 };
+            let mut request = produce_request(-1, 0, batch(stamp));
+            request.transactional_id = transactional_id.map(str::to_owned);
+            client.call(version, &request).await.responses[0].partition_responses[0].error_code
+        };
+        let epoch = identity.producer_epoch;
+        assert_eq!(send(9, epoch, None).await, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+        assert_eq!(send(9, epoch, Some("copier")).await, ErrorCode::INVALID_TXN_STATE);
+        assert_eq!(send(11, epoch, Some("copier")).await, ErrorCode::TRANSACTION_ABORTABLE);
+        assert_eq!(send(11, epoch - 1, Some("copier")).await, ErrorCode::INVALID_PRODUCER_EPOCH);
+        assert_eq!(send(11, epoch, Some("unknown")).await, ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+        // Since version 12, the broker adds the partition.
+        assert_eq!(send(12, epoch, Some("copier")).await, ErrorCode::NONE);
+        assert_eq!(state(&broker).await, "Ongoing");
+        broker.stop().await;
+    });
+}
