@@ -4,6 +4,7 @@ mod allow_lists;
 mod banned_paths;
 mod budgets;
 mod commits;
+mod durations;
 mod environment;
 mod language;
 mod layers;
@@ -55,6 +56,7 @@ pub fn check(workspace: &Workspace) -> Vec<Finding> {
         }
         findings.extend(environment::check(crate_name, file));
         findings.extend(budgets::check(file));
+        findings.extend(durations::check(file));
         findings.extend(tasks::check(crate_name, file));
         findings.extend(principals::check(file));
         findings.extend(wording::check(file));
