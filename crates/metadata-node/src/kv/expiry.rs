@@ -12,11 +12,11 @@ use std::{
 
 use common::{PrincipalName, Revision, SessionId, Term};
 use metadata_core::kv::{Deadlines, KvProposal};
-use runtime::{RunningClock, StopSignal, TaskKind, Tasks, clock};
+use runtime::{StopSignal, TaskKind, Tasks, clock};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::lane::Lane;
-use crate::raft::Consensus;
+use crate::raft::{Consensus, SessionClock};
 
 /// The minimum interval between deadline updates from the store. While the store is changing, keys
 /// can outlive their time to live by this much or more.
@@ -30,13 +30,13 @@ const IDLE_PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Expiry {
     deadlines: Arc<Mutex<Deadlines>>,
     /// The clock against which deadlines are measured.
-    clock: RunningClock,
+    clock: SessionClock,
 }
 
 impl Expiry {
     /// Starts the task.
     pub(super) fn start(consensus: Consensus, lane: Lane, tasks: &Tasks) -> Self {
-        let expiry = Self { deadlines: Arc::default(), clock: tasks.running_clock() };
+        let expiry = Self { deadlines: Arc::default(), clock: consensus.session_clock() };
         let task = expiry.clone();
         tasks.spawn(TaskKind::Coordinator, "kv.expiry", |stop| run(consensus, lane, task, stop));
         expiry

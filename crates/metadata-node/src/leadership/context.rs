@@ -6,7 +6,7 @@ use common::Broker;
 use http_api::{Livez, paths};
 use metadata_client::{HttpClient, HttpOptions, HttpRequest, PeerWatch, PeerWatchOptions};
 use metadata_core::{Command, Proposal};
-use runtime::{RunningClock, clock};
+use runtime::clock;
 use settings::services_json::BrokerEntry;
 
 use super::{
@@ -43,19 +43,14 @@ pub(super) struct LeaderContext {
 }
 
 impl LeaderContext {
-    pub(super) fn new(
-        consensus: Consensus,
-        metrics: Arc<Metrics>,
-        config: ControllerConfig,
-        clock: RunningClock,
-    ) -> Self {
+    pub(super) fn new(consensus: Consensus, metrics: Arc<Metrics>, config: ControllerConfig) -> Self {
         let http_options = HttpOptions {
             connect_timeout: PROBE_TIMEOUT_MAX,
             cluster_id: Some(consensus.cluster_id().clone()),
             ..HttpOptions::default()
         };
         Self {
-            sessions: SessionTracker::new(config.session_timeout, clock),
+            sessions: SessionTracker::new(config.session_timeout, consensus.session_clock()),
             consensus,
             metrics,
             http: HttpClient::new(http_options),

@@ -46,7 +46,7 @@ impl Controller {
         tasks: &Tasks,
     ) -> Self {
         let (requests, mut receiver) = mpsc::channel(REQUESTS_MAX);
-        let context = Arc::new(LeaderContext::new(consensus, metrics, config, tasks.running_clock()));
+        let context = Arc::new(LeaderContext::new(consensus, metrics, config));
         let task_context = Arc::clone(&context);
         tasks.spawn(TaskKind::Coordinator, "controller", |stop| async move {
             run(task_context, &mut receiver, stop).await;

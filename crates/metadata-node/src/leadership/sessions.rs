@@ -1,6 +1,6 @@
 //! Broker sessions and last heartbeats. Both are scoped to a term: heartbeats from an earlier term
-//! do not extend sessions. Time during which this node is paused does not count towards session
-//! timeouts, because it cannot receive heartbeats then.
+//! do not extend sessions. Time during which this node is paused or cut off does not count towards
+//! session timeouts, because it cannot receive heartbeats then.
 
 use std::{
     collections::BTreeMap,
@@ -10,17 +10,17 @@ use std::{
 
 use common::{BrokerEpoch, BrokerId, MetadataVersion, Mutant, Term};
 use metadata_core::{State, sessions::BrokerSessions};
-use runtime::{RunningClock, clock, lock::abort_if_poisoned};
+use runtime::{clock, lock::abort_if_poisoned};
 use tokio::time::Instant;
 
-use crate::raft::Consensus;
+use crate::raft::{Consensus, SessionClock};
 
 /// Tracks the sessions of all brokers.
 ///
 /// Lock order: the applied state first, then the sessions. Neither lock is held across an `await`.
 pub(super) struct SessionTracker {
     /// The clock of [`BrokerSessions`].
-    clock: RunningClock,
+    clock: SessionClock,
     inner: Mutex<TermSessions>,
 }
 
@@ -64,7 +64,7 @@ impl HeartbeatRecord {
 }
 
 impl SessionTracker {
-    pub(super) fn new(session_timeout: Duration, clock: RunningClock) -> Self {
+    pub(super) fn new(session_timeout: Duration, clock: SessionClock) -> Self {
         let sessions = BrokerSessions::new(session_timeout);
         let inner = TermSessions { term: Term(0), sessions, heartbeats: BTreeMap::new() };
         Self { clock, inner: Mutex::new(inner) }

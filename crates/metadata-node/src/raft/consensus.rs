@@ -33,7 +33,7 @@ use super::{
     net::Peers,
     progress::{MemberProgress, ProgressTracker},
     senders::Senders,
-    timers::{AdaptiveTimers, RaftInstant},
+    timers::{AdaptiveTimers, RaftInstant, SessionClock},
     types::TypeConfig,
 };
 use crate::store::{Backend, HistoryEntry, HistoryQuery, LogPosition, Store};
@@ -148,6 +148,11 @@ impl Consensus {
     /// slow.
     pub(crate) fn election_timeout(&self) -> Duration {
         self.inner.timers.election_timeout()
+    }
+
+    /// The clock with which the controller measures sessions and times to live.
+    pub(crate) fn session_clock(&self) -> SessionClock {
+        self.inner.timers.session_clock.clone()
     }
 
     /// Reads the key-value store and its recent changes under a short read lock.
@@ -327,6 +332,7 @@ impl ConsensusInner {
     /// that was paused from reporting itself. Safety does not depend on this clock: writes need a
     /// commit, and linearizable reads need a ReadIndex.
     pub(super) fn is_lease_valid(&self) -> bool {
-        super::leader::time_since_quorum_contact(&self.raft) <= self.timers.configured().election_max
+        super::leader::time_since_quorum_contact(&self.raft, &self.timers)
+            <= self.timers.configured().election_max
     }
 }

@@ -13,6 +13,7 @@ use super::{
     machine::{StateHandle, StateMachine},
     metrics::RaftMetrics,
     progress::{MemberProgress, ProgressTracker},
+    timers::AdaptiveTimers,
     types::TypeConfig,
 };
 
@@ -27,9 +28,7 @@ pub(super) struct LeaderWatcher {
     pub(super) raft_metrics: Arc<RaftMetrics>,
     pub(super) elections: Arc<ElectionLog>,
     pub(super) progress: Arc<ProgressTracker>,
-    /// A leader that has had no contact with a majority for longer than this is no longer treated
-    /// as the leader.
-    pub(super) quorum_timeout: Duration,
+    pub(super) timers: Arc<AdaptiveTimers>,
 }
 
 /// Starts the task that watches the leader, and returns the channel with the known leader.
@@ -41,12 +40,14 @@ pub(super) fn watch(watcher: LeaderWatcher, tasks: &Tasks) -> watch::Receiver<Le
 
 /// Publishes the leader that openraft reports until the node stops.
 async fn run(watcher: LeaderWatcher, hints: watch::Sender<LeaderHint>, stop: StopSignal) {
-    let LeaderWatcher { id, raft, applied, founders, raft_metrics, elections, progress, quorum_timeout } =
-        watcher;
+    let LeaderWatcher { id, raft, applied, founders, raft_metrics, elections, progress, timers } = watcher;
+    // A leader without contact with a majority for longer than this is no longer treated as the
+    // leader. It is twice the lease, so that a leader survives a short stall.
+    let quorum_timeout = 2 * timers.configured().election_max;
     let mut server = raft.server_metrics();
     let mut applied_term = applied.watch_term();
     loop {
-        let silence = time_since_quorum_contact(&raft);
+        let silence = time_since_quorum_contact(&raft, &timers);
         let (hint, leads) = {
             let applied_term = *applied_term.borrow_and_update();
             let metrics = server.borrow_and_update();
@@ -136,11 +137,15 @@ pub(super) fn member_progress(
 ///
 /// The result can be compared with the configured timeouts: it is the real time, including stalls,
 /// divided by the factor that the acknowledged message carried. A leader that was paused can
-/// therefore not extend its lease by raising the factor afterwards.
-pub(super) fn time_since_quorum_contact(raft: &openraft::Raft<TypeConfig, StateMachine>) -> Duration {
+/// therefore not extend its lease by raising the factor afterwards. A lower factor counts at
+/// once, because the followers may already use it.
+pub(super) fn time_since_quorum_contact(
+    raft: &openraft::Raft<TypeConfig, StateMachine>,
+    timers: &AdaptiveTimers,
+) -> Duration {
     let acked = raft.data_metrics().borrow_watched().last_quorum_acked;
     match acked {
-        Some(at) if !is_only_voter(raft) => at.real().elapsed() / at.factor(),
+        Some(at) if !is_only_voter(raft) => at.real().elapsed() / at.factor().min(timers.factor()),
         _ => Duration::ZERO,
     }
 }

@@ -66,3 +66,4 @@ pub(crate) use metrics::ProposalRates;
 pub(crate) use propose_kv::KvWrite;
 pub(crate) use start::{ConsensusConfig, ConsensusError};
 pub(crate) use status::{LogEntryView, RaftStatus, Role};
+pub(crate) use timers::SessionClock;

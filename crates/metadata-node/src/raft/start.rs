@@ -135,8 +135,7 @@ impl Consensus {
             raft_metrics: Arc::clone(&raft_metrics),
             elections: Arc::clone(&elections),
             progress: Arc::clone(&progress),
-            // Twice the lease, so that a leader survives a short stall.
-            quorum_timeout: 2 * config.timings.election_max,
+            timers: Arc::clone(&timers),
         };
         let inner = ConsensusInner {
             identity,

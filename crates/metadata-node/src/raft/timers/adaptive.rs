@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     clock::{RaftClock, RaftInstant},
+    session_clock::SessionClock,
     slowdown::Slowdown,
 };
 use crate::raft::config::Timings;
@@ -26,6 +27,7 @@ pub(crate) struct AdaptiveTimers {
     /// Lock order: the slowdown first, then the clock.
     slowdown: Mutex<Slowdown>,
     clock: RaftClock,
+    pub(in crate::raft) session_clock: SessionClock,
     /// See [`Self::is_silent`].
     pub(super) is_silent: AtomicBool,
     /// The number of requests from a leader that have been waiting for this node's database for
@@ -47,6 +49,7 @@ impl AdaptiveTimers {
         Self {
             timings,
             slowdown: Mutex::new(Slowdown::new(timings.election_max)),
+            session_clock: SessionClock::new(running.clone()),
             clock: RaftClock::new(running),
             is_silent: AtomicBool::new(false),
             overdue_responses: AtomicUsize::new(0),

@@ -7,7 +7,7 @@ use openraft::{ServerState, async_runtime::watch::WatchReceiver as _};
 use runtime::StopSignal;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::slowdown::{Slowdown, is_leader_silent};
+use super::slowdown::{LEADER_STALL_MAX, Slowdown, is_leader_silent};
 use crate::raft::{
     consensus::{Consensus, ConsensusInner},
     leader::is_only_voter,
@@ -39,6 +39,7 @@ pub(in crate::raft) async fn run(consensus: Consensus, stop: StopSignal) {
 }
 
 async fn expire_delays(inner: &ConsensusInner) {
+    inner.timers.session_clock.run_for(None);
     loop {
         sleep(EXPIRY_INTERVAL).await;
         inner.timers.update(|_, _| {});
@@ -54,6 +55,8 @@ async fn lead(inner: &ConsensusInner) {
     let mut awaited = None;
     // This is a sum of intervals, so that stalls of this process do not count.
     let mut unanswered = Duration::ZERO;
+    let confirm = || timers.session_clock.run_for(Some(timers.configured().election_max));
+    confirm();
     loop {
         timers.update(Slowdown::lead);
         let now = Instant::now();
@@ -66,6 +69,7 @@ async fn lead(inner: &ConsensusInner) {
         let next = now + interval;
         match timeout_at(next, acknowledged(inner, since)).await {
             Ok(Some(sent)) => {
+                confirm();
                 record_delay(inner, sent);
                 awaited = None;
                 unanswered = Duration::ZERO;
@@ -75,7 +79,13 @@ async fn lead(inner: &ConsensusInner) {
             Ok(None) => return,
             Err(_) => unanswered += interval,
         }
-        record_delay(inner, next);
+        if next.elapsed() > LEADER_STALL_MAX {
+            timers.update(|slowdown, _| slowdown.forget());
+            // The delay of a heartbeat from before the stall would include the stall.
+            awaited = None;
+        } else {
+            record_delay(inner, next);
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //! | `adaptive` | [`AdaptiveTimers`], which the rest of the node uses |
 //! | `slowdown` | decides by which factor the timeouts are longer than configured |
 //! | `clock` | the clock of openraft, which runs slower by this factor |
+//! | `session_clock` | the clock of sessions, which stops while no majority responds |
 //! | `heartbeats` | the leader's heartbeats, which also measure the delays |
 //!
 //! Safety does not depend on any of this. The timers only decide when a node stands for election,
@@ -13,6 +14,7 @@
 mod adaptive;
 mod clock;
 pub(super) mod heartbeats;
+mod session_clock;
 mod slowdown;
 
-pub(crate) use self::{adaptive::AdaptiveTimers, clock::RaftInstant};
+pub(crate) use self::{adaptive::AdaptiveTimers, clock::RaftInstant, session_clock::SessionClock};

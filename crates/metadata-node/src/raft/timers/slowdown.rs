@@ -11,6 +11,11 @@ const DELAYS_PER_LEASE: u32 = 3;
 /// The election timeout does not grow beyond this, which bounds the failover of a slow quorum.
 const ELECTION_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
+/// A leader with longer stalls cannot keep even the longest lease: it sends a heartbeat before one
+/// stall, reads the response after it, and needs the lease until the end of the next one. It
+/// returns to the configured timeouts, so that healthy followers replace it.
+pub(super) const LEADER_STALL_MAX: Duration = Duration::from_millis(2_400);
+
 /// How long a delay counts. This covers the lease and an election timeout at their longest.
 const MEMORY: Duration = ELECTION_TIMEOUT_MAX.saturating_mul(2);
 
@@ -59,9 +64,14 @@ impl Slowdown {
         self.leaders_factor = 1;
     }
 
+    /// Drops this node's own measurements.
+    pub(super) fn forget(&mut self) {
+        self.needed.clear();
+    }
+
     /// Replaces this node's own measurements with the leader's factor.
     pub(super) fn follow(&mut self, now: Instant, factor: u32) {
-        self.needed.clear();
+        self.forget();
         self.last_led = Some(now);
         self.leaders_factor = factor.clamp(1, self.factor_max);
     }
