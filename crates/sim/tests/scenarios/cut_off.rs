@@ -132,7 +132,10 @@ fn without_a_controller_a_leader_continues_while_the_whole_isr_follows_it() {
         isolated.assert_ms(SUSPENDED_BY_FOLLOWER_AFTER_MS);
         // No other broker can have been elected.
         cluster.heal().await;
+        let healed = Stopwatch::start();
         eventually("the leader continues", async || list_offsets(&mut client).await == ErrorCode::NONE).await;
+        // The next fetch of the follower is enough.
+        healed.assert_ms(0..=600);
     });
 }
 

@@ -151,6 +151,18 @@ fn records_are_delivered_again_when_their_lease_expires_or_is_released() {
 }
 
 #[test]
+fn a_lease_lasts_as_long_as_its_poll_requests() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, 0, 0..1).await;
+        poll(&broker, json!({"leaseMs": 1_000})).await;
+        let leased = Stopwatch::start();
+        assert_eq!(positions(&poll(&broker, json!({})).await), [(0, 0)]);
+        leased.assert_ms(990..=1_100);
+    });
+}
+
+#[test]
 fn an_extended_lease_lasts_from_the_time_of_its_extension() {
     scenario(async |cluster| {
         let broker = start(cluster).await;

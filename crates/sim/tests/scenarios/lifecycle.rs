@@ -1,6 +1,6 @@
 //! The start of a broker, its heartbeats, and the removal of its files.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use broker::{Broker, Settings};
 use common::{BrokerId, BrokerStatus};
@@ -9,7 +9,7 @@ use http::{HeaderName, HeaderValue};
 use http_api::{ErrorCode, Problem, headers};
 use metadata_client::{HttpClient, HttpRequest, api};
 use runtime::Tasks;
-use sim::{Stopwatch, eventually, scenario, sleep_ms};
+use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{
     BrokerFixture, WAIT_TIMEOUT,
@@ -44,23 +44,35 @@ fn a_broker_without_metadata_does_not_report_groups_and_queues_as_missing() {
     });
 }
 
+async fn assert_heartbeats(cluster: &SimCluster, settings: Settings, interval_ms: u64) {
+    BrokerFixture::start_with(cluster, settings).await;
+    create_topic(cluster, "orders", 1, &[101]).await;
+    sleep_ms(1_000).await;
+    let describe = async || cluster.call(api::broker(BrokerId(101))).await;
+    let mut times = Vec::new();
+    eventually("ten heartbeats have arrived", async || {
+        times.push(describe().await.last_heartbeat.unwrap());
+        times.dedup();
+        times.len() == 10
+    })
+    .await;
+    let expected = interval_ms..=interval_ms + 5;
+    assert!(times.windows(2).all(|pair| expected.contains(&(pair[1] - pair[0]))), "{times:?}");
+    let version = cluster.call(api::latest_cluster()).await.version;
+    assert_eq!(describe().await.metadata_version, Some(version));
+}
+
 #[test]
 fn heartbeats_are_sent_every_500_ms_and_contain_the_metadata_version() {
+    scenario(async |cluster| assert_heartbeats(cluster, cluster.broker_settings(101, &[]), 500).await);
+}
+
+#[test]
+fn heartbeats_have_the_configured_interval() {
     scenario(async |cluster| {
-        cluster.start_brokers(&[101], &[]).await;
-        create_topic(cluster, "orders", 1, &[101]).await;
-        sleep_ms(1_000).await;
-        let describe = async || cluster.call(api::broker(BrokerId(101))).await;
-        let mut times = Vec::new();
-        eventually("ten heartbeats have arrived", async || {
-            times.push(describe().await.last_heartbeat.unwrap());
-            times.dedup();
-            times.len() == 10
-        })
-        .await;
-        assert!(times.windows(2).all(|pair| (500..=505).contains(&(pair[1] - pair[0]))), "{times:?}");
-        let version = cluster.call(api::latest_cluster()).await.version;
-        assert_eq!(describe().await.metadata_version, Some(version));
+        let heartbeat_interval = Duration::from_millis(200);
+        let settings = Settings { heartbeat_interval, ..cluster.broker_settings(101, &[]) };
+        assert_heartbeats(cluster, settings, 200).await;
     });
 }
 

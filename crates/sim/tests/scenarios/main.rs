@@ -8,6 +8,7 @@
 
 mod admin;
 mod consumer_groups;
+mod controllers;
 mod cut_off;
 mod dead_letters;
 mod group_reading;
@@ -22,4 +23,5 @@ mod rest;
 mod share_groups;
 mod simulator;
 mod support;
+mod throttle;
 mod transactions;

@@ -181,6 +181,7 @@ async fn controllers_survive_a_full_disk_as_root() {
         loop {
             fill(&ballast);
             attempts += 1;
+            assert!(attempts < 10_000, "the disk does not get full");
             let name = format!("full-{attempts}");
             if impatient.call(&api::create_topic(&topic(&name))).await.is_err() {
                 break;

@@ -1,5 +1,5 @@
 //! Throttled replication (KIP-73): a replica that was absent catches up only as far as the rate
-//! allows, without delaying producers. The tests of `TokenBucket` check the exact rates.
+//! allows, without delaying producers. The scenarios of the simulator check the exact rates.
 
 use std::time::Duration;
 

@@ -96,16 +96,16 @@ async fn paused_leader_refuses_requests_after_it_has_resumed() {
     quorum.observer.call(NodeId(old.id.0), &api::topic("while-away")).await.unwrap();
 }
 
-/// A broken connection does not prove that a process has ended, so the leader stays.
+/// A scenario of the simulator checks that these faults cause no election. Here, a busy machine
+/// could cause one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn paused_or_killed_follower_does_not_depose_the_leader() {
+async fn writes_succeed_while_a_follower_is_paused_or_killed() {
     let mut quorum = Quorum::start(3).await.with_broker().await;
     let leader = quorum.leader().await;
     let follower = (1..=3).find(|id| *id != leader.id.0).unwrap();
     for round in 0..2 {
         quorum.process(follower).pause().unwrap();
-        // This is longer than any election timeout. Writes must succeed while the follower is
-        // paused.
+        // This is longer than the timeout of the leader's requests to the follower.
         let end = Instant::now() + Duration::from_millis(2200);
         let mut number = 0;
         while Instant::now() < end {
@@ -120,6 +120,4 @@ async fn paused_or_killed_follower_does_not_depose_the_leader() {
         quorum.start_node(follower).await;
         quorum.converged().await;
     }
-    let current = quorum.leader().await;
-    assert_eq!((current.id, current.term), (leader.id, leader.term));
 }
