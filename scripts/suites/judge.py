@@ -126,7 +126,7 @@ def check(allowed, results, short):
 
 
 def summary(allowed, results, findings, short):
-    """Returns the line with the counts, which `cargo xtask test` adds up."""
+    """Returns the line with the counts."""
     passed = sum(1 for result in results if result.outcome == "passed" and (not short or allowed.passing.get(result.name)))
     rest = 0 if short else sum(1 for result in results if result.outcome != "passed" and allowed.reason(result.name)) + len(allowed.not_run)
     word = "FAILED" if findings else "ok"
