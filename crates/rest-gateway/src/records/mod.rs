@@ -29,6 +29,7 @@ mod idempotent;
 mod import;
 mod large_record;
 mod leased;
+mod page_body;
 pub(super) mod problems;
 mod produce;
 mod read;

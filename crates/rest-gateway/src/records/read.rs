@@ -3,7 +3,7 @@
 //! The partition leader serves the request. Other brokers forward it once and return the leader's
 //! response.
 
-use std::{sync::Arc, time::Duration};
+use std::{io::Write as _, sync::Arc, time::Duration};
 
 use access::Operation;
 use axum::{
@@ -14,7 +14,6 @@ use axum::{
 };
 use bytes::Bytes;
 use common::{BrokerId, Offset, PartitionId, Topic};
-use futures_util::stream;
 use http_api::{
     ErrorCode, Problem, headers,
     records::{
@@ -33,7 +32,7 @@ use runtime::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-use super::{condition::Condition, convert, gateway::RecordGateway, problems};
+use super::{condition::Condition, convert, gateway::RecordGateway, page_body::PageBody, problems};
 use crate::context::Context;
 
 /// Maximum size of the batches that are read for one page, in bytes.
@@ -45,9 +44,6 @@ const SMALL_BYTES: usize = 64 << 10;
 /// Maximum memory that a page uses per byte of its batches. A control character takes six bytes in
 /// JSON, and the text is copied once.
 const GROWTH_MAX: usize = 12;
-
-/// Size of the pieces in which a response is sent, in bytes.
-const PIECE_BYTES: usize = 64 << 10;
 
 /// How long to retry while the leader changes.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -298,16 +294,16 @@ async fn start_offset(
 fn respond(page: &RecordPage, headers: &HeaderMap, memory: Option<ReservedMemory>) -> Response {
     const LINES: &str = "application/x-ndjson";
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
-    let mut text = Vec::new();
+    let mut text = PageBody::new(memory);
     // Serializing the API's own types cannot fail.
     if !accept.is_some_and(|accept| accept.contains(LINES)) {
         let _ = serde_json::to_writer(&mut text, page);
         let headers = [(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))];
-        return (headers, body(text.into(), memory)).into_response();
+        return (headers, text).into_response();
     }
     for record in &page.records {
         let _ = serde_json::to_writer(&mut text, record);
-        text.push(b'\n');
+        let _ = text.write_all(b"\n");
     }
     let number = |offset: Offset| HeaderValue::from(offset.0);
     let headers = [
@@ -315,19 +311,7 @@ fn respond(page: &RecordPage, headers: &HeaderMap, memory: Option<ReservedMemory
         (HeaderName::from_static(headers::NEXT_OFFSET), number(page.next_offset)),
         (HeaderName::from_static(headers::HIGH_WATERMARK), number(page.high_watermark)),
     ];
-    (headers, body(text.into(), memory)).into_response()
-}
-
-/// Returns a body whose memory stays reserved until it is sent.
-fn body(text: Bytes, memory: Option<ReservedMemory>) -> Response {
-    let Some(mut memory) = memory else { return Body::from(text).into_response() };
-    memory.shrink_to(text.len());
-    let length = [(header::CONTENT_LENGTH, HeaderValue::from(text.len()))];
-    let pieces = stream::unfold((text, memory), async |(mut rest, memory)| {
-        let piece = rest.split_to(rest.len().min(PIECE_BYTES));
-        (!piece.is_empty()).then_some((Ok::<_, std::convert::Infallible>(piece), (rest, memory)))
-    });
-    (length, Body::from_stream(pieces)).into_response()
+    (headers, text).into_response()
 }
 
 /// Forwards the request to the leader and returns its response.

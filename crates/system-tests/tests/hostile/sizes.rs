@@ -39,6 +39,12 @@ const SENDERS: usize = 30;
 /// allocator.
 const GROWTH_BYTES_MAX: u64 = 320 << 20;
 
+/// Maximum growth for reads: their documented memory, which covers the unsent responses.
+fn read_memory_bytes() -> u64 {
+    let cores = std::thread::available_parallelism().unwrap().get() as u64;
+    cores.clamp(3, 16) * (64 << 20)
+}
+
 /// Two topics whose batches are decompressed, and one whose batches are not.
 const COMPACTED: &str = "compacted";
 const CONVERTED: &str = "converted";
@@ -118,11 +124,11 @@ impl MemoryPeak {
         Self { stop, bytes, before }
     }
 
-    fn assert_bounded(self, what: &str) {
+    fn assert_below(self, limit_bytes: u64, what: &str) {
         self.stop.store(true, Ordering::Relaxed);
         let growth = self.bytes.load(Ordering::Relaxed).saturating_sub(self.before);
         println!("{what}: memory grew by {} MiB", growth >> 20);
-        assert!(growth < GROWTH_BYTES_MAX, "{what}: memory grew by {} MiB", growth >> 20);
+        assert!(growth < limit_bytes, "{what}: memory grew by {} MiB", growth >> 20);
     }
 }
 
@@ -193,7 +199,7 @@ async fn decompression_bombs_do_not_stop_a_broker() {
     stop.store(true, Ordering::Relaxed);
     let written = bystander.written() - written_before;
     let rounds: usize = senders.join_all().await.into_iter().min().unwrap();
-    peak.assert_bounded("batches for topics that decompress them");
+    peak.assert_below(GROWTH_BYTES_MAX, "batches for topics that decompress them");
     bystander.stop().await;
     // If its records waited in the same queue as the batches, each would take one round.
     println!("another client wrote {written} records during {rounds} rounds of batches");
@@ -237,6 +243,6 @@ async fn reads_of_decompression_bombs_use_limited_memory() {
     assert_eq!(last.records.len(), 1);
     let reads = (0..SENDERS as i64).map(|index| read(index % 41));
     futures_util::future::join_all(reads).await;
-    peak.assert_bounded("reads over REST");
+    peak.assert_below(read_memory_bytes(), "reads over REST");
     test.assert_never_offline().await;
 }
