@@ -166,6 +166,7 @@ where
     if let Ok(storage_id) = HeaderValue::from_str(&consensus.storage_id().to_string()) {
         response.headers_mut().insert(STORAGE_ID_HEADER, storage_id);
     }
+    response.headers_mut().insert(SLOWDOWN_HEADER, HeaderValue::from(consensus.slowdown_factor()));
     if let Some(starts) = consensus.starts() {
         response.headers_mut().insert(STARTS_HEADER, HeaderValue::from(starts));
     }

@@ -150,6 +150,11 @@ impl Consensus {
         self.inner.timers.election_timeout()
     }
 
+    /// The factor by which the timeouts are longer than configured at present.
+    pub(crate) fn slowdown_factor(&self) -> u32 {
+        self.inner.timers.factor()
+    }
+
     /// The clock with which the controller measures sessions and times to live.
     pub(crate) fn session_clock(&self) -> SessionClock {
         self.inner.timers.session_clock.clone()

@@ -64,7 +64,8 @@ pub(crate) const PROOF_HEADER: HeaderName = HeaderName::from_static("x-raft-proo
 /// Carries the number of times that the responding node has opened its database. Absent until the
 /// node participates.
 pub(crate) const STARTS_HEADER: HeaderName = HeaderName::from_static("x-raft-starts");
-/// Carries the factor by which the sender's timeouts are longer than configured. Absent if it is 1.
+/// Carries the factor by which the sender's timeouts are longer than configured. A request omits
+/// the factor 1. A response omits it only if the node's release has fixed timeouts.
 pub(crate) const SLOWDOWN_HEADER: HeaderName = HeaderName::from_static("x-raft-slowdown");
 /// Carries the [`Request`] during a snapshot transfer, since the HTTP body holds the snapshot
 /// itself.
@@ -221,6 +222,9 @@ impl PeerClient {
                 && known != storage_id
             {
                 return Err(PeerError::ForeignStorage { id: self.id, known, found: storage_id });
+            }
+            if !answer.headers.contains_key(SLOWDOWN_HEADER) {
+                self.context.timers.record_fixed_timeouts();
             }
             if self.member.storage_id.is_none() || has_started {
                 self.starts = starts.max(self.starts);

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, future::Future, path::PathBuf, sync::Mutex, time::Duration};
 
+use axum::{extract::Request, middleware::Next, response::Response};
 use common::{BrokerId, ClusterId, NodeId};
 use local_cluster::ports::ReservedPort;
 use metadata_core::{Command, CommandResult, Proposal};
@@ -15,7 +16,7 @@ use uuid::Uuid;
 
 use crate::{
     http::raft_rpc,
-    raft::{AdmissionError, Consensus, ConsensusConfig, ProposeError, config::Timings},
+    raft::{AdmissionError, Consensus, ConsensusConfig, ProposeError, config::Timings, net::SLOWDOWN_HEADER},
     store::{Store, StoreConfig, memory::MemoryDatabase},
 };
 
@@ -42,6 +43,8 @@ pub(super) struct Quorum {
     databases: Databases,
     pub(super) founders: BTreeMap<NodeId, String>,
     pub(super) timings: Timings,
+    /// Nodes that neither read nor send the factor of the timeouts, like an older release.
+    pub(super) with_fixed_timeouts: Vec<u64>,
     pub(super) nodes: BTreeMap<u64, Node>,
 }
 
@@ -58,6 +61,13 @@ pub(super) fn fresh_addresses(size: u64) -> BTreeMap<NodeId, String> {
     (1..=size).map(reserve).collect()
 }
 
+async fn without_slowdown(mut request: Request, next: Next) -> Response {
+    request.headers_mut().remove(SLOWDOWN_HEADER);
+    let mut response = next.run(request).await;
+    response.headers_mut().remove(SLOWDOWN_HEADER);
+    response
+}
+
 impl Quorum {
     /// Creates a quorum without starting its nodes. Their databases are in memory.
     pub(super) fn new(size: u64) -> Self {
@@ -72,7 +82,7 @@ impl Quorum {
     fn with(databases: Databases, size: u64) -> Self {
         let founders = fresh_addresses(size);
         let timings = Timings::new(100, (200, 300));
-        Self { databases, founders, timings, nodes: BTreeMap::new() }
+        Self { databases, founders, timings, with_fixed_timeouts: Vec::new(), nodes: BTreeMap::new() }
     }
 
     /// Starts a quorum of `size` nodes.
@@ -138,7 +148,10 @@ impl Quorum {
             public_key: None,
             max_feature_level: None,
         };
-        let app = raft_rpc::router(consensus.clone()).merge(runtime::http::livez(&tasks, livez));
+        let mut app = raft_rpc::router(consensus.clone()).merge(runtime::http::livez(&tasks, livez));
+        if self.with_fixed_timeouts.contains(&id) {
+            app = app.layer(axum::middleware::from_fn(without_slowdown));
+        }
         runtime::http::serve(&tasks, listener, app, HttpLimits::default(), KnownHosts::default());
         let joining = consensus.clone();
         #[expect(clippy::disallowed_methods, reason = "a test that checks the result of the task")]

@@ -106,6 +106,11 @@ impl AdaptiveTimers {
         self.update(|slowdown, now| slowdown.record_vote_response(now, sent));
     }
 
+    /// Records a response from a node that does not adopt the factor.
+    pub(in crate::raft) fn record_fixed_timeouts(&self) {
+        self.update(Slowdown::record_fixed_timeouts);
+    }
+
     /// Waits for this node's response to a request from the leader.
     pub(in crate::raft) async fn respond_to_leader<T>(&self, response: impl Future<Output = T>) -> T {
         let mut response = pin!(response);
