@@ -284,9 +284,9 @@ fn invalid_heartbeats_are_refused() {
             client.call(1, &next_heartbeat("one", 5, None)).await.error_code,
             ErrorCode::FENCED_MEMBER_EPOCH
         );
-        let unknown = described(&mut client, 1, "nobody").await;
+        let unknown = described(&mut client, 1, "missing").await;
         assert_eq!(unknown.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
-        assert!(unknown.error_message.unwrap().contains("nobody"));
+        assert!(unknown.error_message.unwrap().contains("missing"));
         broker.stop().await;
     });
 }

@@ -178,7 +178,7 @@ fn members_join_get_assignments_commit_and_leave() {
         let delete = DeleteGroupsRequest { groups_names: vec!["g".into()] };
         assert_eq!(first.call(2, &delete).await.results[0].error_code, ErrorCode::NON_EMPTY_GROUP);
         let leaving = |member_id: &str| MemberIdentity { member_id: member_id.into(), ..Default::default() };
-        let members = vec![leaving(&first_id), leaving(&second_id), leaving("nobody")];
+        let members = vec![leaving(&first_id), leaving(&second_id), leaving("missing")];
         let leave = LeaveGroupRequest { group_id: "g".into(), members, ..LeaveGroupRequest::default() };
         let codes: Vec<_> =
             first.call(5, &leave).await.members.iter().map(|member| member.error_code).collect();
@@ -321,7 +321,7 @@ fn unknown_groups_and_topics_have_no_offsets() {
     scenario(async |cluster| {
         let broker = start(cluster).await;
         let mut client = Client::new(&broker).await;
-        assert_eq!(client.offset("nobody").await.committed_offset, -1);
+        assert_eq!(client.offset("missing").await.committed_offset, -1);
         let mut unknown = commit("g", 1, None);
         unknown.topics[0].name = "none".into();
         assert_eq!(client.commit(8, &unknown).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -341,7 +341,7 @@ fn unknown_groups_and_topics_have_no_offsets() {
         codes.sort_unstable_by_key(|(index, _)| *index);
         assert_eq!(codes, [(0, ErrorCode::NONE), (9, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)]);
         let members = vec![MemberIdentity { member_id: "m".into(), ..MemberIdentity::default() }];
-        let leave = LeaveGroupRequest { group_id: "nobody".into(), members, ..LeaveGroupRequest::default() };
+        let leave = LeaveGroupRequest { group_id: "missing".into(), members, ..LeaveGroupRequest::default() };
         let left = client.call(5, &leave).await;
         assert_eq!(
             (left.error_code, left.members[0].error_code),

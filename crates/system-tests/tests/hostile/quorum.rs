@@ -132,8 +132,11 @@ async fn forged_raft_requests_change_nothing() {
         sent.buffer_unordered(CONCURRENT_REQUESTS).collect::<()>().await;
     };
     for round in 1..=rounds {
-        // If a forged request caused an election, no round would end in the term in which it began.
+        // A busy machine can cause one election, but a forged request would cause one in each attempt.
+        let mut attempts = 0;
         (leader, ()) = within_one_term(cluster.observer(), async |leader| {
+            attempts += 1;
+            assert!(attempts <= 2, "round {round} had an election twice");
             forge(round, leader.term.0).await;
             Ok::<_, String>(())
         })

@@ -110,6 +110,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn programs_are_found_in_the_directories_of_path() {
+        assert!(find("sh").is_some_and(|path| path.is_absolute() && path.ends_with("sh")));
+        assert_eq!(find("no-such-program"), None);
+    }
+
+    #[test]
     fn a_quiet_command_returns_its_output_also_after_a_failure() {
         let shell = |script: &str| run_quietly(command("/bin/sh").args(["-c", script]));
         assert_eq!(shell("echo a; echo b >&2").unwrap(), "a\nb");

@@ -15,9 +15,7 @@ const CHILD: &str = "DMQ_TEST_STORE_CHILD";
 
 /// The child process of [`acknowledged_entries_survive_sigkill`]. It reports each entry after it
 /// has become durable.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writing_child() {
-    let Ok(url) = std::env::var(CHILD) else { return };
+async fn write_until_killed(url: String) {
     let database = TestDatabase { url, dir: None, postgres_name: None, memory: None };
     let running = database.open().await;
     let mut index = running.opened.last_log.map_or(0, |last| last.index);
@@ -34,10 +32,18 @@ async fn writing_child() {
 }
 
 async fn acknowledged_entries_survive_sigkill(database: TestDatabase) {
+    if let Ok(url) = std::env::var(CHILD) {
+        drop(database);
+        return write_until_killed(url).await;
+    }
     let (mut durable, mut projected) = (0, 0);
     for round in 1..=6 {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "store::tests::kill::writing_child", "--nocapture"])
+            .args([
+                "--exact",
+                "store::tests::kill::sqlite::acknowledged_entries_survive_sigkill",
+                "--nocapture",
+            ])
             .env(CHILD, &database.url)
             .stdout(Stdio::piped())
             .spawn()
