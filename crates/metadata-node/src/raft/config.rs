@@ -85,7 +85,7 @@ impl Timings {
             election_timeout_max: clock::as_ms(self.election_max),
             // A restarted leader must not resume leadership without an election. Followers commit
             // entries that the leader itself has not flushed, so after a crash it could reuse their
-            // log ids for other entries. `tests/leader_restart.rs` demonstrates this.
+            // log ids for other entries. The system test `leader_restart` demonstrates this.
             enable_leader_restore: Some(Mutant::RestoreLeader.is_active()),
             // Pre-vote ensures that a node that was paused or cut off does not depose a working
             // leader when it returns.

@@ -223,7 +223,7 @@ impl PeerClient {
             {
                 return Err(PeerError::ForeignStorage { id: self.id, known, found: storage_id });
             }
-            if !answer.headers.contains_key(SLOWDOWN_HEADER) {
+            if !answer.headers.contains_key(SLOWDOWN_HEADER) && self.context.is_voter(self.id) {
                 self.context.timers.record_fixed_timeouts();
             }
             if self.member.storage_id.is_none() || has_started {
