@@ -46,7 +46,7 @@ struct TailArgs {
     #[command(flatten)]
     bootstrap: BootstrapArgs,
     /// Number of past entries to show [default: 20, or all with --since]
-    #[arg(long, short = 'n', value_name = "N")]
+    #[arg(long, short = 'n', alias = "limit", value_name = "N")]
     count: Option<u32>,
     /// Show only entries since this time: 15m (ago), yesterday, or 2026-12-01T10:00 (local time;
     /// add Z for UTC)

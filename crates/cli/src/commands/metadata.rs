@@ -185,7 +185,9 @@ impl HistoryArgs {
         let limit = usize::try_from(self.limit()).unwrap_or(usize::MAX);
         // Routine changes are filtered out on the client. So are times, because the client can stop
         // at the first page that is too old.
-        let page_size = if self.all { (self.limit() + 1).min(HISTORY_LIMIT_MAX) } else { HISTORY_LIMIT_MAX };
+        let is_filtered = !self.all || matches!(self.since, Some(Moment::Time(_)));
+        let page_size =
+            if is_filtered { HISTORY_LIMIT_MAX } else { (self.limit() + 1).min(HISTORY_LIMIT_MAX) };
         let mut query = HistoryQuery {
             topic: self.topic.clone(),
             broker: self.broker,

@@ -25,14 +25,18 @@ enum Slot {
 /// Entries that are held back because older entries may still follow in the log.
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
-    /// Keyed by timestamp and sequence number, because timestamps are not unique.
-    slots: BTreeMap<(u64, u64), Slot>,
+    /// Keyed by `clock_resets`, timestamp and sequence number, because timestamps are not unique.
+    slots: BTreeMap<(u64, u64, u64), Slot>,
     /// One change for each [`Slot::NextChange`]. The log contains changes in the order of their
     /// versions.
     changes: VecDeque<Vec<u8>>,
     /// The number of entries added so far.
     added: u64,
     newest_ms: u64,
+    last_change_ms: u64,
+    /// How often the changes show that the clock was set far back. Times from before and after such
+    /// a step cannot be compared.
+    clock_resets: u64,
 }
 
 impl Timeline {
@@ -42,13 +46,18 @@ impl Timeline {
         let time_ms = event.get("time").and_then(Value::as_u64).unwrap_or_default();
         let activity = event.get("activity_name").and_then(Value::as_str);
         let slot = if activity == Some(AuditActivity::Change.name()) {
+            if self.last_change_ms.saturating_sub(time_ms) > DELAY_MAX_MS {
+                self.clock_resets += 1;
+                self.newest_ms = time_ms;
+            }
+            self.last_change_ms = time_ms;
             self.changes.push_back(entry.to_owned());
             Slot::NextChange
         } else {
             Slot::Entry(entry.to_owned())
         };
         self.newest_ms = self.newest_ms.max(time_ms);
-        self.slots.insert((time_ms, self.added), slot);
+        self.slots.insert((self.clock_resets, time_ms, self.added), slot);
         self.added += 1;
     }
 
@@ -58,7 +67,7 @@ impl Timeline {
         let later = if is_end {
             BTreeMap::new()
         } else {
-            self.slots.split_off(&(self.newest_ms.saturating_sub(DELAY_MAX_MS), 0))
+            self.slots.split_off(&(self.clock_resets, self.newest_ms.saturating_sub(DELAY_MAX_MS), 0))
         };
         let ready = std::mem::replace(&mut self.slots, later).into_values();
         ready
@@ -136,6 +145,17 @@ mod tests {
         add_change(&mut timeline, 8, 500);
         add_change(&mut timeline, 9, 400);
         assert_eq!(take(&mut timeline, true), [500, 400]);
+    }
+
+    #[test]
+    fn entries_keep_their_places_if_the_clock_is_set_far_back() {
+        let mut timeline = Timeline::default();
+        add(&mut timeline, &[899_000]);
+        add_change(&mut timeline, 6, 900_000);
+        add_change(&mut timeline, 7, 1_000);
+        add_change(&mut timeline, 8, 3_000);
+        add(&mut timeline, &[2_000]);
+        assert_eq!(take(&mut timeline, true), [899_000, 900_000, 1_000, 2_000, 3_000]);
     }
 
     #[test]
