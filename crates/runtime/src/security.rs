@@ -12,10 +12,13 @@ use prometheus_client::{
 use settings::services_json::{SecurityConfig, SecurityMode};
 use transport::{CertificateError, CertificateExpiry, Tls};
 
-use crate::{StartError, TaskKind, Tasks, blocking, clock, http};
+use crate::{StartError, TaskKind, Tasks, blocking, client_session::CREDENTIAL_CHECK_INTERVAL, clock, http};
 
 /// How often the certificate files are checked for changes.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
+
+// `docs/security.md` promises that a revocation ends open connections within ten seconds.
+const _: () = assert!(RELOAD_INTERVAL.saturating_add(CREDENTIAL_CHECK_INTERVAL).as_secs() < 10);
 
 /// How often to warn about a certificate that is about to expire.
 const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);

@@ -105,14 +105,14 @@ async fn locks(shell: &Shell) {
 
 /// Another candidate leads after the leader was killed.
 async fn elections(shell: &Shell) {
-    let campaign = |name| {
+    let campaign = |name, ttl| {
         // The command ends with its parent, also after SIGKILL.
         let script = "exec tail --pid=$PPID -f /dev/null";
-        shell.start(&["kv", "elect", "scheduler", "--as", name, "--ttl", "1s", "--", "sh", "-c", script])
+        shell.start(&["kv", "elect", "scheduler", "--as", name, "--ttl", ttl, "--", "sh", "-c", script])
     };
-    let mut first = campaign("first");
+    let mut first = campaign("first", "5s");
     let first_token = wait_for_leader(shell, "first").await;
-    let _second = campaign("second");
+    let _second = campaign("second", "10m");
     first.kill().await.unwrap();
     assert!(wait_for_leader(shell, "second").await > first_token);
 }

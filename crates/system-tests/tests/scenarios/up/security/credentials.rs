@@ -1,7 +1,7 @@
 //! Connections are closed when the password, the token or the certificate of their client expires,
 //! is deleted or is revoked.
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
 use common::NodeName;
 use settings::services_json::SecurityMode;
@@ -10,9 +10,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use transport::{Stream, Tls};
 
 use crate::up::{DEADLINE, SecureCluster};
-
-/// The deadline for the end of a connection, from `docs/security.md`.
-const END: Duration = Duration::from_secs(10);
 
 const SASL_HANDSHAKE: i16 = 17;
 const API_VERSIONS: i16 = 18;
@@ -59,7 +56,7 @@ async fn log_in(stream: &mut Stream, user: &str, password: &str) {
 }
 
 async fn wait_for_end(mut stream: Stream) {
-    match tokio::time::timeout(END, stream.read(&mut [0])).await.expect("the connection ends in time") {
+    match tokio::time::timeout(DEADLINE, stream.read(&mut [0])).await.expect("the connection ends") {
         Ok(0) | Err(_) => {}
         Ok(_) => panic!("a response without a request"),
     }
@@ -173,7 +170,7 @@ async fn revoked_certificates_are_refused_without_a_restart() {
     }
     assert!(!is_accepted(&cluster, &user).await && !is_accepted(&cluster, &node).await);
     let refused = async { while cluster.run("curl", &curl, "").await.status.success() {} };
-    tokio::time::timeout(END, refused).await.expect("metadata nodes refuse the certificate");
+    tokio::time::timeout(DEADLINE, refused).await.expect("metadata nodes refuse the certificate");
     // Other certificates of the same CA remain valid.
     cluster.admin(&["cert", "user", "carol", "--out", "renewed"]).await;
     assert!(is_accepted(&cluster, &load("renewed", None)).await);
