@@ -41,7 +41,7 @@ log=$build/tests.tap
 NODE_PATH=$build/node_modules timeout 900 node --test-reporter=tap "$here/browser.test.js" >"$log" 2>&1 && status=0 || status=$?
 sed -n -E 's/^ok [0-9]+ - (.*)/test console: \1 ... ok/p; s/^not ok [0-9]+ - (.*)/test console: \1 ... FAILED/p' "$log"
 passed=$(grep -c '^ok ' "$log" || true)
-failed=$(grep -c '^not ok ' "$log" || true)
+failed=$(grep -cE '^not ok |^ *ok .* # (SKIP|TODO)' "$log" || true)
 # The program can end before all tests have a result.
 [ "$status" = 0 ] || [ "$failed" -gt 0 ] || failed=1
 [ $((passed + failed)) -gt 0 ] || failed=1

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 
 use super::{
     debian, is_ci,
-    nextest::Nextest,
+    nextest::{Nextest, Profile},
     prepare, process,
     requirements::{self, Tier, Unmet},
     summary::Summary,
@@ -13,9 +13,6 @@ use super::{
 /// All tests that use `testkit::simulated_storage`.
 const S3_LONG: &str =
     "binary(=tier) | binary(=expiry) | test(/partition::tier::|interrupted_copies_change|backups::/)";
-
-/// The settings of nextest without a limit for the duration of a test.
-const WITHOUT_TIMEOUT: [&str; 2] = ["--profile", "long"];
 
 /// A part of the long tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -48,7 +45,8 @@ pub fn run(parts: &[Part]) -> Result<(), String> {
     let parts = if parts.is_empty() { Part::value_variants() } else { parts };
     let needs_clients = parts.iter().any(|part| matches!(part, Part::S3 | Part::Suites));
     Summary::run(is_ci(), |summary| {
-        let (nextest, unmet) = prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard })?;
+        let (mut nextest, unmet) = prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard })?;
+        nextest.profile = Profile::Long;
         parts.iter().for_each(|part| run_part(*part, summary, &nextest, &unmet));
         Ok(())
     })
@@ -62,12 +60,12 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
     match part {
         // Each of these tests loads the whole machine.
         Part::Hostile => nextest.run(summary, "attacks", "binary(=hostile)", unmet, |command| {
-            command.args(WITHOUT_TIMEOUT).arg("--no-capture").env("DMQ_HOSTILE_LONG", "1")
+            command.arg("--no-capture").env("DMQ_HOSTILE_LONG", "1")
         }),
         Part::S3 => test_on_s3(summary, nextest, S3_LONG, unmet),
         Part::PowerCut => nextest.run(summary, "power cuts", "binary(=power_cut)", unmet, |command| {
             let cuts = std::env::var_os("DMQ_POWER_CUTS").unwrap_or_else(|| "200".into());
-            command.args(WITHOUT_TIMEOUT).arg("--no-capture").env("DMQ_POWER_CUTS", cuts)
+            command.arg("--no-capture").env("DMQ_POWER_CUTS", cuts)
         }),
         Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),
         Part::Mutants => program("mutants", "sim", "--mutants --first-seed 1"),
@@ -87,7 +85,6 @@ pub(super) fn test_on_s3(summary: &Summary, nextest: &Nextest, tests: &str, unme
     let unmet: Vec<Unmet> =
         without_server.map(|unmet| Unmet { reason: unmet.reason.clone(), tests: "all()" }).collect();
     nextest.run(summary, "tiers and backups on S3", tests, &unmet, |command| {
-        let command = if tests == S3_LONG { command.args(WITHOUT_TIMEOUT) } else { command };
         // Without a server, all tests are skipped.
         command.env("DMQ_TEST_STORAGE", "s3").args(unmet.first().map(|_| "--no-tests=pass"))
     });

@@ -71,7 +71,7 @@ pub fn test(tier: Tier, selection: &Selection) -> Result<(), String> {
         let selected = selection.to_filterset();
         let tests = format!("({}) & ({})", tier.filterset(), selected.as_deref().unwrap_or("all()"));
         nextest.run(summary, "tests", &tests, &unmet, |command| command.args(&selection.nextest_args));
-        if selected.is_none() {
+        if selected.is_none() && tier > Tier::Quick {
             build::test_examples(summary);
         }
         Ok(())

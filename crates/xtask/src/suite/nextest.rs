@@ -21,12 +21,27 @@ const TESTS_PER_CORE: usize = 2;
 const CARGO_METADATA: &str = "cargo-metadata.json";
 const BINARIES_METADATA: &str = "binaries-metadata.json";
 
-/// The results of the last run, relative to the root of the workspace.
-const JUNIT: &str = "target/nextest/default/junit.xml";
+/// A profile in `.config/nextest.toml`.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Profile {
+    Default,
+    /// Has no limit for the duration of a test.
+    Long,
+}
+
+impl Profile {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Default => "default",
+            Self::Long => "long",
+        }
+    }
+}
 
 /// The test runner and the tests that it can run.
 pub(super) struct Nextest {
     program: PathBuf,
+    pub(super) profile: Profile,
     pub(super) build: Build,
 }
 
@@ -41,17 +56,18 @@ impl Nextest {
             let path = build.directory.join(name);
             fs::write(&path, content).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         }
-        Ok(Self { program, build })
+        Ok(Self { program, profile: Profile::Default, build })
     }
 
     fn command(&self, subcommand: &str, filterset: &str) -> Command {
         let mut command = process::command(&self.program);
-        command.args(["nextest", subcommand, "--filterset", filterset]);
+        command.args(["nextest", subcommand, "--filterset", filterset, "--profile", self.profile.name()]);
+        // An ignored test would be a skip that nobody sees.
+        command.arg("--run-ignored=all");
         command.arg("--cargo-metadata").arg(self.build.directory.join(CARGO_METADATA));
         command.arg("--binaries-metadata").arg(self.build.directory.join(BINARIES_METADATA));
         command.env("DMQ_MIN_FREE_BYTES", MIN_FREE_BYTES).env("PATH", requirements::path());
-        // These variables would add retries, or select settings that write no results.
-        command.env_remove("NEXTEST_RETRIES").env_remove("NEXTEST_PROFILE");
+        command.env_remove("NEXTEST_RETRIES");
         command
     }
 
@@ -76,12 +92,16 @@ impl Nextest {
                 let cores = thread::available_parallelism().map_or(1, NonZero::get);
                 command.env("NEXTEST_TEST_THREADS", (cores * TESTS_PER_CORE).to_string());
             }
-            let junit = process::root().join(JUNIT);
+            let junit = process::root().join("target/nextest").join(self.profile.name()).join("junit.xml");
             let _ = fs::remove_file(&junit);
             let status = configure(&mut command).status();
             let status = status.map_err(|error| format!("cannot start nextest: {error}"))?;
-            if let Ok(report) = fs::read_to_string(&junit) {
-                summary.add_tests(read_junit(&report)?);
+            match fs::read_to_string(&junit) {
+                Ok(report) => summary.add_tests(read_junit(&report)?),
+                Err(error) if status.success() => {
+                    return Err(format!("cannot read {}: {error}", junit.display()));
+                }
+                Err(_) => {}
             }
             if status.success() { Ok(()) } else { Err(format!("nextest ended with {status}")) }
         });
@@ -94,7 +114,7 @@ impl Nextest {
 }
 
 fn read_junit(report: &str) -> Result<Vec<TestResult>, String> {
-    let invalid = |reason: &dyn std::fmt::Display| format!("{JUNIT} is invalid: {reason}");
+    let invalid = |reason: &dyn std::fmt::Display| format!("the report of nextest is invalid: {reason}");
     let document = roxmltree::Document::parse(report).map_err(|error| invalid(&error))?;
     let read_case = |case: roxmltree::Node<'_, '_>| {
         let name = format!("{} {}", case.attribute("classname")?, case.attribute("name")?);

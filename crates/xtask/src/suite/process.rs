@@ -33,11 +33,12 @@ pub(super) fn command(program: impl AsRef<OsStr>) -> Command {
 /// Returns a command for the cargo that started this program. `words` are separated by spaces.
 pub(super) fn cargo(words: &str) -> Command {
     let mut cargo = command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    with_rustc_wrapper(&mut cargo).args(words.split_whitespace());
+    cargo.args(words.split_whitespace());
     cargo
 }
 
-/// Prepares a command that starts cargo. Without the wrapper, cargo would make a second build.
+/// Prepares a command that uses the build of the tests. Without the wrapper, cargo would make a
+/// second build.
 pub(super) fn with_rustc_wrapper(command: &mut Command) -> &mut Command {
     command.env("RUSTC_WORKSPACE_WRAPPER", root().join(".cargo/rustc-for-tests.sh"))
 }

@@ -214,7 +214,12 @@ pub(super) fn path() -> std::ffi::OsString {
 }
 
 fn run_script(line: &str) -> Result<(), String> {
-    process::run_quietly(process::command("bash").args(["-c", line]).env("PATH", path())).map(drop)
+    let mut script = process::command("bash");
+    if env::var_os("MAVEN_OPTS").is_none() {
+        // Maven ends before Java's optimizing compiler has any effect.
+        script.env("MAVEN_OPTS", "-XX:TieredStopAtLevel=1");
+    }
+    process::run_quietly(script.args(["-c", line]).env("PATH", path())).map(drop)
 }
 
 fn install_clients() -> Result<(), String> {

@@ -28,19 +28,26 @@ const FUZZ_SECONDS: &str = "60";
 const S3_SHORT: &str = "(binary(=tier) | binary(=expiry)) & \
      not test(/crash_at_any_request|no_unpublished_object|many_partitions|every_interruption/)";
 
+/// Variables with which tests would rewrite their expected results, or check other programs.
+const OVERRIDES: [&str; 5] = ["DMQ_REWRITE", "UPDATE_FIXTURES", "UPDATE_GOLDEN", "DMQ", "BOOTSTRAP"];
+
 /// Runs everything that CI runs, and changes no source file.
 ///
 /// # Errors
 /// Returns an error if a check fails, after all others have run.
 pub fn verify() -> Result<(), String> {
+    if let Some(name) = OVERRIDES.into_iter().find(|name| std::env::var_os(name).is_some()) {
+        return Err(format!("the variable {name} changes what the tests check; unset it"));
+    }
     Summary::run(is_ci(), |summary| {
         summary.check("formatting", || process::run(&mut process::cargo("fmt --all --check")));
         let seed = seed_of_sources()?;
         let (nextest, unmet) = prepare(summary, Tier::Full)?;
+        summary.check("clippy", build::check_lints);
         build::test_examples(summary);
         thread::scope(|scope| {
-            // Lints use the time in which the clusters of the tests wait.
-            scope.spawn(|| lint(summary));
+            // These checks use the time in which the clusters of the tests wait.
+            scope.spawn(|| check_docs_and_dependencies(summary));
             let standard = Tier::Standard.filterset();
             nextest.run(summary, "tests of `cargo xtask test`", &standard, &unmet, |command| command);
             let others = format!("not ({standard})");
@@ -76,11 +83,8 @@ fn check_when_idle(summary: &Summary, name: &str, command: impl FnOnce() -> Resu
     });
 }
 
-fn lint(summary: &Summary) {
+fn check_docs_and_dependencies(summary: &Summary) {
     let options = build::OPTIONS;
-    check_when_idle(summary, "clippy", || {
-        Ok(process::cargo(&format!("clippy {options} --all-targets --keep-going --quiet -- -D warnings")))
-    });
     check_when_idle(summary, "rustdoc", || {
         let mut rustdoc = process::cargo(&format!("doc {options} --no-deps --keep-going --quiet"));
         rustdoc.env("RUSTDOCFLAGS", "-D warnings");
