@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Compares DistributedMQ with Apache Kafka on the same machine, with the same topics, settings and
 # clients (librdkafka and `dmq bench`). The runs alternate, each with a new cluster of three
-# brokers. The script prints all results and their ratios.
+# brokers. The script prints all results and their ratios. Each run is too short for the JVM to
+# finish compiling, so the ratios overstate the advantage over Kafka; see docs/benchmarks.md.
 #
 # usage: scripts/bench-vs-kafka.sh [RUNS]        RUNS with each durability, 3 by default
 #

@@ -86,6 +86,8 @@ def verdict(value, sign, goal):
 
 def compare(results, other):
     """Prints the measurements that DistributedMQ and the other system have in common."""
+    if other == "kafka":
+        print("Kafka's JVM is cold in these runs. A warm Kafka is several times faster.")
     print(f"{'way':<11} {'measurement':<20} {'field':<22} {other:>34} {'dmq':>34} {'ratio':>7}  goal")
     for way in sorted({result["way"] for result in results}):
         for measurement, field, sign, goal in GOALS:
