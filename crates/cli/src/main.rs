@@ -1,6 +1,8 @@
 //! `dmq`: the single DistributedMQ executable. Results go to standard output, messages to standard
 //! error. Exit codes are in [`exit`].
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod allocator;
 mod args;
 mod commands;
 mod connection;
@@ -19,6 +21,8 @@ use std::process::ExitCode;
 use clap::Parser as _;
 
 fn main() -> ExitCode {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    allocator::release_large_blocks();
     runtime::parent::die_with_parent();
     output::highlight_on_terminals();
     match args::CommandLine::try_parse() {

@@ -39,10 +39,11 @@ const SENDERS: usize = 30;
 /// allocator.
 const GROWTH_BYTES_MAX: u64 = 320 << 20;
 
-/// Maximum growth for reads: their documented memory, which covers the unsent responses.
+/// Maximum growth for reads: their documented memory, which covers the unsent responses, and the
+/// free blocks that the allocator keeps.
 fn read_memory_bytes() -> u64 {
     let cores = std::thread::available_parallelism().unwrap().get() as u64;
-    cores.clamp(3, 16) * (64 << 20)
+    cores.clamp(3, 16) * (64 << 20) + (32 << 20)
 }
 
 /// Two topics whose batches are decompressed, and one whose batches are not.
