@@ -12,5 +12,5 @@ fn pages_are_rendered_with_node() {
         .expect("node starts");
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{report}");
-    assert!(!report.contains("# SKIP") && !report.contains("# TODO"), "{report}");
+    assert!(report.contains("\n# skipped 0\n# todo 0\n"), "{report}");
 }

@@ -1,8 +1,8 @@
 //! The body of a response with a page of records.
 //!
 //! A page can have tens of megabytes. One growing buffer would need up to twice that size, would
-//! leave its earlier copies with the allocator, and would be freed only after its last byte is sent.
-//! With small pieces of equal size, the memory in use matches the reservation.
+//! leave its earlier copies with the allocator, and would be freed only after its last byte is
+//! sent. With small pieces of equal size, the memory in use matches the reservation.
 
 use std::{collections::VecDeque, convert::Infallible, io, mem};
 

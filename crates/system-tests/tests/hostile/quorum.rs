@@ -132,7 +132,7 @@ async fn forged_raft_requests_change_nothing() {
         sent.buffer_unordered(CONCURRENT_REQUESTS).collect::<()>().await;
     };
     for round in 1..=rounds {
-        // A busy machine can cause one election, but a forged request would cause one in each attempt.
+        // A busy machine can cause one election, but a forged request would cause one each time.
         let mut attempts = 0;
         (leader, ()) = within_one_term(cluster.observer(), async |leader| {
             attempts += 1;

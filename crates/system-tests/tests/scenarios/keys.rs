@@ -105,14 +105,14 @@ async fn locks(shell: &Shell) {
 
 /// Another candidate leads after the leader was killed.
 async fn elections(shell: &Shell) {
-    let campaign = |name, ttl| {
+    let campaign = |name| {
         // The command ends with its parent, also after SIGKILL.
         let script = "exec tail --pid=$PPID -f /dev/null";
-        shell.start(&["kv", "elect", "scheduler", "--as", name, "--ttl", ttl, "--", "sh", "-c", script])
+        shell.start(&["kv", "elect", "scheduler", "--as", name, "--ttl", "5s", "--", "sh", "-c", script])
     };
-    let mut first = campaign("first", "5s");
+    let mut first = campaign("first");
     let first_token = wait_for_leader(shell, "first").await;
-    let _second = campaign("second", "10m");
+    let _second = campaign("second");
     first.kill().await.unwrap();
     assert!(wait_for_leader(shell, "second").await > first_token);
 }

@@ -62,7 +62,7 @@ impl Nextest {
     fn command(&self, subcommand: &str, filterset: &str) -> Command {
         let mut command = process::command(&self.program);
         command.args(["nextest", subcommand, "--filterset", filterset, "--profile", self.profile.name()]);
-        // An ignored test would be a skip that nobody sees.
+        // An ignored test would be missing from the summary.
         command.arg("--run-ignored=all");
         command.arg("--cargo-metadata").arg(self.build.directory.join(CARGO_METADATA));
         command.arg("--binaries-metadata").arg(self.build.directory.join(BINARIES_METADATA));
