@@ -134,7 +134,9 @@ def leader_killed(topic):
     # The restarted broker may become the leader again at any time. `end_offsets` would then time out, because
     # kafka-python 3.0.12 repeats a refused ListOffsets request without refreshing its metadata.
     assert consumer.highwater(only) == len(sent), "no further records"
-    admin.delete_topics([topic])
+    # The admin client caches the id of the broker for its requests. If that broker was missing from its latest
+    # metadata, it raises UnknownBrokerIdError instead of refreshing them.
+    KafkaAdminClient(bootstrap_servers=bootstrap).delete_topics([topic])
 
 
 if "KILL_LEADER" in os.environ:
