@@ -55,6 +55,25 @@ impl Format {
         self.write_as(data, data, out)
     }
 
+    /// Whether this is a format for scripts.
+    pub(crate) fn is_structured(self) -> bool {
+        matches!(self, Self::Json | Self::Yaml)
+    }
+
+    /// Writes one item of a stream for scripts: a YAML document with its separator, or else one
+    /// line of JSON.
+    ///
+    /// # Errors
+    /// Returns an error if `out` cannot be written to.
+    pub(crate) fn write_item(self, item: &impl Serialize, out: &mut impl Write) -> io::Result<()> {
+        if self == Self::Yaml {
+            out.write_all(b"---\n")?;
+            return write_yaml(item, out);
+        }
+        serde_json::to_writer(&mut *out, item)?;
+        writeln!(out)
+    }
+
     /// This function is not generic over the result type, so both serializers are compiled only
     /// once.
     fn write_as(
@@ -70,13 +89,15 @@ impl Format {
                 serde_json::to_writer_pretty(&mut *out, &data)?;
                 writeln!(out)?;
             }
-            Self::Yaml => {
-                let text = serde_saphyr::to_string(&data).map_err(io::Error::other)?;
-                writeln!(out, "{}", text.trim_end_matches('\n'))?;
-            }
+            Self::Yaml => write_yaml(data, out)?,
         }
         out.flush()
     }
+}
+
+fn write_yaml(data: &dyn erased_serde::Serialize, out: &mut dyn Write) -> io::Result<()> {
+    let text = serde_saphyr::to_string(&data).map_err(io::Error::other)?;
+    writeln!(out, "{}", text.strip_suffix('\n').unwrap_or(&text))
 }
 
 /// Serializes data via `serde_json::Value`, because YAML cannot embed raw JSON.
@@ -257,5 +278,20 @@ mod tests {
         assert!(text.starts_with("name: orders\n") && text.ends_with("102\n"), "{text}");
         let read: serde_json::Value = serde_saphyr::from_str(&text).unwrap();
         assert_eq!(read, serde_json::to_value(&topic).unwrap());
+    }
+
+    #[test]
+    fn the_items_of_a_stream_can_be_read_one_by_one() {
+        let items = ["one", "two\n---\nlines\n\n"].map(|value| serde_json::json!({ "value": value }));
+        let write = |format: Format| {
+            let mut out = Vec::new();
+            items.iter().try_for_each(|item| format.write_item(item, &mut out)).unwrap();
+            String::from_utf8(out).unwrap()
+        };
+        let documents: Vec<serde_json::Value> = serde_saphyr::from_multiple(&write(Format::Yaml)).unwrap();
+        assert_eq!(documents, items);
+        let json = write(Format::Json);
+        let lines: Vec<serde_json::Value> = json.lines().map(|line| line.parse().unwrap()).collect();
+        assert_eq!(lines, items);
     }
 }

@@ -87,7 +87,7 @@ impl TailArgs {
             let fetched = consumer.next().await?;
             next = fetched.next;
             add_entries(&mut timeline, &fetched, if follow { None } else { Some(end) })?;
-            match print(&timeline.take(next >= end), connection.output == Format::Json) {
+            match print(&timeline.take(next >= end), connection.output) {
                 // The reader of standard output has exited.
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
                 printed => printed?,
@@ -138,14 +138,17 @@ fn add_entries(
     read.map_err(Failure::failed)
 }
 
-fn print(entries: &[Vec<u8>], is_json: bool) -> io::Result<()> {
+fn print(entries: &[Vec<u8>], format: Format) -> io::Result<()> {
     let mut out = io::stdout().lock();
     for entry in entries {
-        if is_json {
-            out.write_all(entry)?;
-            writeln!(out)?;
-        } else {
-            writeln!(out, "{}", describe(&serde_json::from_slice(entry).unwrap_or_default()))?;
+        let event = || serde_json::from_slice::<Value>(entry).unwrap_or_default();
+        match format {
+            Format::Json => {
+                out.write_all(entry)?;
+                writeln!(out)?;
+            }
+            Format::Yaml => format.write_item(&event(), &mut out)?,
+            Format::Table | Format::Wide => writeln!(out, "{}", describe(&event()))?,
         }
     }
     out.flush()

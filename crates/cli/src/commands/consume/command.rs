@@ -19,7 +19,7 @@ use crate::{
     connection::ConnectionArgs,
     exit::Failure,
     kafka::{BootstrapArgs, find_topic},
-    output::{Format, count, say},
+    output::{count, say},
 };
 
 /// The largest value of `--tail`. The last records of each partition are kept in memory.
@@ -106,11 +106,7 @@ impl ConsumeCommand {
         }
         let cluster = self.bootstrap.cluster(connection)?;
         let topic = find_topic(&cluster, &self.topic).await?;
-        let format = RecordFormat {
-            topic: &self.topic,
-            template: &self.format,
-            is_json: connection.output == Format::Json,
-        };
+        let format = RecordFormat { topic: &self.topic, template: &self.format, output: connection.output };
         let selection = Selection {
             key: self.key.as_deref().map(str::as_bytes),
             count: self.count,

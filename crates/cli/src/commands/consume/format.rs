@@ -1,4 +1,4 @@
-//! Formats records with a template or as JSON.
+//! Formats records with a template, as JSON or as YAML.
 
 use std::{
     io::{self, Write},
@@ -10,13 +10,15 @@ use common::PartitionId;
 use kafka_client::Record;
 use serde_json::{Value, json};
 
+use crate::output::Format;
+
 /// How to print the records of a topic.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecordFormat<'a> {
     pub(super) topic: &'a str,
     pub(super) template: &'a Template,
-    /// Whether to print JSON lines instead of using the template.
-    pub(super) is_json: bool,
+    /// The formats for scripts ignore the template.
+    pub(super) output: Format,
 }
 
 impl RecordFormat<'_> {
@@ -27,9 +29,8 @@ impl RecordFormat<'_> {
         partition: PartitionId,
         record: &Record<'_>,
     ) -> io::Result<()> {
-        if self.is_json {
-            serde_json::to_writer(&mut *out, &to_json(self.topic, partition, record))?;
-            return writeln!(out);
+        if self.output.is_structured() {
+            return self.output.write_item(&to_json(self.topic, partition, record), out);
         }
         self.template.write(out, self.topic, partition, record)
     }

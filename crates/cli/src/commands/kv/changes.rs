@@ -111,11 +111,7 @@ fn as_change(info: http_api::kv::KeyInfo) -> KeyChangeInfo {
 /// Prints a change. In JSON format, each change takes one line.
 fn print<T: Serialize + Render>(format: Format, change: &T) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    if format == Format::Json {
-        serde_json::to_writer(&mut out, change)?;
-        return io::Write::write_all(&mut out, b"\n");
-    }
-    format.write(change, &mut out)
+    if format.is_structured() { format.write_item(change, &mut out) } else { format.write(change, &mut out) }
 }
 
 #[cfg(test)]
