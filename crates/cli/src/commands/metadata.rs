@@ -183,11 +183,7 @@ impl HistoryArgs {
     /// flag is true if routine changes were omitted.
     async fn fetch(&self, client: &MetadataClient) -> Result<(Vec<HistoryEntry>, bool), Failure> {
         let limit = usize::try_from(self.limit()).unwrap_or(usize::MAX);
-        // Routine changes are filtered out on the client. So are times, because the client can stop
-        // at the first page that is too old.
-        let is_filtered = !self.all || matches!(self.since, Some(Moment::Time(_)));
-        let page_size =
-            if is_filtered { HISTORY_LIMIT_MAX } else { (self.limit() + 1).min(HISTORY_LIMIT_MAX) };
+        let page_size = self.page_size();
         let mut query = HistoryQuery {
             topic: self.topic.clone(),
             broker: self.broker,
@@ -214,6 +210,13 @@ impl HistoryArgs {
                 next => query.before = next,
             }
         }
+    }
+
+    /// Routine changes are filtered out on the client. So are times, because the client can stop at
+    /// the first page that is too old.
+    fn page_size(&self) -> u32 {
+        let is_filtered = !self.all || matches!(self.since, Some(Moment::Time(_)));
+        if is_filtered { HISTORY_LIMIT_MAX } else { (self.limit() + 1).min(HISTORY_LIMIT_MAX) }
     }
 
     fn selects(&self, entry: &HistoryEntry) -> bool {
@@ -388,6 +391,12 @@ mod tests {
             args: HistoryArgs,
         }
         <Parser as clap::Parser>::try_parse_from(["history"].iter().chain(options)).unwrap().args
+    }
+
+    #[test]
+    fn a_small_limit_does_not_shorten_the_search_by_time() {
+        assert_eq!(parse(&["--all", "--limit", "2"]).page_size(), 3);
+        assert_eq!(parse(&["--all", "--limit", "2", "--since", "15m"]).page_size(), HISTORY_LIMIT_MAX);
     }
 
     #[test]
