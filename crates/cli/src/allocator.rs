@@ -2,8 +2,8 @@
 
 use nix::libc::{M_MMAP_THRESHOLD, M_TRIM_THRESHOLD, c_int, mallopt};
 
-/// Size from which free memory is returned to the system, in bytes. Requests and fetches with the
-/// default limits of Kafka clients use smaller blocks, so these are still reused.
+/// Size from which free memory is returned to the system, in bytes. By default, Kafka clients send
+/// and fetch at most 1 MiB for each partition, and blocks of that size are still reused.
 const RELEASE_BYTES: c_int = 4 << 20;
 
 /// Limits the free memory that each thread keeps.
