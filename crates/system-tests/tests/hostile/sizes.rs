@@ -39,11 +39,18 @@ const SENDERS: usize = 30;
 /// allocator.
 const GROWTH_BYTES_MAX: u64 = 320 << 20;
 
+/// The memory for reads has a share of 64 MiB for each core, within these bounds.
+fn read_shares() -> usize {
+    std::thread::available_parallelism().unwrap().get().clamp(3, 16)
+}
+
+/// Concurrent reads for each share. Without a limit, they would exceed it on any machine.
+const READS_PER_SHARE: usize = 10;
+
 /// Maximum growth for reads: their documented memory, which covers the unsent responses, and the
 /// free blocks that the allocator keeps.
 fn read_memory_bytes() -> u64 {
-    let cores = std::thread::available_parallelism().unwrap().get() as u64;
-    cores.clamp(3, 16) * (64 << 20) + (32 << 20)
+    (read_shares() * 64 * MIB + 32 * MIB) as u64
 }
 
 /// Two topics whose batches are decompressed, and one whose batches are not.
@@ -242,7 +249,7 @@ async fn reads_of_decompression_bombs_use_limited_memory() {
     assert_eq!((&problem["code"], &problem["nextOffset"]), (&"RECORD_TOO_LARGE".into(), &41.into()));
     let last: RecordPage = read(41).await.json().await.unwrap();
     assert_eq!(last.records.len(), 1);
-    let reads = (0..SENDERS as i64).map(|index| read(index % 41));
+    let reads = (0..41).cycle().take(READS_PER_SHARE * read_shares()).map(read);
     futures_util::future::join_all(reads).await;
     peak.assert_below(read_memory_bytes(), "reads over REST");
     test.assert_never_offline().await;
