@@ -1,21 +1,19 @@
 //! Settings of glibc's allocator; see mallopt(3).
 
-use nix::libc::{M_MMAP_THRESHOLD, M_TRIM_THRESHOLD, c_int, mallopt};
+use std::{num::NonZero, thread};
 
-/// Size from which free memory is returned to the system, in bytes. By default, Kafka clients send
-/// and fetch at most 1 MiB for each partition, and blocks of that size are still reused.
-const RELEASE_BYTES: c_int = 4 << 20;
+use nix::libc::{M_ARENA_MAX, c_int, mallopt};
 
-/// Limits the free memory that each thread keeps.
+/// Uses one arena for each core instead of eight.
 ///
-/// After the first large block is freed, glibc would keep up to 64 MiB in the arena of each thread.
-/// The servers limit their large buffers, but allocate them on many threads, so the resident memory
-/// would exceed these limits.
-pub(crate) fn release_large_blocks() {
-    for parameter in [M_MMAP_THRESHOLD, M_TRIM_THRESHOLD] {
-        #[expect(unsafe_code, reason = "takes only numbers, and is called before any thread starts")]
-        unsafe {
-            mallopt(parameter, RELEASE_BYTES);
-        }
+/// Each arena keeps up to 64 MiB of free blocks. The servers limit their large buffers, but
+/// allocate them on many threads, so with more arenas the resident memory would exceed these
+/// limits. Returning free blocks to the system instead makes reading a backlog 60 to 90 % more
+/// expensive.
+pub(crate) fn limit_arenas() {
+    let cores = thread::available_parallelism().map_or(1, NonZero::get);
+    #[expect(unsafe_code, reason = "takes only numbers, and is called before any thread starts")]
+    unsafe {
+        mallopt(M_ARENA_MAX, c_int::try_from(cores).unwrap_or(c_int::MAX));
     }
 }

@@ -22,7 +22,7 @@ use clap::Parser as _;
 
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    allocator::release_large_blocks();
+    allocator::limit_arenas();
     runtime::parent::die_with_parent();
     output::highlight_on_terminals();
     match args::CommandLine::try_parse() {
