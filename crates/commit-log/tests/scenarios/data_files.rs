@@ -161,7 +161,7 @@ fn compact(disk: &SimDisk, power_cut_after: u64) -> bool {
 }
 
 #[test]
-fn documented_reader_handles_an_unfinished_swap() {
+fn documented_reader_handles_an_unfinished_swap_with_python() {
     let mut pending = 0;
     for calls in 0.. {
         let disk = SimDisk::new();
