@@ -17,7 +17,8 @@ use uuid::Uuid;
 
 use crate::{
     BackupError,
-    manifest::{MissingRange, OBJECTS, ObjectRef, PartitionBackup},
+    manifest::{MissingRange, ObjectRef, PartitionBackup},
+    names,
 };
 
 /// The size at which a new object is started. Verification holds a whole object in memory.
@@ -196,11 +197,10 @@ impl<'a> LogWriter<'a> {
     async fn new(copy: &PartitionCopy<'a>, mut objects: Vec<ObjectRef>) -> Result<Self, BackupError> {
         let (TopicPartition { topic, partition }, id) = (&copy.partition, copy.topic_id);
         let topic_directory = if id.is_nil() { topic.clone() } else { id.to_string() };
-        let hash = crc32c::crc32c(format!("{topic_directory}/{partition}").as_bytes()) & 0xff;
         let last = objects.pop_if(|last| last.bytes < SMALL_BYTES && last.end_offset < copy.range.1);
         let mut writer = Self {
             storage: copy.storage,
-            directory: format!("{OBJECTS}/{hash:02x}/{topic_directory}/{partition}"),
+            directory: names::log_directory(&topic_directory, *partition),
             partition: name_of(topic, *partition),
             finished: objects,
             current: None,
@@ -263,7 +263,7 @@ impl<'a> LogWriter<'a> {
         }
         let current = self.current.get_or_insert_with(|| {
             let (first, epoch) = (batch.header().base_offset, batch.header().leader_epoch);
-            let name = format!("{}/{first:020}-{epoch}-{}", self.directory, Uuid::new_v4().simple());
+            let name = names::log_object(&self.directory, first, epoch, Uuid::new_v4());
             let builder = LogObjectBuilder::new(first, &self.open);
             CurrentObject { writer: self.storage.writer(&name), builder, name }
         });

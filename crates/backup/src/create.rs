@@ -18,9 +18,8 @@ use crate::{
     copy::{CopiedPartition, PartitionCopy},
     cut::{Cut, CutTopic, Source, retention_defaults},
     keys,
-    manifest::{
-        self, BACKUPS, Manifest, MissingRange, OBJECTS, PartitionBackup, RUNNING, StoredFile, TopicBackup,
-    },
+    manifest::{self, Manifest, MissingRange, PartitionBackup, StoredFile, TopicBackup},
+    names::{self, OBJECTS},
 };
 
 /// The number of partitions that are copied concurrently. Each uses up to 48 MiB of memory.
@@ -86,9 +85,9 @@ pub fn create<'a>(
     options: &'a CreateOptions,
 ) -> BackupTask<'a, CreatedBackup> {
     Box::pin(async move {
-        let id = format!("{:013}-{:08x}", options.now_ms, Uuid::new_v4().as_fields().0);
+        let id = names::backup_id(options.now_ms, Uuid::new_v4().as_fields().0);
         // This mark prevents the deletion of objects that no manifest references yet.
-        let running = format!("{RUNNING}/{id}");
+        let running = names::running_mark(&id);
         storage.put(&running, Bytes::from_static(b"{}")).await?;
         let created = write(source, storage, options, &id).await;
         let ended = storage.delete(&running).await;
@@ -351,7 +350,7 @@ async fn describe(
                 }
                 record
             };
-            let name = format!("{BACKUPS}/{id}/metadata.ndjson.zst");
+            let name = names::backup_file(id, names::METADATA);
             Some(StoredFile::write(storage, name, records.iter().map(|record| public(record)), key).await?)
         }
         None => None,
@@ -368,8 +367,7 @@ async fn describe(
             share,
         })
     });
-    let groups =
-        StoredFile::write(storage, format!("{BACKUPS}/{id}/groups.ndjson.zst"), offsets, None).await?;
+    let groups = StoredFile::write(storage, names::backup_file(id, names::GROUPS), offsets, None).await?;
     let keys = match cut.keys {
         Some(keys) => keys::write(storage, id, keys, key).await?,
         None => None,
@@ -428,10 +426,10 @@ mod tests {
         }
     }
 
-    async fn store(storage: &ObjectStorage, id: &str, partial: bool, topics: Vec<TopicBackup>) {
+    async fn store(storage: &ObjectStorage, id: u64, partial: bool, topics: Vec<TopicBackup>) {
         let manifest = Manifest {
             format: Manifest::FORMAT,
-            id: id.to_owned(),
+            id: names::backup_id(id, 0),
             created_ms: 0,
             cluster_id: None,
             partial,
@@ -471,10 +469,13 @@ mod tests {
     #[tokio::test]
     async fn backups_continue_after_the_last_one_of_each_topic() {
         let storage = ObjectStorage::from(SimulatedStorage::new());
-        store(&storage, "1", false, vec![topic("a", 1), topic("b", 1), topic("old", 1)]).await;
-        store(&storage, "2", false, vec![topic("a", 2), topic("b", 2)]).await;
-        store(&storage, "3", true, vec![topic("a", 3)]).await;
-        storage.put("backups/4/manifest.json", Bytes::from_static(b"{")).await.unwrap();
+        store(&storage, 1, false, vec![topic("a", 1), topic("b", 1), topic("old", 1)]).await;
+        store(&storage, 2, false, vec![topic("a", 2), topic("b", 2)]).await;
+        store(&storage, 3, true, vec![topic("a", 3)]).await;
+        storage
+            .put(&manifest::manifest_name(&names::backup_id(4, 0)), Bytes::from_static(b"{"))
+            .await
+            .unwrap();
         let found = previous(&storage, &cut(&["a", "b", "new"])).await.unwrap();
         let ends = found.iter().map(|(name, topic)| (name.as_str(), topic.partitions[0].end.0));
         assert_eq!(ends.collect::<Vec<_>>(), [("a", 3), ("b", 2)]);

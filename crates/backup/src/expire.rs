@@ -6,16 +6,19 @@
 //! 2. Stop if a backup is being created.
 //! 3. Read all manifests. A backup that has ended since step 1 has one.
 //! 4. Delete the objects listed in step 1 that no manifest references.
+//!
+//! Objects whose names do not have the documented form belong to other programs, and always stay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use object_storage::ObjectStorage;
+use object_storage::{ObjectInfo, ObjectStorage};
 use uuid::Uuid;
 
 use crate::{
     BackupError, BackupTask,
-    manifest::{self, BACKUPS, Manifest, OBJECTS, RUNNING, manifest_name},
+    manifest::{self, Manifest, manifest_name},
+    names::{self, BACKUPS, OBJECTS, RUNNING},
 };
 
 /// A backup that started longer ago than this is assumed to have failed without removing its mark.
@@ -29,10 +32,10 @@ const CONCURRENT_DELETIONS: usize = 16;
 pub struct ExpiredBackups {
     /// The ids of the deleted backups.
     pub backups: Vec<String>,
-    /// The number of deleted objects.
-    pub objects: usize,
-    /// Their total size, in bytes.
-    pub bytes: u64,
+    /// The deleted objects except the manifests, sorted by name.
+    pub objects: Vec<ObjectInfo>,
+    /// The number of objects that were left alone because they are not part of a backup.
+    pub foreign_objects: usize,
     /// A backup in progress that prevented the deletion of objects.
     pub running: Option<String>,
 }
@@ -99,59 +102,102 @@ impl NewestBackups {
 /// and any that hold the newest copy of a topic.
 ///
 /// # Errors
-/// Returns [`BackupError`]. The call can be repeated.
+/// Returns [`BackupError`], also for an address without backups. The call can be repeated.
 pub fn expire(storage: &ObjectStorage, keep_ms: u64, now_ms: u64) -> BackupTask<'_, ExpiredBackups> {
     Box::pin(async move {
-        let mut expired = ExpiredBackups::default();
-        let ids = manifest::ids(storage).await?;
-        let mut newest = NewestBackups::default();
-        for id in ids.iter().rev() {
-            let manifest = Manifest::read(storage, id).await?;
-            let is_needed = newest.contain(&manifest);
-            if !is_needed && now_ms.saturating_sub(manifest.created_ms) > keep_ms {
-                expired.backups.push(id.clone());
-            }
-        }
+        let backups = find_old_backups(storage, keep_ms, now_ms).await?;
         // Delete the manifests first, since a backup without a manifest does not exist.
-        for id in &expired.backups {
+        for id in &backups {
             storage.delete(&manifest_name(id)).await?;
         }
-        let objects = storage.list(OBJECTS).await?;
-        let files = storage.list(BACKUPS).await?;
-        expired.running = running(storage, now_ms).await?;
-        if expired.running.is_some() {
-            return Ok(expired);
-        }
-        let mut needed = BTreeSet::new();
-        for id in manifest::ids(storage).await? {
-            let manifest = Manifest::read(storage, &id).await?;
-            needed.extend(manifest.objects().map(|object| object.name.clone()));
-            needed.extend(manifest.files().map(|file| file.name.clone()));
-            needed.insert(manifest_name(&id));
-        }
-        let unneeded: Vec<_> =
-            objects.into_iter().chain(files).filter(|object| !needed.contains(&object.name)).collect();
-        expired.objects = unneeded.len();
-        expired.bytes = unneeded.iter().map(|object| object.bytes).sum();
-        let deletions = stream::iter(unneeded).map(async |object| storage.delete(&object.name).await);
+        let expired = find_unneeded_objects(storage, backups, now_ms).await?;
+        let deletions = stream::iter(&expired.objects).map(|object| storage.delete(&object.name));
         deletions.buffer_unordered(CONCURRENT_DELETIONS).try_collect::<Vec<()>>().await?;
         Ok(expired)
     })
 }
 
-/// Returns a backup that is being created. Removes the marks of those that failed long ago.
-async fn running(storage: &ObjectStorage, now_ms: u64) -> Result<Option<String>, BackupError> {
-    let mut running = None;
-    for mark in storage.list(RUNNING).await? {
-        let id = mark.name.rsplit('/').next().unwrap_or_default().to_owned();
-        let began_ms = id.split('-').next().and_then(|ms| ms.parse().ok()).unwrap_or(0);
-        if now_ms.saturating_sub(began_ms) > RUNNING_MS_MAX {
-            storage.delete(&mark.name).await?;
-        } else {
-            running = Some(id);
+/// Returns what [`expire`] would delete, and changes nothing.
+///
+/// # Errors
+/// Returns the same errors as [`expire`].
+pub fn plan_expiry(storage: &ObjectStorage, keep_ms: u64, now_ms: u64) -> BackupTask<'_, ExpiredBackups> {
+    Box::pin(async move {
+        let backups = find_old_backups(storage, keep_ms, now_ms).await?;
+        find_unneeded_objects(storage, backups, now_ms).await
+    })
+}
+
+async fn find_old_backups(
+    storage: &ObjectStorage,
+    keep_ms: u64,
+    now_ms: u64,
+) -> Result<Vec<String>, BackupError> {
+    let ids = manifest::ids(storage).await?;
+    if ids.is_empty() {
+        let message = "there is no backup at this address, so nothing was deleted; use the same address \
+                       as for `dmq backup create`";
+        return Err(BackupError::Request(message.to_owned()));
+    }
+    let mut newest = NewestBackups::default();
+    let mut old = Vec::new();
+    for id in ids.into_iter().rev() {
+        let manifest = Manifest::read(storage, &id).await?;
+        let is_needed = newest.contain(&manifest);
+        if !is_needed && now_ms.saturating_sub(manifest.created_ms) > keep_ms {
+            old.push(id);
         }
     }
-    Ok(running)
+    Ok(old)
+}
+
+/// Finds the objects that are not needed without the given backups.
+async fn find_unneeded_objects(
+    storage: &ObjectStorage,
+    backups: Vec<String>,
+    now_ms: u64,
+) -> Result<ExpiredBackups, BackupError> {
+    let mut listed = storage.list(OBJECTS).await?;
+    listed.extend(storage.list(BACKUPS).await?);
+    let foreign_objects = listed.extract_if(.., |object| !names::is_part_of_backup(&object.name)).count();
+    let mut expired = ExpiredBackups { backups, foreign_objects, ..ExpiredBackups::default() };
+    for mark in storage.list(RUNNING).await? {
+        match names::parse_running_mark(&mark.name) {
+            Some((id, started_ms)) if now_ms.saturating_sub(started_ms) <= RUNNING_MS_MAX => {
+                expired.running = Some(id.to_owned());
+            }
+            Some(_) => expired.objects.push(mark),
+            None => expired.foreign_objects += 1,
+        }
+    }
+    if expired.running.is_none() {
+        let needed = referenced_objects(storage, &expired.backups).await?;
+        listed.retain(|it| !needed.contains(&it.name) && names::manifest_directory(&it.name).is_none());
+        expired.objects.extend(listed);
+    }
+    expired.objects.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    Ok(expired)
+}
+
+/// Returns the names in all manifests, except in those of the `expired` backups.
+async fn referenced_objects(
+    storage: &ObjectStorage,
+    expired: &[String],
+) -> Result<BTreeSet<String>, BackupError> {
+    let files = storage.list(BACKUPS).await?;
+    let directories = files.iter().filter_map(|file| names::manifest_directory(&file.name));
+    let mut referenced = BTreeSet::new();
+    for directory in directories.filter(|directory| !expired.iter().any(|id| id == directory)) {
+        // A directory with another name belongs to another program, unless it is the copy of a
+        // backup that an operator wants to keep.
+        let manifest = match Manifest::read(storage, directory).await {
+            Err(BackupError::File { .. }) if names::started_ms(directory).is_none() => continue,
+            read => read?,
+        };
+        referenced.extend(manifest.objects().map(|object| object.name.clone()));
+        referenced.extend(manifest.files().map(|file| file.name.clone()));
+    }
+    Ok(referenced)
 }
 
 #[cfg(test)]
@@ -181,18 +227,18 @@ mod tests {
             })
         };
         let manifest = json!({
-            "format": 1, "id": id.to_string(), "createdMs": id, "clusterId": "c", "partial": partial,
+            "format": 1, "id": names::backup_id(id, 0), "createdMs": id, "clusterId": "c", "partial": partial,
             "hasWholeTransactions": true, "metadata": null,
             "groups": { "name": format!("backups/{id}/groups"), "bytes": 0, "crc32c": 0 },
             "topics": topics.iter().map(topic).collect::<Vec<_>>(),
         });
-        let name = manifest_name(&id.to_string());
+        let name = manifest_name(&names::backup_id(id, 0));
         storage.put(&name, Bytes::from(manifest.to_string())).await.unwrap();
     }
 
-    async fn left(storage: &ObjectStorage) -> Vec<String> {
+    async fn left(storage: &ObjectStorage) -> Vec<u64> {
         expire(storage, 0, 100).await.unwrap();
-        manifest::ids(storage).await.unwrap().into_iter().collect()
+        manifest::ids(storage).await.unwrap().iter().filter_map(|id| names::started_ms(id)).collect()
     }
 
     #[tokio::test]
@@ -201,12 +247,12 @@ mod tests {
         store(&storage, 1, true, &["a"]).await;
         store(&storage, 2, true, &["a"]).await;
         store(&storage, 3, true, &["b"]).await;
-        assert_eq!(left(&storage).await, ["2", "3"]);
+        assert_eq!(left(&storage).await, [2, 3]);
         store(&storage, 4, true, &["a?"]).await;
         store(&storage, 5, true, &["a?"]).await;
-        assert_eq!(left(&storage).await, ["2", "3", "5"], "the last backup of `a` is not complete");
+        assert_eq!(left(&storage).await, [2, 3, 5], "the last backup of `a` is not complete");
         store(&storage, 6, false, &["a", "c"]).await;
-        assert_eq!(left(&storage).await, ["3", "6"]);
+        assert_eq!(left(&storage).await, [3, 6]);
     }
 
     #[tokio::test]
@@ -218,13 +264,13 @@ mod tests {
         // A client has created its topic again.
         store_with_id(&storage, 3, false, &["a"], replacement).await;
         store_with_id(&storage, 4, false, &["a"], replacement).await;
-        assert_eq!(left(&storage).await, ["2", "4"]);
+        assert_eq!(left(&storage).await, [2, 4]);
     }
 
     #[tokio::test]
     async fn nothing_expires_while_a_manifest_is_damaged() {
         let storage = ObjectStorage::from(SimulatedStorage::new());
-        storage.put(&manifest_name("1"), Bytes::from_static(b"{")).await.unwrap();
+        storage.put(&manifest_name(&names::backup_id(1, 0)), Bytes::from_static(b"{")).await.unwrap();
         store(&storage, 2, false, &["a"]).await;
         store(&storage, 3, false, &["a"]).await;
         assert!(expire(&storage, 0, 100).await.is_err());
@@ -237,6 +283,6 @@ mod tests {
         store(&storage, 1, false, &["a", "deleted"]).await;
         store(&storage, 2, false, &["a"]).await;
         store(&storage, 3, false, &["a?"]).await;
-        assert_eq!(left(&storage).await, ["2", "3"]);
+        assert_eq!(left(&storage).await, [2, 3]);
     }
 }

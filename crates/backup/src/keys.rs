@@ -15,7 +15,8 @@ use serde_json::value::to_raw_value;
 use crate::{
     BackupError, MetadataKey,
     cut::Controllers,
-    manifest::{BACKUPS, Manifest, StoredFile, StoredKeys},
+    manifest::{Manifest, StoredFile, StoredKeys},
+    names,
     restore::{RestoreOptions, RestoredBackup, marks::RESTORE_KEYS},
 };
 
@@ -43,7 +44,7 @@ pub(crate) async fn write(
     }
     let is_local = |name: &str| name.starts_with(MIRROR_KEYS) || name.starts_with(RESTORE_KEYS);
     keys.retain(|info| info.session.is_none() && !is_local(&info.key));
-    let file = StoredFile::write(storage, format!("{BACKUPS}/{id}/keys.ndjson.zst"), &keys, key).await?;
+    let file = StoredFile::write(storage, names::backup_file(id, names::KEYS), &keys, key).await?;
     Ok(Some(StoredKeys { revision, count: keys.len(), file }))
 }
 

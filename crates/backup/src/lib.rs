@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`manifest`] | the description of a backup, which is written last |
+//! | `names` | the names of all objects, which tell them from the files of other programs |
 //! | [`cut`] | finds the end of the backup in each partition without stopping writes |
 //! | `compaction_pause` | keeps compaction from removing records below the cut |
 //! | [`copy`] | copies the new records of a partition |
@@ -27,6 +28,7 @@ mod golden;
 pub mod import;
 mod keys;
 pub mod manifest;
+mod names;
 pub mod restore;
 pub mod verify;
 

@@ -11,21 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::{BackupError, MetadataKey};
+use crate::{BackupError, MetadataKey, names};
 
 /// The format version that this build writes.
 const FORMAT: u16 = 1;
-
-/// The directory of all manifests.
-pub(crate) const BACKUPS: &str = "backups";
-
-/// The directory of the log objects, which several backups share.
-pub(crate) const OBJECTS: &str = "objects";
-
-/// The directory that holds a mark for each backup in progress.
-pub(crate) const RUNNING: &str = "running";
-
-const MANIFEST: &str = "manifest.json";
 
 /// The maximum size of metadata and group offsets after decompression.
 const FILE_BYTES_MAX: usize = 1 << 30;
@@ -276,15 +265,13 @@ impl Manifest {
 /// # Errors
 /// Returns [`BackupError::Storage`].
 pub async fn ids(storage: &ObjectStorage) -> Result<BTreeSet<String>, BackupError> {
-    let id = |name: &str| {
-        let (id, file) = name.strip_prefix(BACKUPS)?.strip_prefix('/')?.split_once('/')?;
-        (file == MANIFEST).then(|| id.to_owned())
-    };
-    Ok(storage.list(BACKUPS).await?.iter().filter_map(|object| id(&object.name)).collect())
+    let objects = storage.list(names::BACKUPS).await?;
+    let directories = objects.iter().filter_map(|object| names::manifest_directory(&object.name));
+    Ok(directories.filter(|id| names::started_ms(id).is_some()).map(str::to_owned).collect())
 }
 
 pub(crate) fn manifest_name(id: &str) -> String {
-    format!("{BACKUPS}/{id}/{MANIFEST}")
+    names::backup_file(id, names::MANIFEST)
 }
 
 impl StoredFile {

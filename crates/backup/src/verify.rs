@@ -10,7 +10,8 @@ use object_storage::ObjectStorage;
 use crate::{
     BackupError, BackupTask, MetadataKey,
     create::GroupOffset,
-    manifest::{BACKUPS, Manifest, OBJECTS, ObjectRef, StoredFile},
+    manifest::{Manifest, ObjectRef, StoredFile},
+    names::{BACKUPS, OBJECTS},
 };
 
 /// The number of objects that are read concurrently. Each can be up to 64 MiB.

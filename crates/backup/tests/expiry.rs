@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic here is a failed test")]
 
 use backup::{
-    expire::expire,
+    expire::{expire, plan_expiry},
     manifest::{self, Manifest, ObjectRef, PartitionBackup, StoredFile, TopicBackup},
     verify::verify,
 };
@@ -14,21 +14,30 @@ use uuid::Uuid;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
+/// Returns a name with the form in `docs/data-files.md`.
+fn object_name(number: u8) -> String {
+    let hash = crc32c::crc32c(b"orders/0") & 0xff;
+    format!("objects/{hash:02x}/orders/0/{number:020}-0-{number:032x}")
+}
+
+/// The object of a backup that failed.
+const ORPHAN: u8 = 9;
+
 /// Stores a backup of all topics that has these objects.
-async fn store(storage: &ObjectStorage, day: u64, objects: &[&str]) {
+async fn store(storage: &ObjectStorage, day: u64, objects: &[u8]) {
     store_with(storage, day, objects, false).await;
 }
 
 /// Stores a backup of all or some topics. Without objects, it has no topics.
-async fn store_with(storage: &ObjectStorage, day: u64, objects: &[&str], partial: bool) {
-    let id = format!("{:013}-x", day * DAY_MS);
+async fn store_with(storage: &ObjectStorage, day: u64, objects: &[u8], partial: bool) {
+    let id = format!("{:013}-0000000a", day * DAY_MS);
     let groups = format!("backups/{id}/groups.ndjson.zst");
     storage.put(&groups, Bytes::from_static(b"g")).await.unwrap();
     for object in objects {
-        storage.put(object, Bytes::from_static(b"o")).await.unwrap();
+        storage.put(&object_name(*object), Bytes::from_static(b"o")).await.unwrap();
     }
-    let object = |name: &&str| ObjectRef {
-        name: (*name).to_owned(),
+    let object = |number: &u8| ObjectRef {
+        name: object_name(*number),
         bytes: 1,
         first_offset: Offset(0),
         end_offset: Offset(1),
@@ -71,10 +80,10 @@ async fn store_with(storage: &ObjectStorage, day: u64, objects: &[&str], partial
 async fn stored() -> (SimulatedStorage, ObjectStorage) {
     let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
-    store(&storage, 1, &["objects/a"]).await;
-    store(&storage, 5, &["objects/b"]).await;
-    store(&storage, 9, &["objects/b", "objects/c"]).await;
-    storage.put("objects/failed", Bytes::new()).await.unwrap();
+    store(&storage, 1, &[1]).await;
+    store(&storage, 5, &[2]).await;
+    store(&storage, 9, &[2, 3]).await;
+    storage.put(&object_name(ORPHAN), Bytes::new()).await.unwrap();
     (simulated, storage)
 }
 
@@ -94,7 +103,7 @@ async fn old_backups_and_unneeded_objects_are_deleted() {
     let expired = expire(&storage, 6 * DAY_MS, 10 * DAY_MS).await.unwrap();
     assert_eq!(expired.backups.len(), 1);
     let objects: Vec<_> = simulated.names().into_iter().filter(|name| name.starts_with("objects")).collect();
-    assert_eq!(objects, ["objects/b", "objects/c"]);
+    assert_eq!(objects, [2, 3].map(object_name));
     assert!(all_are_intact(&storage).await);
     expire(&storage, 0, 100 * DAY_MS).await.unwrap();
     assert_eq!(manifest::ids(&storage).await.unwrap().len(), 1, "the last complete backup remains");
@@ -103,7 +112,7 @@ async fn old_backups_and_unneeded_objects_are_deleted() {
 #[tokio::test]
 async fn backups_of_some_or_no_topics_do_not_replace_the_last_one_of_the_cluster() {
     let (_, storage) = stored().await;
-    store_with(&storage, 11, &["objects/d"], true).await;
+    store_with(&storage, 11, &[4], true).await;
     // A new cluster was backed up before the lost one was restored.
     store_with(&storage, 12, &[], false).await;
     let latest = Manifest::load(&storage, "latest").await.unwrap();
@@ -125,14 +134,14 @@ async fn days(storage: &ObjectStorage) -> Vec<u64> {
 #[tokio::test]
 async fn nothing_is_deleted_while_a_backup_is_created() {
     let (simulated, storage) = stored().await;
-    let mark = format!("running/{:013}-y", 10 * DAY_MS);
+    let mark = format!("running/{:013}-0000000b", 10 * DAY_MS);
     storage.put(&mark, Bytes::new()).await.unwrap();
     let expired = expire(&storage, 0, 10 * DAY_MS).await.unwrap();
     assert!(expired.running.is_some());
-    assert!(simulated.names().contains(&"objects/failed".to_owned()));
+    assert!(simulated.names().contains(&object_name(ORPHAN)));
     // The mark of a backup that failed long ago has no effect.
     expire(&storage, 0, 30 * DAY_MS).await.unwrap();
-    assert!(!simulated.names().contains(&"objects/failed".to_owned()));
+    assert!(!simulated.names().contains(&object_name(ORPHAN)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -151,4 +160,58 @@ async fn every_interruption_leaves_intact_backups() {
         assert_eq!(manifest::ids(&storage).await.unwrap().len(), 1);
         assert!(all_are_intact(&storage).await);
     }
+}
+
+#[tokio::test]
+async fn files_of_other_programs_stay() {
+    let (simulated, storage) = stored().await;
+    let foreign = [
+        "backups/postgres/shop.dump".to_owned(),
+        "backups/postgres/manifest.json".to_owned(),
+        "objects/invoices/0001.pdf".to_owned(),
+        "running/2024-marathon.gpx".to_owned(),
+        format!("backups/{DAY_MS:013}-0000000a/notes.txt"),
+        format!("backups/prod/{}", object_name(1)),
+        format!("{}.bak", object_name(1)),
+    ];
+    for name in &foreign {
+        storage.put(name, Bytes::from_static(b"the only copy")).await.unwrap();
+    }
+    let expired = expire(&storage, 0, 100 * DAY_MS).await.unwrap();
+    assert_eq!(expired.foreign_objects, foreign.len());
+    let left = simulated.names();
+    assert_eq!(foreign.iter().find(|name| !left.contains(name)), None);
+    assert!(!left.contains(&object_name(1)));
+    assert_eq!(Manifest::load(&storage, "latest").await.unwrap().created_ms, 9 * DAY_MS);
+}
+
+#[tokio::test]
+async fn the_copy_of_a_manifest_keeps_its_objects() {
+    let (simulated, storage) = stored().await;
+    let manifest = storage.get(&format!("backups/{DAY_MS:013}-0000000a/manifest.json")).await.unwrap();
+    storage.put("backups/before-upgrade/manifest.json", manifest).await.unwrap();
+    expire(&storage, 0, 100 * DAY_MS).await.unwrap();
+    assert_eq!(days(&storage).await, [9]);
+    assert!(simulated.names().contains(&object_name(1)));
+}
+
+#[tokio::test]
+async fn an_address_without_a_manifest_is_refused() {
+    let simulated = testkit::simulated_storage();
+    let storage = ObjectStorage::from(simulated.clone());
+    storage.put(&object_name(1), Bytes::new()).await.unwrap();
+    let error = expire(&storage, 0, DAY_MS).await.unwrap_err().to_string();
+    assert!(error.contains("no backup at this address"), "{error}");
+    assert_eq!(simulated.names(), [object_name(1)]);
+}
+
+#[tokio::test]
+async fn a_plan_changes_nothing_and_names_what_is_deleted() {
+    let (simulated, storage) = stored().await;
+    storage.put("running/0000000000001-0000000b", Bytes::new()).await.unwrap();
+    let before = simulated.names();
+    let plan = plan_expiry(&storage, 0, 100 * DAY_MS).await.unwrap();
+    assert_eq!(simulated.names(), before);
+    assert_eq!(expire(&storage, 0, 100 * DAY_MS).await.unwrap(), plan);
+    assert_eq!(before.len() - simulated.names().len(), plan.backups.len() + plan.objects.len());
 }

@@ -10,6 +10,7 @@
 //! outcome of a write is unknown, the write can therefore be retried safely. `OVERVIEW.md` explains
 //! the rules.
 
+mod address;
 mod check;
 mod error;
 mod remote;
@@ -18,6 +19,7 @@ mod storage;
 mod web;
 mod writer;
 
+pub use address::StorageAddress;
 pub use error::StorageError;
 pub use simulated::{Fault, SimulatedStorage, StoredObjects};
 pub use storage::{ObjectInfo, ObjectStorage};

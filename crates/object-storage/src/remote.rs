@@ -9,12 +9,13 @@ use object_store::{
     aws::AmazonS3Builder, azure::MicrosoftAzureBuilder, gcp::GoogleCloudStorageBuilder,
     local::LocalFileSystem, path::Path,
 };
-use url::Url;
 
-use crate::{ObjectInfo, StorageError, web::StorageConnector};
+use crate::{ObjectInfo, StorageAddress, StorageError, web::StorageConnector};
 
 /// The option that names a file of CA certificates to trust instead of the system's.
 const CA_FILE_OPTION: &str = "SSL_CERT_FILE";
+
+const CHECKSUM_OPTION: &str = "AWS_CHECKSUM_ALGORITHM";
 
 /// The prefixes of each store's options. The builders also accept names such as `TOKEN`, `ENDPOINT`
 /// and `BASE_URL`, but environment variables with these names belong to other programs.
@@ -53,13 +54,15 @@ impl RemoteStorage {
         options: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, StorageError> {
         let invalid = |reason: String| StorageError::InvalidUrl { url: address.to_owned(), reason };
-        if let Some(directory) = directory(address) {
-            std::fs::create_dir_all(directory).map_err(|error| invalid(error.to_string()))?;
-            let store =
-                LocalFileSystem::new_with_prefix(directory).map_err(|error| invalid(error.to_string()))?;
-            return Ok(Self { store: Arc::new(store.with_fsync(true)), prefix: Path::default() });
-        }
-        let url = Url::parse(address).map_err(|error| invalid(error.to_string()))?;
+        let url = match StorageAddress::parse(address)? {
+            StorageAddress::Service(url) => url,
+            StorageAddress::Directory(directory) => {
+                std::fs::create_dir_all(&directory).map_err(|error| invalid(error.to_string()))?;
+                let store = LocalFileSystem::new_with_prefix(directory)
+                    .map_err(|error| invalid(error.to_string()))?;
+                return Ok(Self { store: Arc::new(store.with_fsync(true)), prefix: Path::default() });
+            }
+        };
         let (scheme, prefix) = ObjectStoreScheme::parse(&url).map_err(|error| invalid(error.to_string()))?;
         let options: Vec<(String, String)> = options.into_iter().collect();
         let ca_file =
@@ -67,7 +70,9 @@ impl RemoteStorage {
         let connector = StorageConnector::new(ca_file)
             .map_err(|reason| invalid(format!("{CA_FILE_OPTION}: {reason}")))?;
         let store = match scheme {
-            ObjectStoreScheme::AmazonS3 => build!(AmazonS3Builder, S3_OPTIONS, url, options, connector),
+            ObjectStoreScheme::AmazonS3 => {
+                build!(AmazonS3Builder, S3_OPTIONS, url, with_checksum(options), connector)
+            }
             ObjectStoreScheme::GoogleCloudStorage => {
                 build!(GoogleCloudStorageBuilder, GOOGLE_OPTIONS, url, options, connector)
             }
@@ -160,14 +165,14 @@ impl Upload {
     }
 }
 
-/// Returns the local directory that the address names, or `None` if it is the URL of a remote
-/// store.
-fn directory(address: &str) -> Option<&FilePath> {
-    match address.split_once("://") {
-        Some(("file", path)) => Some(FilePath::new(path)),
-        Some(_) => None,
-        None => Some(FilePath::new(address)),
+/// Amazon S3 refuses uploads without a checksum if the bucket has object lock. SHA-256 costs
+/// nothing, because the signature of a request needs it too. `none` is for servers that refuse it.
+fn with_checksum(mut options: Vec<(String, String)>) -> Vec<(String, String)> {
+    if !options.iter().any(|(name, _)| name == CHECKSUM_OPTION) {
+        options.push((CHECKSUM_OPTION.to_owned(), "sha256".to_owned()));
     }
+    options.retain(|(name, value)| name != CHECKSUM_OPTION || !value.eq_ignore_ascii_case("none"));
+    options
 }
 
 /// Converts the error of a request that creates an object. Status 404 then refers to the bucket.

@@ -84,6 +84,9 @@ async fn respond(State(server): State<Arc<Server>>, request: Request) -> Respons
         }
         Some(Fault::Truncated) | None => {}
     }
+    if head.method == Method::PUT && !head.headers.contains_key("x-amz-checksum-sha256") {
+        return response(StatusCode::BAD_REQUEST, "a bucket with object lock requires a checksum");
+    }
     let key = head.uri.path().trim_start_matches("/bucket").trim_start_matches('/').to_owned();
     if head.uri.query().is_some_and(|query| query.contains("upload")) {
         return respond_to_upload(&server, &head, key, body);

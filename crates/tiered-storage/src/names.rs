@@ -9,7 +9,9 @@
 //! Topic ids are random, so several clusters can share an object store, and requests are spread
 //! over its partitions.
 
-use common::{LeaderEpoch, PartitionId, TierPointer, TopicId};
+use std::fmt;
+
+use common::{LeaderEpoch, Offset, PartitionId, TierPointer, TopicId};
 use uuid::Uuid;
 
 use crate::manifest::TierObject;
@@ -32,12 +34,52 @@ impl TierPartition {
     }
 
     pub(crate) fn manifest(&self, pointer: &TierPointer) -> String {
-        format!("{}/manifest-{}-{}", self.directory(), pointer.manifest_epoch, pointer.manifest.simple())
+        ObjectName {
+            partition: *self,
+            start: None,
+            leader_epoch: pointer.manifest_epoch,
+            id: pointer.manifest,
+        }
+        .to_string()
     }
 
     pub(crate) fn log_object(&self, object: &TierObject) -> String {
-        let TierObject { start, leader_epoch, id, .. } = object;
-        format!("{}/{:020}-{leader_epoch}-{}", self.directory(), start.0, id.simple())
+        let TierObject { start, leader_epoch, id, .. } = *object;
+        ObjectName { partition: *self, start: Some(start), leader_epoch, id }.to_string()
+    }
+}
+
+/// The name of a log object or a manifest.
+pub(crate) struct ObjectName {
+    partition: TierPartition,
+    /// The first offset of a log object. `None` for a manifest.
+    pub(crate) start: Option<Offset>,
+    /// The epoch in which the object was written.
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) id: Uuid,
+}
+
+impl ObjectName {
+    /// Returns `None` unless a broker could have written exactly this name. Other objects, such as
+    /// an operator's copies, must never be deleted.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let [_, topic_id, partition, file] = name.split('/').collect::<Vec<_>>()[..] else { return None };
+        let (start, rest) = file.split_once('-')?;
+        let (leader_epoch, id) = rest.rsplit_once('-')?;
+        let parsed = Self {
+            partition: TierPartition { topic_id: topic_id.parse().ok()?, partition: partition.parse().ok()? },
+            start: start.parse().ok().map(Offset),
+            leader_epoch: leader_epoch.parse().ok()?,
+            id: id.parse().ok()?,
+        };
+        (parsed.to_string() == name).then_some(parsed)
+    }
+}
+
+impl fmt::Display for ObjectName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let start = self.start.map_or_else(|| "manifest".to_owned(), |start| format!("{:020}", start.0));
+        write!(f, "{}/{start}-{}-{}", self.partition.directory(), self.leader_epoch, self.id.simple())
     }
 }
 
@@ -47,15 +89,4 @@ pub(crate) fn topic_directory(topic_id: TopicId) -> String {
 
 pub(crate) fn topic_marker(topic_id: TopicId) -> String {
     format!("{TOPICS}/{topic_id}")
-}
-
-/// Returns the leader epoch and the id of a manifest. `None` for other objects.
-pub(crate) fn manifest_id(name: &str) -> Option<(LeaderEpoch, Uuid)> {
-    let (epoch, id) = name.rsplit('/').next()?.strip_prefix("manifest-")?.split_once('-')?;
-    Some((epoch.parse().ok()?, id.parse().ok()?))
-}
-
-/// Returns the leader epoch in which an object was written.
-pub(crate) fn leader_epoch_of(name: &str) -> Option<LeaderEpoch> {
-    name.rsplit('/').next()?.split('-').nth(1)?.parse().ok()
 }

@@ -5,7 +5,7 @@ use object_storage::ObjectStorage;
 
 use crate::{
     TierError,
-    names::{TOPICS, topic_directory, topic_marker},
+    names::{ObjectName, TOPICS, topic_directory, topic_marker},
 };
 
 /// Returns the topics that may have objects, with the names that they had when the first record was
@@ -20,7 +20,7 @@ pub async fn stored_topics(
     let mut topics = Vec::new();
     for object in storage.list(TOPICS).await? {
         let id = object.name.rsplit('/').next().and_then(|id| id.parse::<TopicId>().ok());
-        let Some(id) = id.filter(|id| is_relevant(*id)) else { continue };
+        let Some(id) = id.filter(|id| object.name == topic_marker(*id) && is_relevant(*id)) else { continue };
         let name = storage.get(&object.name).await?;
         if let Some(name) = std::str::from_utf8(&name).ok().and_then(|name| TopicName::new(name).ok()) {
             topics.push((name, id));
@@ -48,7 +48,8 @@ pub async fn purge_topic(storage: &ObjectStorage, topic_id: TopicId) -> Result<u
 }
 
 async fn delete_objects(storage: &ObjectStorage, topic_id: TopicId) -> Result<usize, TierError> {
-    let objects = storage.list(&topic_directory(topic_id)).await?;
+    let mut objects = storage.list(&topic_directory(topic_id)).await?;
+    objects.retain(|object| ObjectName::parse(&object.name).is_some());
     for object in &objects {
         storage.delete(&object.name).await?;
     }

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, ops::Range};
 use common::{Offset, TierPointer};
 use object_storage::StorageError;
 
-use crate::{LocalLog, PointerStore, TierError, TierWriter, manifest::TierManifest, names::manifest_id};
+use crate::{LocalLog, PointerStore, TierError, TierWriter, manifest::TierManifest, names::ObjectName};
 
 impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// Publishes the newest complete manifest written by a former leader, if needed. It is needed
@@ -30,8 +30,11 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let listed = self.storage().list(&self.partition.directory()).await?;
         let names: BTreeSet<String> = listed.into_iter().map(|object| object.name).collect();
         for name in &names {
-            let id = manifest_id(name).filter(|(epoch, _)| *epoch < self.leader_epoch);
-            let Some((manifest_epoch, manifest)) = id else { continue };
+            let earlier = ObjectName::parse(name).filter(|name| name.leader_epoch < self.leader_epoch);
+            let Some(ObjectName { start: None, leader_epoch: manifest_epoch, id: manifest, .. }) = earlier
+            else {
+                continue;
+            };
             let Ok(found) = TierManifest::parse(&self.storage().get(name).await?) else { continue };
             // A former leader may have deleted an object that it could not publish.
             if !found.objects.iter().all(|object| names.contains(&self.partition.log_object(object))) {

@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::{
     TierError, TierPartition, TierReader, TierRetention,
     manifest::{TierManifest, TierObject},
-    names::{leader_epoch_of, topic_marker},
+    names::{ObjectName, topic_marker},
     parts::{ObjectPart, parse_footer},
     upload::{ObjectUpload, abort, finish},
 };
@@ -192,7 +192,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         published.extend(self.pointer.map(|pointer| self.partition.manifest(&pointer)));
         let listed = self.storage().list(&self.partition.directory()).await?;
         let is_orphan = |name: &String| {
-            !published.contains(name) && leader_epoch_of(name).is_some_and(|epoch| epoch < self.leader_epoch)
+            !published.contains(name)
+                && ObjectName::parse(name).is_some_and(|name| name.leader_epoch < self.leader_epoch)
         };
         let orphans: Vec<_> = listed.into_iter().map(|object| object.name).filter(is_orphan).collect();
         for name in &orphans {

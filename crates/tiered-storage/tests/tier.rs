@@ -661,6 +661,21 @@ async fn objects_of_deleted_topics_are_found_and_deleted() {
     assert_eq!(fixture.storage.names(), Vec::<String>::new());
 }
 
+#[tokio::test(start_paused = true)]
+async fn objects_that_no_broker_has_written_are_never_deleted() {
+    let fixture = Fixture::new();
+    fixture.elect().copy(Offset(0), Offset(END), 5_000).await.unwrap();
+    let storage: ObjectStorage = fixture.storage.clone().into();
+    let copies: Vec<String> = fixture.storage.names().iter().map(|name| format!("{name}.bak")).collect();
+    for name in &copies {
+        storage.put(name, Bytes::from_static(b"an operator's copy")).await.unwrap();
+    }
+    assert_eq!(fixture.elect().remove_orphans().await, Ok(0));
+    assert_eq!(purge_topic(&storage, TOPIC).await, Ok(2));
+    assert_eq!(purge_topic(&storage, TOPIC).await, Ok(0));
+    assert_eq!(fixture.storage.names(), copies);
+}
+
 /// redpanda#7547: the upload ends after the first objects of the topic were deleted.
 #[tokio::test(start_paused = true)]
 async fn an_upload_to_a_deleted_topic_leaves_no_objects() {

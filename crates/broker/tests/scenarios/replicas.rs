@@ -188,7 +188,7 @@ async fn a_start_repairs_directories_that_a_crash_left_incomplete() {
     fs::write(replica(0).join("partition.metadata"), "version: 0\ntopic_").unwrap();
     fs::write(replica(2).join("partition.metadata"), "").unwrap();
     fs::write(replica(2).join("data"), "precious").unwrap();
-    fs::create_dir(dir.path().join("left.0123-delete")).unwrap();
+    fs::create_dir(dir.path().join("left-0.6f9619ff8b86d011b42d00c04fc964ff-delete")).unwrap();
     fs::create_dir(dir.path().join("lost+found")).unwrap();
     let broker = start(&quorum, &dir).await;
     for partition in 0..3 {

@@ -12,7 +12,7 @@ use backup::{
     BackupError, MetadataKey,
     create::{CreateOptions, create},
     cut::{Controllers, Source},
-    expire::expire,
+    expire::{ExpiredBackups, expire, plan_expiry},
     manifest::{self, Manifest},
     restore::{RestoreOptions, plan::RestorePlan, restore},
     verify::verify,
@@ -21,7 +21,7 @@ use clap::{Args, Subcommand};
 use common::Offset;
 use kafka_client::{Address, Cluster, ClusterOptions};
 use metadata_core::Record;
-use object_storage::ObjectStorage;
+use object_storage::{ObjectStorage, StorageAddress};
 use runtime::clock;
 use serde::Serialize;
 use settings::SettingFamily;
@@ -80,8 +80,11 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         storage: StorageArgs,
         /// Keep backups up to this age, such as 30d
-        #[arg(long, value_name = "TIME", value_parser = parse_age)]
+        #[arg(long, value_name = "TIME", value_parser = parse_keep)]
         keep: Duration,
+        /// List what would be deleted, and delete nothing
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -131,7 +134,14 @@ pub(crate) struct RestoreArgs {
 }
 
 impl StorageArgs {
+    /// Opens the location of existing backups. A mistyped directory is not created.
     fn open(&self) -> Result<ObjectStorage, Failure> {
+        if let StorageAddress::Directory(path) = StorageAddress::parse(&self.url).map_err(Failure::usage)?
+            && let Err(error) = fs::read_dir(&path)
+        {
+            let advice = "use the same address as for `dmq backup create`";
+            return Err(Failure::failed(format!("cannot read {}: {error}; {advice}", path.display())));
+        }
         open_storage(&self.url)
     }
 
@@ -160,6 +170,14 @@ impl StorageArgs {
     }
 }
 
+/// Requires a unit. Elsewhere, `30` means seconds, which would delete almost all backups here.
+fn parse_keep(text: &str) -> Result<Duration, String> {
+    match text.parse::<u64>() {
+        Ok(number @ 1..) => Err(format!("add a unit, as in {number}d for days")),
+        _ => parse_age(text),
+    }
+}
+
 /// Opens object storage with credentials from the environment.
 pub(super) fn open_storage(url: &str) -> Result<ObjectStorage, Failure> {
     // `std::env::vars` panics if any variable, even an unrelated one, is not valid UTF-8.
@@ -182,7 +200,8 @@ impl BackupCommand {
                 };
                 let topics: BTreeSet<String> = topics.into_iter().collect();
                 let options = CreateOptions { topics, key: storage.key()?, full, now_ms: clock::unix_ms() };
-                let created = create(&source, &storage.open()?, &options).await.map_err(failure)?;
+                let created =
+                    create(&source, &open_storage(&storage.url)?, &options).await.map_err(failure)?;
                 let report = BackupReport::new(&created.manifest, Some(created.new_bytes));
                 connection.output.emit(&BackupList(vec![report]))?;
                 report_missing(&created.manifest, allow_missing)
@@ -217,16 +236,10 @@ impl BackupCommand {
                 Err(Failure::new(Exit::VerdictFail, message))
             }
             Self::Restore(args) => args.run(connection).await,
-            Self::Expire { storage, keep } => {
-                let keep_ms = clock::as_ms(keep);
-                let expired = expire(&storage.open()?, keep_ms, clock::unix_ms()).await.map_err(failure)?;
-                let (backups, objects) =
-                    (count(expired.backups.len(), "backup"), count(expired.objects, "object"));
-                say!("deleted {backups} and {objects} ({})", byte_size(expired.bytes));
-                if let Some(running) = expired.running {
-                    say!("backup {running} is being created; run the command again later to free the space");
-                }
-                Ok(())
+            Self::Expire { storage, keep, dry_run } => {
+                let run = if dry_run { plan_expiry } else { expire };
+                let expired = run(&storage.open()?, clock::as_ms(keep), clock::unix_ms()).await;
+                connection.output.emit(&ExpiryReport::new(expired.map_err(failure)?, dry_run))
             }
         }
     }
@@ -391,6 +404,55 @@ impl Render for BackupList {
             ]);
         }
         table.write(out)
+    }
+}
+
+/// The result of `expire`, or of its dry run.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ExpiryReport {
+    dry_run: bool,
+    backups: Vec<String>,
+    objects: Vec<String>,
+    bytes: u64,
+    foreign_objects: usize,
+    running_backup: Option<String>,
+}
+
+impl ExpiryReport {
+    fn new(expired: ExpiredBackups, dry_run: bool) -> Self {
+        Self {
+            dry_run,
+            backups: expired.backups,
+            bytes: expired.objects.iter().map(|object| object.bytes).fold(0, u64::saturating_add),
+            objects: expired.objects.into_iter().map(|object| object.name).collect(),
+            foreign_objects: expired.foreign_objects,
+            running_backup: expired.running,
+        }
+    }
+}
+
+impl Render for ExpiryReport {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.dry_run {
+            self.backups.iter().try_for_each(|id| writeln!(out, "backup {id}"))?;
+            self.objects.iter().try_for_each(|name| writeln!(out, "object {name}"))?;
+        }
+        let verb = if self.dry_run { "would delete" } else { "deleted" };
+        let backups = count(self.backups.len(), "backup");
+        let objects = count(self.objects.len(), "object");
+        writeln!(out, "{verb} {backups} and {objects} ({})", byte_size(self.bytes))?;
+        if self.foreign_objects > 0 {
+            writeln!(
+                out,
+                "ignored {} that no backup at this address has written",
+                count(self.foreign_objects, "file")
+            )?;
+        }
+        if let Some(id) = &self.running_backup {
+            writeln!(out, "backup {id} is being created; run the command again later to free the space")?;
+        }
+        Ok(())
     }
 }
 

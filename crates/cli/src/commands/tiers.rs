@@ -8,7 +8,6 @@ use common::{BrokerStatus, TopicId};
 use futures_util::future::join_all;
 use http_api::{BrokerInfo, StorageStatus, TopicInfo, paths, storage::TierStatus};
 use metadata_client::{HttpClient, HttpRequest, MetadataClient, api};
-use runtime::clock;
 
 use super::backup::open_storage;
 use crate::{exit::Failure, output::say};
@@ -33,7 +32,7 @@ impl TierCommand {
     /// Runs the command.
     pub(crate) async fn run(self) -> Result<(), Failure> {
         let Self::Check { url } = self;
-        let directory = format!("check-{}", clock::unix_ms());
+        let directory = format!("check-{}", uuid::Uuid::new_v4().simple());
         open_storage(&url)?.check(&directory).await.map_err(Failure::failed)?;
         say!("{url} can be used for tiered storage and backups");
         Ok(())

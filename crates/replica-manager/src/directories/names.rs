@@ -71,6 +71,14 @@ pub(super) fn renamed_partition(name: &str) -> Option<PartitionId> {
     partition.parse().ok().filter(|partition: &PartitionId| partition.0 >= 0)
 }
 
+/// Whether [`renamed_dir_name`] could have returned this name. The suffix alone would also match
+/// an operator's directory such as `do-not-delete`.
+fn is_renamed(name: &str, reason: RenameReason) -> bool {
+    let parts = name.strip_suffix(reason.suffix()).and_then(|name| name.rsplit_once('.'));
+    let is_uuid = |text: &str| Uuid::try_parse(text).is_ok_and(|id| id.simple().to_string() == text);
+    parts.is_some_and(|(_, id)| is_uuid(id)) && renamed_partition(name).is_some()
+}
+
 /// Returns the kind of a directory. The name of a replica ends in a number, so no topic name can
 /// make it look like another kind.
 pub(super) fn dir_kind(name: &str) -> DirKind {
@@ -80,7 +88,7 @@ pub(super) fn dir_kind(name: &str) -> DirKind {
         (RenameReason::Copying, DirKind::Copying),
         (RenameReason::Copied, DirKind::Copied),
     ];
-    if let Some((_, kind)) = renamed.into_iter().find(|(reason, _)| name.ends_with(reason.suffix())) {
+    if let Some((_, kind)) = renamed.into_iter().find(|(reason, _)| is_renamed(name, *reason)) {
         return kind;
     }
     let parsed = name.rsplit_once('-').and_then(|(topic, partition)| {

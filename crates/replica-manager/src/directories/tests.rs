@@ -53,7 +53,9 @@ fn a_replaced_directory_is_in_the_other_data_directory() {
     let old = roots[0].join("orders-0");
     write_replica(&old, "record");
     let mut dirs = ReplicaDirs::open(&roots).unwrap();
-    let copy = LogCopy::begin(old.clone(), roots[1].join("orders-0.1-copying")).unwrap();
+    let copy =
+        LogCopy::begin(old.clone(), roots[1].join("orders-0.11111111111111111111111111111111-copying"))
+            .unwrap();
     let replica = (orders().topic_name, PartitionId(0));
     let (new, result) = dirs.replace(&replica, &old, &copy);
     result.unwrap();
@@ -81,7 +83,9 @@ fn a_replica_stays_if_it_cannot_be_replaced() {
     let old = roots[0].join("orders-0");
     write_replica(&old, "record");
     let mut dirs = ReplicaDirs::open(&roots).unwrap();
-    let copy = LogCopy::begin(old.clone(), roots[1].join("orders-0.1-copying")).unwrap();
+    let copy =
+        LogCopy::begin(old.clone(), roots[1].join("orders-0.11111111111111111111111111111111-copying"))
+            .unwrap();
     fs::remove_dir_all(&roots[1]).unwrap();
     let (kept, result) = dirs.replace(&(orders().topic_name, PartitionId(0)), &old, &copy);
     assert!(result.is_err());
@@ -98,7 +102,8 @@ fn a_copy_of_a_former_log_replaces_no_replica() {
     write_replica(&former, "outdated");
     write_replica(&current, "current");
     let mut dirs = ReplicaDirs::open(&roots).unwrap();
-    let copy = LogCopy::begin(former, roots[1].join("orders-0.1-copying")).unwrap();
+    let copy =
+        LogCopy::begin(former, roots[1].join("orders-0.11111111111111111111111111111111-copying")).unwrap();
     let (kept, result) = dirs.replace(&(orders().topic_name, PartitionId(0)), &current, &copy);
     assert!(result.is_err());
     assert_eq!(kept, current);
@@ -109,10 +114,14 @@ fn a_copy_of_a_former_log_replaces_no_replica() {
 #[test]
 fn an_interrupted_move_leaves_a_complete_replica() {
     for (old, copy, used) in [
-        ("orders-0", "orders-0.2-copying", "old"),
-        ("orders-0", "orders-0.2-copied", "old"),
-        ("orders-0.1-delete", "orders-0.2-copied", "copy"),
-        ("orders-0.1-delete", "orders-0", "copy"),
+        ("orders-0", "orders-0.22222222222222222222222222222222-copying", "old"),
+        ("orders-0", "orders-0.22222222222222222222222222222222-copied", "old"),
+        (
+            "orders-0.11111111111111111111111111111111-delete",
+            "orders-0.22222222222222222222222222222222-copied",
+            "copy",
+        ),
+        ("orders-0.11111111111111111111111111111111-delete", "orders-0", "copy"),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let roots = roots(dir.path());
@@ -142,7 +151,7 @@ fn a_replica_in_two_directories_is_used_in_the_first_one_with_records() {
 fn deleted_topics_free_only_the_disks_with_their_data() {
     let dir = tempfile::tempdir().unwrap();
     let roots = roots(dir.path());
-    write_replica(&roots[1].join("orders-0.1-delete"), "record");
+    write_replica(&roots[1].join("orders-0.11111111111111111111111111111111-delete"), "record");
     let dirs = ReplicaDirs::open(&roots).unwrap();
     let can_restore_from =
         |root: &PathBuf| dirs.can_restore_from(&[root.as_path().into()], orders().topic_id);
@@ -156,6 +165,8 @@ fn directory_names_have_a_kind() {
     for (name, kind) in [
         ("orders-0", replica("orders", 0)),
         ("a-b-12", replica("a-b", 12)),
+        ("do-not-delete", DirKind::Other),
+        ("orders-0.old-copied", DirKind::Other),
         ("x-delete-3", replica("x-delete", 3)),
         ("x.0-stray-3", replica("x.0-stray", 3)),
         ("orders-0.6f9619ff8b86d011b42d00c04fc964ff-delete", DirKind::Deleted),
