@@ -14,6 +14,7 @@ mod output;
 mod security;
 mod services;
 mod suggestions;
+mod supervision;
 mod watch;
 
 use std::process::ExitCode;
@@ -23,6 +24,9 @@ use clap::Parser as _;
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     allocator::limit_arenas();
+    if supervision::is_supervisor() {
+        return supervision::supervise();
+    }
     runtime::parent::die_with_parent();
     output::highlight_on_terminals();
     match args::CommandLine::try_parse() {

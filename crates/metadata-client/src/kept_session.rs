@@ -5,7 +5,10 @@ use std::time::Duration;
 use common::SessionId;
 use http_api::ErrorCode;
 use runtime::clock::as_ms;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until, timeout_at},
+};
 
 use crate::{CallError, MetadataClient, api};
 
@@ -17,7 +20,7 @@ pub struct KeptSession<'a> {
     pub id: SessionId,
     ttl: Duration,
     /// The session exists at least until this time.
-    valid_until: Instant,
+    valid_until: watch::Sender<Instant>,
 }
 
 impl<'a> KeptSession<'a> {
@@ -28,12 +31,17 @@ impl<'a> KeptSession<'a> {
     pub async fn start(client: &'a MetadataClient, ttl: Duration) -> Result<Self, CallError> {
         let started = Instant::now();
         let session = client.call(&api::kv::start_session(as_ms(ttl))).await?;
-        Ok(Self { client, id: session.session, ttl, valid_until: started + ttl })
+        Ok(Self { client, id: session.session, ttl, valid_until: watch::Sender::new(started + ttl) })
     }
 
     /// Whether the session is guaranteed to still exist.
     pub fn is_valid(&self) -> bool {
-        Instant::now() < self.valid_until
+        Instant::now() < *self.valid_until.borrow()
+    }
+
+    /// Returns the time until which the session is guaranteed to exist. Each renewal changes it.
+    pub fn valid_until(&self) -> watch::Receiver<Instant> {
+        self.valid_until.subscribe()
     }
 
     /// Renews the session until a renewal fails. Returns the time until which the session is
@@ -41,13 +49,16 @@ impl<'a> KeptSession<'a> {
     /// its time to live then remains for stopping the work that depends on it.
     pub async fn keep(&mut self) -> Instant {
         loop {
-            let deadline = self.valid_until - self.ttl / 4;
+            let valid_until = *self.valid_until.borrow();
+            let deadline = valid_until - self.ttl / 4;
             // Measure from the last renewal, which may have been long before this call.
-            sleep_until(self.valid_until - self.ttl * 2 / 3).await;
+            sleep_until(valid_until - self.ttl * 2 / 3).await;
             let sent = Instant::now();
             let renewal = api::kv::renew_session(self.id);
             match timeout_at(deadline, self.client.call(&renewal)).await {
-                Ok(Ok(_)) => self.valid_until = sent + self.ttl,
+                Ok(Ok(_)) => {
+                    self.valid_until.send_replace(sent + self.ttl);
+                }
                 // The cluster has ended the session.
                 Ok(Err(CallError::Problem(problem))) if problem.code == ErrorCode::UnknownSession => {
                     return sent;
@@ -55,7 +66,7 @@ impl<'a> KeptSession<'a> {
                 Ok(Err(_)) if Instant::now() < deadline => {
                     sleep_until(deadline.min(Instant::now() + self.ttl / 10)).await;
                 }
-                Ok(Err(_)) | Err(_) => return self.valid_until,
+                Ok(Err(_)) | Err(_) => return valid_until,
             }
         }
     }

@@ -10,7 +10,6 @@ mod broker_add;
 pub(crate) mod broker_node;
 mod cells;
 pub(crate) mod cert;
-mod child_process;
 mod clients;
 pub(crate) mod cluster;
 mod cluster_file;

@@ -1,10 +1,6 @@
 //! `dmq kv`: counters through all processes, locks and elections.
 
 use futures_util::future::join_all;
-use nix::{
-    sys::signal::{Signal, kill},
-    unistd::Pid,
-};
 use serde_json::Value;
 use testkit::{Cluster, DEADLINE, Storage, cluster::node_name, eventually, wait_until};
 use tokio::time::timeout;
@@ -18,38 +14,10 @@ use crate::{
 async fn counters_locks_and_elections() {
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.brokers = 2).await;
     let shell = Shell::new(&mut cluster);
-    // Its session expires during the next steps.
-    scripts_end_with_a_killed_holder(&shell).await;
     counters(&shell).await;
     locks(&shell).await;
     elections(&shell).await;
-    scripts_end_with_their_children(&shell).await;
     outages_do_not_end_the_wait(&mut cluster, &shell).await;
-}
-
-async fn scripts_end_with_their_children(shell: &Shell) {
-    let holder = shell.start(&["kv", "lock", "script", "--", "sh", "-c", "sleep 600 & touch started; wait"]);
-    wait_until("the script runs", DEADLINE, async || shell.directory().join("started").exists()).await;
-    kill(Pid::from_raw(holder.id().unwrap().try_into().unwrap()), Signal::SIGTERM).unwrap();
-    // The output stays open while `sleep` runs.
-    timeout(DEADLINE, holder.wait_with_output()).await.unwrap().unwrap();
-}
-
-async fn scripts_end_with_a_killed_holder(shell: &Shell) {
-    let script = "sleep 600 & touch running; wait";
-    let mut holder = shell.start(&["kv", "lock", "killed", "--ttl", "5s", "--", "sh", "-c", script]);
-    let pid = holder.id().unwrap();
-    let have_started = async || shell.directory().join("running").exists() && count_children(pid) == 2;
-    wait_until("the script and the watchdog run", DEADLINE, have_started).await;
-    holder.start_kill().unwrap();
-    // The output stays open while `sleep` runs.
-    timeout(DEADLINE, holder.wait_with_output()).await.unwrap().unwrap();
-}
-
-fn count_children(parent: u32) -> usize {
-    let line = format!("\nPPid:\t{parent}\n");
-    let paths = std::fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path().join("status"));
-    paths.filter(|path| std::fs::read_to_string(path).is_ok_and(|status| status.contains(&line))).count()
 }
 
 /// The outage is longer than the time for which the commands repeat a request. The session of the

@@ -98,6 +98,7 @@ mod scripts;
 mod share_consumers;
 mod shell;
 mod spans;
+mod supervision;
 mod throttle;
 mod tiered_storage;
 mod transactions;

@@ -21,17 +21,19 @@ use runtime::{Tasks, clock, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    process::{ChildStderr, ChildStdin, Command},
+    process::{ChildStderr, ChildStdin},
+    sync::watch,
     time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 use uuid::Uuid;
 
 use super::command::call_within;
 use crate::{
-    commands::{child_process::terminate, group::Brokers, time::parse_timeout},
+    commands::{group::Brokers, time::parse_timeout},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::say,
+    supervision::{CommandEnd, REVOCATION_GRACE, SupervisedCommand},
 };
 
 /// The environment variables that contain the job id and the attempt number.
@@ -44,8 +46,8 @@ const TAKE_WAIT: Duration = Duration::from_secs(20);
 /// Delay between retries while no broker responds.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// How long to keep reading standard error after the command exits. Its child processes can keep
-/// the pipe open.
+/// How long to keep reading standard error after the command exits. It may have passed the pipe
+/// to a process that it has not started.
 const ERRORS_WAIT: Duration = Duration::from_secs(1);
 
 /// How long to wait for this process to receive Ctrl-C when the same signal has already terminated
@@ -76,8 +78,8 @@ struct Worker<'a> {
     tasks: Tasks,
 }
 
-/// How a command ended.
-enum CommandEnd {
+/// How an attempt ended.
+enum AttemptEnd {
     Succeeded,
     /// The last line of standard error, or another description of the error.
     Failed(String),
@@ -136,25 +138,25 @@ impl Worker<'_> {
         };
         let ended = match self.body(job).await {
             Ok(body) => self.run_command(lease, job, &body, extensions).await,
-            Err(failure) => Ok(CommandEnd::Failed(format!("cannot read the body: {failure}"))),
+            Err(failure) => Ok(AttemptEnd::Failed(format!("cannot read the body: {failure}"))),
         };
         // If the command cannot be started, the job is retried later.
         let (end, result) = match ended {
             Ok(end) => (end, Ok(())),
-            Err(failure) => (CommandEnd::Failed(failure.to_string()), Err(failure)),
+            Err(failure) => (AttemptEnd::Failed(failure.to_string()), Err(failure)),
         };
         let deadline = Some(Instant::now() + self.args.lease);
         let reported = match end {
-            CommandEnd::Succeeded => self.call(ack(None, false), Duration::ZERO, deadline).await.map(drop),
-            CommandEnd::Failed(error) => {
+            AttemptEnd::Succeeded => self.call(ack(None, false), Duration::ZERO, deadline).await.map(drop),
+            AttemptEnd::Failed(error) => {
                 say!("job `{id}` failed: {error}");
                 let request = FailJobsRequest { lease, jobs: None, error, retry_in_ms: None, dead: false };
                 self.call(queues::fail(queue, &request), Duration::ZERO, deadline).await.map(drop)
             }
-            CommandEnd::Stopped => {
+            AttemptEnd::Stopped => {
                 self.call(ack(Some(Vec::new()), true), Duration::ZERO, deadline).await.map(drop)
             }
-            CommandEnd::LeaseLost => {
+            AttemptEnd::LeaseLost => {
                 say!("job `{id}` was deleted or its lease expired; the command was stopped");
                 Ok(())
             }
@@ -172,53 +174,37 @@ impl Worker<'_> {
         job: &TakenJob,
         body: &[u8],
         extensions: LeaseExtensions,
-    ) -> Result<CommandEnd, Failure> {
-        let Some((program, arguments)) = self.args.command.split_first() else {
-            return Err(Failure::usage("the command is missing"));
-        };
-        let mut command = Command::new(program);
-        command.args(arguments).env(JOB_ID, &job.id).env(JOB_ATTEMPT, job.attempt.to_string());
-        command.stdin(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let started = command.spawn();
-        let mut child = started
-            .map_err(|error| Failure::usage(format!("cannot run {}: {error}", program.to_string_lossy())))?;
-        let (input, errors) = (child.stdin.take(), child.stderr.take());
+    ) -> Result<AttemptEnd, Failure> {
+        let valid_until = watch::Sender::new(extensions.valid_until);
+        let mut command = SupervisedCommand::start(&self.args.command, valid_until.subscribe(), |command| {
+            command.env(JOB_ID, &job.id).env(JOB_ATTEMPT, job.attempt.to_string());
+            command.stdin(Stdio::piped()).stderr(Stdio::piped())
+        })?;
+        let (input, errors) = command.take_streams();
         let last_line = Mutex::new(LastLine::default());
         let mut streams = pin!(async { tokio::join!(write_body(input, body), copy(errors, &last_line)) });
-        let mut lost = pin!(self.keep_lease(lease, extensions));
-        let (mut is_copied, mut is_lost, mut is_stopping) = (false, false, false);
-        let status = loop {
-            tokio::select! {
-                status = child.wait() => break status?,
-                _ = &mut streams, if !is_copied => is_copied = true,
-                () = &mut lost, if !is_lost => {
-                    is_lost = true;
-                    terminate(&child);
-                }
-                _ = self.tasks.shutdown().requested(), if !is_stopping => {
-                    is_stopping = true;
-                    terminate(&child);
-                }
+        let keep_lease = Box::pin(self.keep_lease(lease, extensions, &valid_until));
+        let mut ended = pin!(command.wait(keep_lease, self.tasks.shutdown()));
+        let end = tokio::select! {
+            _ = &mut streams => ended.await?,
+            end = &mut ended => {
+                let _ = timeout(ERRORS_WAIT, streams).await;
+                end?
             }
         };
-        if !is_copied {
-            let _ = timeout(ERRORS_WAIT, &mut streams).await;
-        }
+        let CommandEnd::Exited(status) = end else { return Ok(AttemptEnd::LeaseLost) };
         if status.signal() == Some(Signal::SIGINT as i32) {
             // Ctrl-C is delivered to both the command and this process.
             let _ = timeout(SIGNAL_WAIT, self.tasks.shutdown().requested()).await;
         }
-        if is_lost {
-            return Ok(CommandEnd::LeaseLost);
-        }
         if status.success() {
-            return Ok(CommandEnd::Succeeded);
+            return Ok(AttemptEnd::Succeeded);
         }
         if self.tasks.shutdown().is_requested() {
-            return Ok(CommandEnd::Stopped);
+            return Ok(AttemptEnd::Stopped);
         }
         let line = abort_if_poisoned(last_line.lock()).text();
-        Ok(CommandEnd::Failed(if line.is_empty() { status.to_string() } else { line }))
+        Ok(AttemptEnd::Failed(if line.is_empty() { status.to_string() } else { line }))
     }
 
     /// Returns the body of a job. JSON that is embedded in a response can differ from the original
@@ -233,8 +219,13 @@ impl Worker<'_> {
         brokers.get_bytes(&paths::job_body(&self.args.queue, &job.id), self.args.lease).await
     }
 
-    /// Keeps extending a lease. Returns when the worker no longer holds the job.
-    async fn keep_lease(&self, lease: Uuid, mut extensions: LeaseExtensions) {
+    /// Extends a lease. When that fails, returns the time at which the command must have ended.
+    async fn keep_lease(
+        &self,
+        lease: Uuid,
+        mut extensions: LeaseExtensions,
+        valid_until: &watch::Sender<Instant>,
+    ) -> Instant {
         let request = AckJobsRequest {
             lease,
             jobs: Some(Vec::new()),
@@ -250,10 +241,11 @@ impl Worker<'_> {
                 Ok(Ok(response)) if response.left > 0 => extensions.record_success(started),
                 Ok(Err(failure)) if is_temporary(&failure) => extensions.record_failure(Instant::now()),
                 Err(_) => extensions.record_failure(Instant::now()),
-                Ok(_) => return,
+                Ok(_) => return Instant::now() + REVOCATION_GRACE,
             }
-            if Instant::now() >= extensions.valid_until {
-                return;
+            valid_until.send_replace(extensions.valid_until);
+            if Instant::now() >= extensions.give_up_at() {
+                return extensions.valid_until;
             }
         }
     }
@@ -335,9 +327,14 @@ impl LeaseExtensions {
         self.lease / 3
     }
 
+    /// The rest of the lease remains for the command to end after SIGTERM.
+    fn give_up_at(&self) -> Instant {
+        self.valid_until - self.lease / 10
+    }
+
     /// Returns the deadline for a request. The command must not outlive the lease.
     fn attempt_end(&self, started: Instant) -> Instant {
-        self.valid_until.min(started + self.interval())
+        self.give_up_at().min(started + self.interval())
     }
 
     fn record_success(&mut self, started: Instant) {
@@ -345,7 +342,7 @@ impl LeaseExtensions {
     }
 
     fn record_failure(&mut self, now: Instant) {
-        self.next = self.valid_until.min(now + RETRY_PAUSE.min(self.interval()));
+        self.next = self.give_up_at().min(now + RETRY_PAUSE.min(self.interval()));
     }
 }
 
@@ -391,11 +388,11 @@ mod tests {
         assert_eq!((extensions.next, extensions.attempt_end(at(10))), (at(10), at(20)));
         extensions.record_success(at(10));
         assert_eq!((extensions.next, extensions.valid_until), (at(20), at(40)));
-        // Failures are repeated soon, and not after the lease.
+        // Failures are repeated soon, and end while the command still has time to stop.
         extensions.record_failure(at(30));
-        assert_eq!((extensions.next, extensions.attempt_end(at(31))), (at(31), at(40)));
-        extensions.record_failure(at(40));
-        assert_eq!((extensions.next, extensions.valid_until), (at(40), at(40)));
+        assert_eq!((extensions.next, extensions.attempt_end(at(31))), (at(31), at(37)));
+        extensions.record_failure(at(37));
+        assert_eq!((extensions.next, extensions.valid_until), (at(37), at(40)));
     }
 
     #[test]

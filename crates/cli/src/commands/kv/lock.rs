@@ -1,18 +1,12 @@
 //! `dmq kv lock` and `dmq kv elect`: run a command while this process holds a key.
 //!
 //! The key exists only as long as this process's session. If the session cannot be renewed, the
-//! command is stopped before another process can acquire the key. **This does not protect a
-//! resource on its own**, because a process can be paused at any time. The command receives the
-//! fencing token in `DMQ_FENCING_TOKEN`, so that the resource can refuse older tokens.
+//! command is stopped before another process can acquire the key. If another client deletes or
+//! replaces the key, it is stopped just afterwards. **This does not protect a resource on its
+//! own**, because a machine can be paused at any time. The command receives the fencing token in
+//! `DMQ_FENCING_TOKEN`, so that the resource can refuse older tokens.
 
-use std::{
-    ffi::OsString,
-    io::{self, IsTerminal as _},
-    os::unix::process::ExitStatusExt as _,
-    pin::pin,
-    process::ExitStatus,
-    time::Duration,
-};
+use std::{ffi::OsString, os::unix::process::ExitStatusExt as _, process::ExitStatus, time::Duration};
 
 use clap::Args;
 use common::Revision;
@@ -22,22 +16,16 @@ use http_api::{
     query::Consistency,
 };
 use metadata_client::{CallError, KeptSession, MetadataClient, api};
-use nix::sys::signal::Signal;
 use runtime::{Tasks, clock};
-use tokio::{
-    process::Command,
-    time::{Instant, sleep, timeout_at},
-};
+use tokio::time::{Instant, sleep};
 
 use super::command::parse_value;
 use crate::{
-    commands::{
-        child_process::{Watchdog, send_signal, terminate},
-        time::parse_timeout,
-    },
+    commands::time::parse_timeout,
     connection::ConnectionArgs,
     exit::Failure,
     output::say,
+    supervision::{CommandEnd, REVOCATION_GRACE, SupervisedCommand},
 };
 
 /// The environment variable that holds the fencing token.
@@ -81,11 +69,12 @@ pub(crate) struct ElectArgs {
     command: Vec<OsString>,
 }
 
-/// How the command ended.
-enum CommandEnd {
+/// How an attempt to hold the key ended.
+enum TurnEnd {
     Exited(ExitStatus),
-    /// The command was stopped because the session could not be renewed.
-    SessionLost,
+    /// The command was stopped because the session could not be renewed, or another client has
+    /// changed the key.
+    KeyLost,
     /// The command was not started because the session could not be renewed while this process was
     /// waiting for the key.
     WaitInterrupted,
@@ -97,11 +86,9 @@ impl LockArgs {
         let holder = KeyHolder::new(connection, self.name, default_candidate(), self.ttl, self.command)?;
         let session = KeptSession::start(&holder.client, holder.ttl).await?;
         match holder.run(session, self.wait).await? {
-            Some(CommandEnd::Exited(status)) => exit_like(status),
-            Some(CommandEnd::SessionLost) => {
-                Err(Failure::failed("the lock was lost, and the command was stopped"))
-            }
-            Some(CommandEnd::WaitInterrupted) => Err(Failure::failed("the session was lost while waiting")),
+            Some(TurnEnd::Exited(status)) => exit_like(status),
+            Some(TurnEnd::KeyLost) => Err(Failure::failed("the lock was lost, and the command was stopped")),
+            Some(TurnEnd::WaitInterrupted) => Err(Failure::failed("the session was lost while waiting")),
             None => Err(Failure::failed("another process holds the lock")),
         }
     }
@@ -115,9 +102,9 @@ impl ElectArgs {
         let mut session = KeptSession::start(&holder.client, holder.ttl).await?;
         loop {
             match holder.run(session, None).await? {
-                Some(CommandEnd::Exited(status)) => return exit_like(status),
-                Some(CommandEnd::SessionLost) => say!("this process no longer leads; trying again"),
-                Some(CommandEnd::WaitInterrupted) | None => {}
+                Some(TurnEnd::Exited(status)) => return exit_like(status),
+                Some(TurnEnd::KeyLost) => say!("this process no longer leads; trying again"),
+                Some(TurnEnd::WaitInterrupted) | None => {}
             }
             session = holder.next_session().await?;
         }
@@ -141,6 +128,10 @@ fn is_temporary(error: &CallError) -> bool {
         CallError::InvalidResponse { .. } => false,
         _ => true,
     }
+}
+
+fn is_denied(error: &CallError) -> bool {
+    matches!(error, CallError::Problem(problem) if matches!(problem.status, 401 | 403))
 }
 
 fn default_candidate() -> String {
@@ -197,20 +188,20 @@ impl KeyHolder {
         &self,
         mut session: KeptSession<'_>,
         wait: Option<Duration>,
-    ) -> Result<Option<CommandEnd>, Failure> {
+    ) -> Result<Option<TurnEnd>, Failure> {
         let deadline = wait.map(|wait| Instant::now() + wait);
         let id = session.id;
         let acquired = tokio::select! {
             acquired = self.acquire(id, deadline) => acquired,
             _ = session.keep() => {
                 session.end().await;
-                return Ok(Some(CommandEnd::WaitInterrupted));
+                return Ok(Some(TurnEnd::WaitInterrupted));
             }
             _ = self.tasks.shutdown().requested() => Err(Failure::failed("interrupted")),
         };
         let end = match acquired {
             // This process was paused, so another process may hold the key by now.
-            Ok(Some(_)) if !session.is_valid() => Ok(Some(CommandEnd::WaitInterrupted)),
+            Ok(Some(_)) if !session.is_valid() => Ok(Some(TurnEnd::WaitInterrupted)),
             Ok(Some(token)) => self.run_command(token, &mut session).await.map(Some),
             Ok(None) => Ok(None),
             Err(failure) => Err(failure),
@@ -225,6 +216,12 @@ impl KeyHolder {
         session: common::SessionId,
         deadline: Option<Instant>,
     ) -> Result<Option<Revision>, Failure> {
+        // A holder that may not read its key would not notice its loss.
+        if let Err(error) = self.client.call(&api::kv::get(&self.key, &KeyQuery::default())).await
+            && is_denied(&error)
+        {
+            return Err(error.into());
+        }
         loop {
             let remaining = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             let wait = remaining.map_or(self.wait_max, |remaining| remaining.min(self.wait_max));
@@ -260,7 +257,7 @@ impl KeyHolder {
         }
     }
 
-    /// Returns the revision of the key if it belongs to the session, and if the user may read it.
+    /// Returns the revision of the key if it belongs to the session.
     async fn token_of(&self, session: common::SessionId) -> Option<Revision> {
         let query = KeyQuery { consistency: Consistency::Linearizable, ..KeyQuery::default() };
         let info = self.client.call(&api::kv::get(&self.key, &query)).await.ok()?;
@@ -269,44 +266,52 @@ impl KeyHolder {
 
     /// Runs the command and keeps renewing the session. After Ctrl-C, the command is allowed to
     /// shut down gracefully.
-    async fn run_command(
-        &self,
-        token: Revision,
-        session: &mut KeptSession<'_>,
-    ) -> Result<CommandEnd, Failure> {
-        let Some((program, arguments)) = self.command.split_first() else {
-            return Err(Failure::usage("the command is missing"));
-        };
-        let mut command = Command::new(program);
-        command.args(arguments).env(FENCING_TOKEN, token.to_string()).kill_on_drop(true);
-        // In its own process group, signals also reach the processes that a script starts. Skip
-        // this on a terminal, because the command could then not read from it.
-        let leads_group = !io::stdin().is_terminal();
-        if leads_group {
-            command.process_group(0);
-        }
-        let started = command.spawn();
-        let mut child = started
-            .map_err(|error| Failure::usage(format!("cannot run {}: {error}", program.to_string_lossy())))?;
-        let _watchdog = Watchdog::start(&child, leads_group).inspect_err(|error| {
-            say!("cannot run /bin/sh, so the command will continue if this process is killed: {error}")
-        });
-        let mut lost = pin!(session.keep());
-        let mut is_stopping = false;
-        loop {
+    async fn run_command(&self, token: Revision, session: &mut KeptSession<'_>) -> Result<TurnEnd, Failure> {
+        let command = SupervisedCommand::start(&self.command, session.valid_until(), |command| {
+            command.env(FENCING_TOKEN, token.to_string())
+        })?;
+        let id = session.id;
+        let keep_key = async {
             tokio::select! {
-                status = child.wait() => return Ok(CommandEnd::Exited(status?)),
-                valid_until = &mut lost => {
-                    terminate(&child);
-                    if timeout_at(valid_until, child.wait()).await.is_err() {
-                        send_signal(&child, Signal::SIGKILL);
-                        child.wait().await?;
-                    }
-                    return Ok(CommandEnd::SessionLost);
+                valid_until = session.keep() => valid_until,
+                reason = self.wait_for_loss(id, token) => {
+                    say!("key `{}` {reason}; stopping the command", self.key);
+                    Instant::now() + REVOCATION_GRACE
                 }
-                _ = self.tasks.shutdown().requested(), if !is_stopping => {
-                    is_stopping = true;
-                    terminate(&child);
+            }
+        };
+        Ok(match command.wait(Box::pin(keep_key), self.tasks.shutdown()).await? {
+            CommandEnd::Exited(status) => TurnEnd::Exited(status),
+            CommandEnd::LeaseLost => TurnEnd::KeyLost,
+        })
+    }
+
+    /// Returns the reason when the key no longer belongs to the session. During an outage, the
+    /// renewal of the session decides how long the command may run.
+    async fn wait_for_loss(&self, session: common::SessionId, mut revision: Revision) -> &'static str {
+        // A node that is cut off misses changes. It refuses the next linearizable read, so the
+        // length of one wait bounds the delay.
+        let long_wait = self.wait_max.min(self.ttl / 3);
+        let mut wait = long_wait;
+        loop {
+            let query = KeyQuery {
+                consistency: Consistency::Linearizable,
+                after_revision: Some(revision),
+                max_wait_ms: Some(clock::as_ms(wait)),
+                ..KeyQuery::default()
+            };
+            match self.client.call(&api::kv::get(&self.key, &query).timeout(wait + RESPONSE_TIME)).await {
+                Ok(info) if info.session == Some(session) => {
+                    revision = info.revision;
+                    wait = long_wait;
+                }
+                Ok(_) => return "was replaced",
+                Err(error) if error.code() == Some(ErrorCode::UnknownKey) => return "was deleted",
+                Err(error) if is_denied(&error) => return "can no longer be read",
+                Err(_) => {
+                    // A node with too many waiting requests still responds to one without a wait.
+                    wait = Duration::ZERO;
+                    sleep(RETRY_PAUSE).await;
                 }
             }
         }
