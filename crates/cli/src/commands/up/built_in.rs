@@ -159,10 +159,12 @@ impl LastRun {
         (config.cluster_id == *cluster_id).then_some(Self { config, directory })
     }
 
-    /// The metadata nodes that have data on disk, including their ports.
+    /// The metadata nodes that have data on disk or in Postgres, including their ports.
     fn nodes(&self) -> Vec<MetadataNodeEntry> {
         let nodes = self.config.metadata_nodes.iter();
-        let with_data = nodes.filter(|node| self.directory.join(node_name(node.id)).exists());
+        let with_data = nodes.filter(|node| {
+            node.database.sqlite_path().is_none() || self.directory.join(node_name(node.id)).exists()
+        });
         with_data.map(|node| MetadataNodeEntry::local(node.id.0, node.port)).collect()
     }
 

@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use super::{
     built_in::PORT_OFFSET_MAX,
     console::LocalConsole,
+    earlier_options::record_start,
     plan::ClusterPlan,
     render::{LineFormatter, UpView},
     running::{RunningCluster, failure_of},
@@ -49,9 +50,12 @@ pub(crate) struct UpCommand {
     #[arg(long, conflicts_with = "data_dir")]
     pub(super) ephemeral: bool,
     /// Encrypt all connections and enforce permissions. Creates certificates and client
-    /// configuration files in `data/security`
+    /// configuration files in `data/security`. Later runs in the same directory stay secure
     #[arg(long)]
     pub(super) secure: bool,
+    /// Start a cluster that has run with `--secure` without encryption and permissions
+    #[arg(long, conflicts_with = "secure")]
+    pub(super) no_secure: bool,
     /// Use this Postgres server; each metadata node gets its own database, created if missing
     #[arg(long, value_name = "URL", env = "DMQ_POSTGRES", hide_env_values = true)]
     pub(super) postgres: Option<String>,
@@ -91,7 +95,7 @@ impl UpCommand {
             _ = tasks.shutdown().requested() => return Ok(()),
         }
         plan.prepare_databases().await?;
-        plan.prepare_security(self.secure)?;
+        plan.prepare_security()?;
         let (echo, lines) = mpsc::channel(ECHO_LINES);
         let launch = plan.launch((!quiet).then_some(echo));
         let console =
@@ -106,6 +110,7 @@ impl UpCommand {
         let mut lines = if quiet { None } else { Some(lines) };
         let result = match running.start(&tasks, &mut lines).await {
             Ok(Some(duration)) => {
+                record_start(plan.directory());
                 let view = UpView::new(&running.cluster, &plan, duration, console.as_ref());
                 if let Some(console) = console {
                     console.serve(&tasks);

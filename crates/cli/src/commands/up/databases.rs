@@ -61,6 +61,10 @@ impl Databases {
         (format!("DMQ_DATABASE_{node}"), url.unwrap_or_default())
     }
 
+    pub(super) async fn have_quorum(&self) -> Result<bool, DatabasesError> {
+        Ok(self.server.has_raft_log(self.names()).await?)
+    }
+
     /// Creates missing databases. Returns their names.
     pub(super) async fn create_missing(&self) -> Result<Vec<&str>, DatabasesError> {
         Ok(self.server.create_missing(self.names()).await?)
@@ -70,7 +74,7 @@ impl Databases {
         Ok(self.server.drop_all(self.names()).await?)
     }
 
-    fn names(&self) -> Vec<&str> {
+    pub(super) fn names(&self) -> Vec<&str> {
         self.databases.iter().map(|(_, name, _)| name.as_str()).collect()
     }
 }

@@ -8,6 +8,7 @@
 //! | [`command`] | the flags and the order of all steps |
 //! | [`console`] | the web console |
 //! | [`built_in`] | the built-in cluster, and the processes of earlier runs |
+//! | [`earlier_options`] | keeps `--secure` and demands `--postgres` in later runs |
 //! | [`plan`] | configuration, directories and ports of the cluster |
 //! | [`ports`] | checks whether the ports are free |
 //! | [`databases`] | a Postgres database for each metadata node |
@@ -22,6 +23,7 @@ mod built_in;
 mod command;
 mod console;
 mod databases;
+mod earlier_options;
 mod new_broker;
 mod plan;
 mod ports;

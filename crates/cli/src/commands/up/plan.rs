@@ -16,6 +16,7 @@ use super::{
     UpCommand,
     built_in::{add_earlier_brokers, built_in_cluster, find_port_offset},
     databases::{Databases, DatabasesError},
+    earlier_options::EarlierOptions,
     ports, secure,
 };
 use crate::{
@@ -42,6 +43,9 @@ pub(super) struct ClusterPlan {
     /// The files of an ephemeral cluster. They are removed at the end, except after an error.
     temporary: Option<TempDir>,
     databases: Option<Databases>,
+    earlier: Option<EarlierOptions>,
+    /// Whether `--secure` was given now or in an earlier run.
+    is_secure: bool,
     secrets: Vec<(String, String)>,
     log: runtime::telemetry::LogOptions,
 }
@@ -69,7 +73,15 @@ impl ClusterPlan {
             }
             None => built_in_cluster(args, &base)?,
         };
-        if args.secure {
+        let directory = base.join(CLUSTER_DIRECTORY);
+        let earlier = EarlierOptions::load(&directory)?;
+        let was_secure = earlier.as_ref().is_some_and(EarlierOptions::was_secure);
+        let stays_secure = was_secure && config.security.mode == SecurityMode::Off && !args.no_secure;
+        if stays_secure && !args.secure {
+            say!("This cluster has run with --secure, and stays secure. To change that, add --no-secure.");
+        }
+        let is_secure = args.secure || stays_secure;
+        if is_secure {
             config.security.mode = SecurityMode::Required;
             config.security.authorization = AuthorizationMode::Enforce;
             config.security.super_users = Some(format!("User:{ADMIN}"));
@@ -102,8 +114,9 @@ impl ClusterPlan {
                 .map_err(|error| invalid(error.to_string()))?;
         }
         config.check().map_err(Failure::usage)?;
-        let directory = base.join(CLUSTER_DIRECTORY);
-        Ok(Self { config, services, directory, temporary, databases, secrets, log: args.log.clone() })
+        earlier.iter().try_for_each(|earlier| earlier.check_databases(&config))?;
+        let log = args.log.clone();
+        Ok(Self { config, services, directory, temporary, databases, earlier, is_secure, secrets, log })
     }
 
     /// The directory for logs and state.
@@ -157,17 +170,34 @@ impl ClusterPlan {
     /// Creates the missing databases of `--postgres`.
     pub(super) async fn prepare_databases(&mut self) -> Result<(), Failure> {
         let Some(databases) = &self.databases else { return Ok(()) };
+        let has_quorum = databases.have_quorum().await.map_err(failure_of)?;
+        match self.earlier.as_ref().filter(|earlier| earlier.has_used_postgres()) {
+            Some(earlier) if earlier.has_started && !has_quorum => {
+                let location = "in databases that this Postgres server does not have";
+                return Err(earlier.refusal(location, "use the same --postgres URL as before"));
+            }
+            // The quorum would conclude that all brokers have lost their disks.
+            None if has_quorum => {
+                let message = format!(
+                    "the databases {} belong to a cluster in another directory; use its --data-dir, set \
+                     another `clusterId` in services.json, or drop them if that cluster is gone",
+                    databases.names().join(", ")
+                );
+                return Err(Failure::new(Exit::Refused, message));
+            }
+            _ => {}
+        }
         for name in databases.create_missing().await.map_err(failure_of)? {
             say!("Created the database {name}");
         }
         Ok(())
     }
 
-    /// Enables TLS for this process if the cluster is encrypted. If `creates_files` is set, creates
+    /// Enables TLS for this process if the cluster is encrypted. With `--secure`, creates
     /// the certificates first.
-    pub(super) fn prepare_security(&self, creates_files: bool) -> Result<(), Failure> {
+    pub(super) fn prepare_security(&self) -> Result<(), Failure> {
         let security = &self.config.security;
-        if creates_files {
+        if self.is_secure {
             secure::create_files(&self.config).map_err(Failure::failed)?;
         }
         match security.mode {

@@ -18,8 +18,8 @@ pub enum PostgresServerError {
         /// The error returned by the server.
         source: sqlx::Error,
     },
-    /// A database could not be created or dropped.
-    #[error("cannot create or drop database {name}: {source}")]
+    /// A database could not be read, created or dropped.
+    #[error("cannot read, create or drop database {name}: {source}")]
     Database {
         /// The name of the database.
         name: String,
@@ -61,12 +61,7 @@ impl PostgresServer {
             let mut created = Vec::new();
             for name in names {
                 let fail = |source| PostgresServerError::Database { name: name.to_owned(), source };
-                let exists: Option<i32> = sqlx::query_scalar("SELECT 1 FROM pg_database WHERE datname = $1")
-                    .bind(name)
-                    .fetch_optional(&mut connection)
-                    .await
-                    .map_err(fail)?;
-                if exists.is_none() {
+                if !exists(&mut connection, name).await.map_err(fail)? {
                     // Identifiers cannot be bound as query parameters.
                     let statement = AssertSqlSafe(format!("CREATE DATABASE \"{name}\""));
                     sqlx::query(statement).execute(&mut connection).await.map_err(fail)?;
@@ -74,6 +69,28 @@ impl PostgresServer {
                 }
             }
             Ok(created)
+        })
+    }
+
+    /// Whether a metadata node has written its log to at least one of these databases.
+    ///
+    /// # Errors
+    /// Returns [`PostgresServerError`].
+    pub fn has_raft_log<'a>(
+        &'a self,
+        names: Vec<&'a str>,
+    ) -> BoxFuture<'a, Result<bool, PostgresServerError>> {
+        Box::pin(async move {
+            let mut connection = self.connect().await?;
+            for name in names {
+                let fail = |source| PostgresServerError::Database { name: name.to_owned(), source };
+                if exists(&mut connection, name).await.map_err(fail)?
+                    && has_entries(self.options.clone().database(name)).await.map_err(fail)?
+                {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
         })
     }
 
@@ -101,4 +118,17 @@ impl PostgresServer {
             .await
             .map_err(|source| PostgresServerError::Connect { url: self.shown.clone(), source })
     }
+}
+
+async fn exists(connection: &mut PgConnection, database: &str) -> Result<bool, sqlx::Error> {
+    let query = sqlx::query_scalar("SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)");
+    query.bind(database).fetch_one(connection).await
+}
+
+async fn has_entries(database: PgConnectOptions) -> Result<bool, sqlx::Error> {
+    let mut connection = PgConnection::connect_with(&database.disable_statement_logging()).await?;
+    let has_tables = sqlx::query_scalar("SELECT to_regclass('raft_log') IS NOT NULL");
+    let has_rows =
+        sqlx::query_scalar("SELECT EXISTS (SELECT FROM raft_log) OR EXISTS (SELECT FROM raft_snapshot)");
+    Ok(has_tables.fetch_one(&mut connection).await? && has_rows.fetch_one(&mut connection).await?)
 }

@@ -1,5 +1,6 @@
 //! `dmq up`: its output, its data, its exit codes and the end of its processes.
 
+mod earlier_options;
 mod security;
 
 use std::{
