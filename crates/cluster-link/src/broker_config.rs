@@ -63,6 +63,30 @@ pub enum ConfigSource {
     Default,
 }
 
+/// The broker settings that affect all topics, at one metadata version.
+#[derive(Debug)]
+pub struct TopicDefaults {
+    /// The values by the names of topic settings.
+    all: Configs,
+    /// The same without the command line.
+    stored: Configs,
+    is_cleanup_paused: bool,
+}
+
+impl TopicDefaults {
+    /// Returns the settings that are in effect for a topic.
+    pub fn apply_to(&self, topic: &Topic) -> TopicConfig {
+        let mut config = TopicConfig::of(topic, &self.all);
+        if config.deletion_protection {
+            // The controllers refuse stricter defaults, but they do not see the command line.
+            config.keep_records_of(&TopicConfig::of(topic, &self.stored));
+        }
+        // Users cannot have changed the settings of internal topics.
+        config.is_cleanup_paused = self.is_cleanup_paused && !topic.topic_name.is_internal();
+        config
+    }
+}
+
 /// The current settings. Read a setting each time that you need it, because it may change. Cheap to
 /// clone.
 #[derive(Debug, Clone)]
@@ -101,22 +125,23 @@ impl LiveConfig {
         self.image.read(State::feature_level)
     }
 
-    /// Returns the default values of topic settings, keyed by topic setting name.
-    pub fn topic_defaults(&self) -> Configs {
+    /// Returns the values that topics currently inherit.
+    pub fn topic_defaults(&self) -> TopicDefaults {
         self.image.read(|state| {
-            let stored = state.broker_configs();
-            let (of_broker, none) = (stored.broker(self.broker_id), Configs::new());
-            broker_config::topic_defaults(&[
-                of_broker.unwrap_or(&none),
-                stored.cluster_wide(),
-                &self.startup.values,
-            ])
+            let none = Configs::new();
+            let of_broker = state.broker_configs().broker(self.broker_id).unwrap_or(&none);
+            let cluster_wide = state.broker_configs().cluster_wide();
+            TopicDefaults {
+                all: broker_config::topic_defaults(&[of_broker, cluster_wide, &self.startup.values]),
+                stored: broker_config::topic_defaults(&[of_broker, cluster_wide]),
+                is_cleanup_paused: state.broker_configs().cluster_value(broker_config::LOG_CLEANUP_PAUSED),
+            }
         })
     }
 
     /// Returns the current settings of a topic.
     pub fn of_topic(&self, topic: &Topic) -> TopicConfig {
-        TopicConfig::of(topic, &self.topic_defaults())
+        self.topic_defaults().apply_to(topic)
     }
 
     /// Returns all values of a setting with their sources. The first value is the one in effect.
@@ -202,13 +227,13 @@ mod tests {
         };
         apply(Event::BrokerRegistered { broker: registered });
         assert_eq!(live.get(broker_config::NUM_PARTITIONS), 2);
-        assert_eq!(live.topic_defaults()["retention.ms"], "20");
+        assert_eq!(live.topic_defaults().all["retention.ms"], "20");
         let feed = image.subscribe();
         apply(Event::BrokerConfigsChanged { broker_id: None, configs: configs("30") });
         assert!(feed.take().unwrap().0.configs);
-        assert_eq!(live.topic_defaults()["retention.ms"], "30");
+        assert_eq!(live.topic_defaults().all["retention.ms"], "30");
         apply(Event::BrokerConfigsChanged { broker_id: Some(BrokerId(7)), configs: configs("40") });
-        assert_eq!(live.topic_defaults()["retention.ms"], "40");
+        assert_eq!(live.topic_defaults().all["retention.ms"], "40");
         let sources = live.values_by_source(broker_config::setting("log.retention.ms").unwrap());
         let values: Vec<_> = sources.iter().map(|(source, value)| (*source, value.as_str())).collect();
         let default = "604800000";
@@ -222,7 +247,10 @@ mod tests {
             ]
         );
         let defaults = [("retention.ms", "40"), ("segment.bytes", "200")];
-        assert_eq!(live.topic_defaults(), defaults.map(|(name, value)| (name.into(), value.into())).into());
+        assert_eq!(
+            live.topic_defaults().all,
+            defaults.map(|(name, value)| (name.into(), value.into())).into()
+        );
         assert_eq!(live.get(broker_config::LEADER_REPLICATION_THROTTLED_RATE), RateLimit(None));
     }
 

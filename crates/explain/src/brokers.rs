@@ -14,6 +14,9 @@ use crate::{
 /// Name of the clock readiness check.
 const CLOCK_CHECK: &str = "clock";
 
+/// Name of the check that exists while `log.cleanup.paused` is set.
+const CLEANUP_CHECK: &str = "cleanup";
+
 /// Name of the certificate readiness check.
 const CERTIFICATES_CHECK: &str = "certificates";
 
@@ -91,6 +94,11 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
     }
     let (kind, command) = match check.name.as_str() {
         CLOCK_CHECK => (ProblemKind::ClockWrong, "timedatectl   # on its machine".to_owned()),
+        CLEANUP_CHECK => (
+            ProblemKind::BrokerImpaired,
+            "dmq cluster config --reset log.cleanup.paused   # first check the settings of all topics"
+                .to_owned(),
+        ),
         disk::CHECK => (
             ProblemKind::DiskFull,
             "dmq topic alter TOPIC --retention 1d   # deletes records after a day".to_owned(),
@@ -115,6 +123,7 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
     let name = name(broker);
     let text = format!("{name}: {}", check.detail);
     let problem = Problem::new(kind, name, text).with_commands([command]);
-    // Only a warning, because the broker keeps working until the certificate expires.
-    Some(if kind == ProblemKind::CertificateExpires { problem.into_warning() } else { problem })
+    // The broker keeps working in these cases.
+    let is_warning = matches!(check.name.as_str(), CERTIFICATES_CHECK | CLEANUP_CHECK);
+    Some(if is_warning { problem.into_warning() } else { problem })
 }

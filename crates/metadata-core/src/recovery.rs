@@ -16,6 +16,7 @@ use common::{
     Partition, PartitionEpoch, PartitionId, Topic, TopicId, TopicName, limits::PARTITIONS_PER_TOPIC_MAX,
 };
 use serde::{Deserialize, Serialize};
+use settings::broker_config::LOG_CLEANUP_PAUSED;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
@@ -83,6 +84,16 @@ pub struct RecoveredMetadata {
     pub missing_logs: Vec<(TopicName, PartitionId)>,
     /// The topics that have logs but are missing from the metadata. Their logs are left on disk.
     pub unknown_topics: BTreeSet<(TopicName, TopicId)>,
+}
+
+impl RecoveredMetadata {
+    /// Sets `log.cleanup.paused`. Outdated settings then delete no records until an operator has
+    /// checked them.
+    pub fn pause_cleanup(&mut self) {
+        let mut configs = self.state.broker_configs().cluster_wide().clone();
+        configs.insert(LOG_CLEANUP_PAUSED.name().to_owned(), "true".to_owned());
+        self.state.evolve(self.state.version, &Event::BrokerConfigsChanged { broker_id: None, configs });
+    }
 }
 
 impl State {

@@ -23,6 +23,7 @@ use replica_manager::{
     partition::{Partition, Partitions},
 };
 use runtime::{Permissions, clock, metrics};
+use settings::broker_config;
 
 use super::context::Context;
 
@@ -69,6 +70,7 @@ pub(super) async fn readyz(
         shutdown(&link),
     ];
     checks.extend(failed_data_dirs(&context.partitions));
+    checks.extend(paused_cleanup(&context.partitions));
     checks.extend(runtime::security::check());
     let mut readiness = Readiness::of(checks);
     if !verbose {
@@ -316,6 +318,12 @@ fn clients(context: &Context) -> Check {
 /// A broker with a wrong clock still serves clients, so this check never fails.
 fn wall_clock(state: ClockState) -> Check {
     Check { degraded: state.is_degraded(), ..check("clock", true, state.describe()) }
+}
+
+fn paused_cleanup(partitions: &Partitions) -> Option<Check> {
+    let detail = "retention and compaction are paused by `log.cleanup.paused`, so the disks can fill up";
+    let is_paused = partitions.services().config().get(broker_config::LOG_CLEANUP_PAUSED);
+    is_paused.then(|| Check { degraded: true, ..check("cleanup", true, detail) })
 }
 
 fn shutdown(link: &LinkStatus) -> Check {

@@ -12,8 +12,10 @@ use clap::Args;
 use common::{BrokerId, Endpoint, MetadataVersion, NodeId};
 use futures_util::future::join_all;
 use http_api::storage::StoredLogList;
+use itertools::Itertools as _;
 use metadata_client::{HttpClient, api};
 use metadata_core::{BrokerLogs, Record, RecoveredMetadata, State, kv::KeyValueStore};
+use settings::broker_config::LOG_CLEANUP_PAUSED;
 
 use super::{
     backup::StorageArgs,
@@ -131,9 +133,15 @@ impl RecoverArgs {
         let brokers: Vec<BrokerLogs> = std::mem::take(&mut survivors.brokers).into_values().collect();
         // JavaScript can represent ids below 2^53 exactly.
         let first_producer_id = fastrand::i64(0..1 << 53);
+        // Only a running broker shows that no later settings were in effect.
+        let may_be_outdated = survivors.newest_broker.is_none() || state.version() < survivors.version;
         let recovered = state.recover(survivors.version, first_producer_id, &brokers);
-        let recovered = recovered.map_err(Failure::failed)?;
+        let mut recovered = recovered.map_err(Failure::failed)?;
         self.report(&recovered, &survivors.unreadable)?;
+        if may_be_outdated {
+            recovered.pause_cleanup();
+            warn_of_outdated_copy(&recovered.state);
+        }
         if self.dry_run {
             return Ok(());
         }
@@ -259,6 +267,23 @@ impl Survivors {
             Err(error) => say!("the metadata of the broker at {url} is invalid: {error}"),
         }
     }
+}
+
+fn warn_of_outdated_copy(state: &State) {
+    say!("warning: this copy may be outdated; all changes after it are undone");
+    let access = state.access();
+    if !access.users().is_empty() {
+        let users = access.users().iter().map(|(name, _)| name.as_str()).join(", ");
+        say!(
+            "     these users may have been deleted, or may have had other passwords, tokens or roles: {users}"
+        );
+    }
+    if !access.acls().is_empty() {
+        say!("     later Deny ACLs are missing, and these ACLs may have been revoked:");
+        access.acls().iter().for_each(|acl| say!("       {}", super::acl::describe(&acl.to_binding())));
+    }
+    say!("     retention and compaction are paused; check the settings of all topics, then resume them:");
+    say!("       dmq cluster config --reset {}", LOG_CLEANUP_PAUSED.name());
 }
 
 /// Fails if any metadata node is running, because it could still be part of the previous quorum.

@@ -11,6 +11,7 @@ use settings::{
 
 use super::{
     Decision, check_supported_values, done,
+    protection::check_default_change,
     topics::{apply_new_rules, expect_remote_storage},
 };
 use crate::{
@@ -65,6 +66,7 @@ pub(super) fn configure(
     broker_config::validate(&configs, broker_id.is_some())?;
     check_supported_values(state, &configs, |name| broker_config::setting(name).map(|it| &it.setting))?;
     check_remote_storage(state, &before, &configs)?;
+    check_default_change(state, broker_id, &configs)?;
     if broker_id.is_none() {
         state.group_configs().validate(&configs).map_err(|conflict| Rejection::InvalidConfig {
             name: conflict.error.name().to_owned(),

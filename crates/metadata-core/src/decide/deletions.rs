@@ -1,4 +1,4 @@
-//! Commands for deleting, restoring and purging topics, and deletion protection.
+//! Commands for deleting, restoring and purging topics.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -128,46 +128,8 @@ fn purged(topic: &Topic) -> Event {
     Event::TopicPurged { topic_name: topic.topic_name.clone(), topic_id: topic.topic_id }
 }
 
-/// Rejects setting changes that would delete records of a protected topic. They are allowed if the
-/// same change also removes the protection.
-pub(super) fn check_retention(
-    state: &State,
-    topic: &Topic,
-    configs: &BTreeMap<String, String>,
-) -> Result<(), Rejection> {
-    let (before, after) = (effective_config(state, &topic.configs), effective_config(state, configs));
-    if !before.deletion_protection || !after.deletion_protection {
-        return Ok(());
-    }
-    let (old, new) = (before.cleanup_policy, after.cleanup_policy);
-    let name = if (new.delete && !old.delete) || (new.compact && !old.compact) {
-        "cleanup.policy"
-    } else if new.delete && is_shorter(before.retention_ms, after.retention_ms) {
-        "retention.ms"
-    } else if new.delete && is_shorter(before.retention_bytes, after.retention_bytes) {
-        "retention.bytes"
-    } else {
-        return Ok(());
-    };
-    let detail = format!(
-        "`{name}` would delete records of topic `{}`, which has `deletion.protection=true`; set it to \
-         `false` first",
-        topic.topic_name
-    );
-    Err(Rejection::InvalidConfig { name: name.to_owned(), detail })
-}
-
-/// Whether `after` is a lower limit than `before`, where `None` means unlimited.
-fn is_shorter<T: PartialOrd>(before: Option<T>, after: Option<T>) -> bool {
-    match (before, after) {
-        (Some(before), Some(after)) => after < before,
-        (None, after) => after.is_some(),
-        (Some(_), None) => false,
-    }
-}
-
 /// Returns a topic's settings merged over the cluster-wide defaults.
-fn effective_config(state: &State, configs: &BTreeMap<String, String>) -> TopicConfig {
+pub(super) fn effective_config(state: &State, configs: &BTreeMap<String, String>) -> TopicConfig {
     let mut effective = topic_defaults(&[state.broker_configs().cluster_wide()]);
     effective.extend(configs.iter().map(|(name, value)| (name.clone(), value.clone())));
     TopicConfig::new(&effective)

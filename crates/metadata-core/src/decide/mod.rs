@@ -12,6 +12,7 @@ mod group_configs;
 mod isr;
 mod partitions;
 mod producer_ids;
+mod protection;
 mod reassignments;
 mod tiers;
 mod topics;

@@ -6,7 +6,7 @@
 
 use common::{BrokerEpoch, BrokerId, Offset, Partition, TierPointer};
 
-use super::{Decision, done, topics::existing};
+use super::{Decision, deletions::effective_config, done, topics::existing};
 use crate::{Event, Rejection, State, command::TierChange, evolve::position};
 
 /// Replaces the pointer of a partition.
@@ -38,6 +38,13 @@ pub(super) fn publish(state: &State, sender: BrokerId, epoch: BrokerEpoch, chang
              already published to the tier",
             next.start, next.end
         );
+        return Err(Rejection::InvalidUpdateVersion { detail });
+    }
+    // The upload began before the topic became compacted. Its tombstones may be gone by now.
+    let is_first = next.has_objects() && !current.is_some_and(TierPointer::has_objects);
+    if is_first && effective_config(state, &topic.configs).cleanup_policy.compact {
+        let detail =
+            format!("topic `{topic_name}` is compacted, so it cannot have records in object storage");
         return Err(Rejection::InvalidUpdateVersion { detail });
     }
     let after = Partition {

@@ -12,7 +12,7 @@ use common::{
 };
 use settings::topic_config::{self, InvalidTopicConfig, TopicConfig};
 
-use super::{Decision, candidates, check_limit, check_supported_values, deletions::check_retention};
+use super::{Decision, candidates, check_limit, check_supported_values, protection::check_topic_change};
 use crate::{
     CommandOutcome, Event, Rejection, State,
     command::{
@@ -115,7 +115,7 @@ pub(super) fn alter(
     }
     if altered.configs != topic.configs {
         check_configs(state, &altered.configs)?;
-        check_retention(state, topic, &altered.configs)?;
+        check_topic_change(state, topic, &altered)?;
         topic_config::validate_change(&topic.configs, &altered.configs)?;
         check_remote_storage(state, &topic.configs, &altered.configs)?;
         let (topic_name, configs) = (topic_name.clone(), altered.configs.clone());

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::BrokerId;
-use settings::Configs;
+use settings::{Configs, SettingKey, SettingValue};
 
 use crate::digest::Digest;
 
@@ -19,6 +19,11 @@ impl BrokerConfigs {
     /// The cluster-wide broker settings.
     pub fn cluster_wide(&self) -> &Configs {
         &self.cluster_wide
+    }
+
+    /// Returns the cluster-wide value of a setting, or its default.
+    pub fn cluster_value<T: SettingValue>(&self, key: SettingKey<T>) -> T {
+        key.read(self.cluster_wide().get(key.name()).map(String::as_str))
     }
 
     /// The settings of one broker, if it has any.

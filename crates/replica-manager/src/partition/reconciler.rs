@@ -131,7 +131,7 @@ impl PartitionReconciler {
         let mut affected = Vec::new();
         for id in ids {
             let Some(topic) = self.image.read(|state| state.topic_by_id(id).cloned()) else { continue };
-            let config = Arc::new(TopicConfig::of(&topic, &defaults));
+            let config = Arc::new(defaults.apply_to(&topic));
             for partition in self.partitions.of_topic(id) {
                 let desired = desired_state(&self.image, &topic, &config, partition.name().partition);
                 if let Some(desired) = desired.filter(|desired| is_affected(&topic, desired)) {

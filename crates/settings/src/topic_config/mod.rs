@@ -2,6 +2,7 @@
 //! `LogConfig`).
 //!
 //! - `declarations`: each setting, for example `retention.ms`.
+//! - `removal`: compares the settings that can remove records.
 //! - `validation`: checks values before they are stored.
 //! - `values`: [`TopicConfig`], the typed values that brokers work with.
 //!
@@ -17,6 +18,7 @@
 //! [`ValueKind::AlwaysMet`]: crate::ValueKind::AlwaysMet
 
 mod declarations;
+mod removal;
 mod validation;
 mod values;
 

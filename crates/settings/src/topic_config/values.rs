@@ -17,6 +17,8 @@ use crate::{Configs, SettingKey, SettingValue};
 pub struct TopicConfig {
     /// `cleanup.policy`.
     pub cleanup_policy: CleanupPolicy,
+    /// Whether the broker setting `log.cleanup.paused` applies. No setting removes records then.
+    pub is_cleanup_paused: bool,
     /// `compression.type`, with the level from `compression.<codec>.level`.
     pub compression: Compression,
     /// `delete.retention.ms`.
@@ -197,6 +199,7 @@ impl TopicConfig {
             cleanup_policy: reader.cleanup_policy(),
             compression: reader.compression(),
             delete_retention_ms: reader.get(DELETE_RETENTION_MS),
+            is_cleanup_paused: false,
             deletion_protection: reader.get(DELETION_PROTECTION),
             deletion_retention_ms: reader.get(DELETION_RETENTION_MS),
             accepts_dead_letters: reader.get(ERRORS_DEADLETTERQUEUE_GROUP_ENABLE),

@@ -20,6 +20,7 @@ mod own_client;
 mod permissions;
 mod quotas;
 mod rest;
+mod retention;
 mod share_groups;
 mod simulator;
 mod support;

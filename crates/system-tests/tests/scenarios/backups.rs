@@ -585,6 +585,7 @@ async fn the_metadata_is_recovered_from_a_broker() {
         refused.stderr
     );
 
+    cluster.wait_for_metadata().await;
     let (lost, urls): (Vec<_>, _) = (cluster.observer().nodes().collect(), cluster.observer().urls());
     for node in lost {
         cluster.kill(&node_name(node)).await;
@@ -593,7 +594,8 @@ async fn the_metadata_is_recovered_from_a_broker() {
     let nodes = replace_nodes(&services);
     let (first, second) = (&nodes[0], &nodes[1]);
     run(&shell, &["metadata", "recover", "--id", first, "--dry-run"]).await;
-    run(&shell, &["metadata", "recover", "--id", first]).await;
+    let recovered = run(&shell, &["metadata", "recover", "--id", first]).await;
+    assert!(!recovered.stderr.contains("outdated"), "{}", recovered.stderr);
     let _first = start_node(&services, first);
     let _second = start_node(&services, second);
     eventually("another node joins", DEADLINE, async || {
@@ -616,4 +618,31 @@ async fn the_metadata_is_recovered_from_a_broker() {
         }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_from_a_backup_pauses_the_cleanup() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["topic", "create", "orders"]).await;
+    run(&shell, &["allow", "eve", "consume", "orders"]).await;
+    run(&shell, &["backup", "create", "backups"]).await;
+    cluster.kill("metadata-1").await;
+    cluster.kill("broker-101").await;
+    let services = cluster.local().services_file();
+    let node = &replace_nodes(&services)[0];
+    let recover = ["metadata", "recover", "--id", node, "--backup", "backups", "--allow-missing"];
+    let warnings = run(&shell, &recover).await.stderr;
+    assert!(warnings.contains("may be outdated") && warnings.contains("eve"), "{warnings}");
+
+    let _node = start_node(&services, node);
+    let paused = async || {
+        let stored = cluster.client().call(&api::broker_configs(None)).await.ok()?;
+        Some(stored.configs.contains_key("log.cleanup.paused"))
+    };
+    testkit::wait_until("the cleanup is paused", DEADLINE, async || paused().await == Some(true)).await;
+    let resume = warnings.lines().find_map(|line| line.trim().strip_prefix("dmq ")).unwrap();
+    run(&shell, &resume.split(' ').collect::<Vec<_>>()).await;
+    assert_eq!(paused().await, Some(false));
 }

@@ -7,7 +7,7 @@ use commit_log::{CompactionOptions, LogError};
 use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use settings::{broker_config, topic_config::TopicConfig};
 
-use crate::partition::{Partition, Partitions, state::Running};
+use crate::partition::{Partition, Partitions, state::Running, tier::range::TierRange};
 
 /// The minimum interval between rounds, even if `log.cleaner.backoff.ms` is smaller. The cost of a
 /// round grows with the number of partitions.
@@ -39,6 +39,10 @@ impl Partition {
         let mut state = self.lock();
         let buffer_bytes = self.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
         let Some(settings) = compaction_options(&state.desired.config, buffer_bytes) else { return };
+        // Without its tombstone, a key's older value in object storage would be the latest one.
+        if TierRange::of(&state.desired).copied().is_some() {
+            return;
+        }
         // Checked under the lock, so that every job stops at a high watermark from before the
         // pause.
         if self.services.compaction_pauses().is_paused() {
@@ -102,7 +106,7 @@ impl Partition {
 /// memory for keys: 32 MiB holds 1.2 million keys, and a log with more is compacted in several
 /// rounds.
 fn compaction_options(config: &TopicConfig, buffer_bytes: usize) -> Option<CompactionOptions> {
-    config.cleanup_policy.compact.then_some(CompactionOptions {
+    (config.cleanup_policy.compact && !config.is_cleanup_paused).then_some(CompactionOptions {
         delete_retention_ms: config.delete_retention_ms,
         min_lag_ms: config.min_compaction_lag_ms,
         max_lag_ms: config.max_compaction_lag_ms,

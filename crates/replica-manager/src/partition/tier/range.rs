@@ -25,8 +25,7 @@ impl TierRange {
             pointer: desired.metadata.partition.tier.as_deref().copied(),
             // The topic can inherit `cleanup.policy=compact` from the cluster default.
             copies: config.remote_storage_enable && !config.cleanup_policy.compact && !is_frozen,
-            // Changing the cluster-wide default must not delete any records.
-            is_disabled: !config.remote_storage_enable && config.remote_log_delete_on_disable,
+            is_disabled: config.deletes_tier(),
         }
     }
 
@@ -47,7 +46,7 @@ impl TierRange {
     }
 
     /// The pointer, if there are copied records.
-    pub(super) fn copied(&self) -> Option<TierPointer> {
+    pub(in crate::partition) fn copied(&self) -> Option<TierPointer> {
         self.pointer.filter(TierPointer::has_objects)
     }
 
