@@ -86,7 +86,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The clock of {{ $labels.instance }} is wrong. It deletes no records by time."
+          summary: "{{ $labels.instance }} deletes no records by time: its clock is wrong, or it was down for over an hour."
           next: dmq doctor
 
       - alert: CertificateExpires

@@ -62,7 +62,7 @@ impl DataPlane {
         let metadata = MetadataClient::new(http.clone(), nodes, MetadataClientOptions::default());
         let config = LiveConfig::new(settings.broker_id, settings.config.clone(), Arc::clone(image));
         let partitions = Partitions::new(settings.partitions(), config, Arc::clone(&settings.log_disk));
-        partitions.services().wall_clock().start(tasks, http, &settings.metadata_nodes);
+        start_wall_clock(settings, tasks, http, data_dirs, &partitions);
         start_tier(settings, tasks, image, &partitions, link, &metadata)?;
         let directories = DirectoryMonitor::default();
         publish(data_dirs, partitions.services().log_dirs());
@@ -184,6 +184,18 @@ fn start_tier(
         interval: settings.partitions().retention_check_interval,
     };
     tier.start(tasks, &url, cache_bytes).map_err(|error| StartError::Configuration(error.to_string()))
+}
+
+fn start_wall_clock(
+    settings: &Settings,
+    tasks: &Tasks,
+    http: &HttpClient,
+    data_dirs: &DataDirs,
+    partitions: &Partitions,
+) {
+    let services = partitions.services();
+    let config = services.config().clone();
+    services.wall_clock().start(tasks, http, &settings.metadata_nodes, config, data_dirs.first().path());
 }
 
 /// Starts serving job queues.

@@ -101,8 +101,7 @@ impl Collector for StateCollector {
 /// Encodes the comparison of the wall clock with the controllers' clocks. The difference is omitted
 /// if it is unknown.
 fn encode_clock(state: ClockState, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    let help =
-        "1 while the wall clock agrees with the controllers' clocks; otherwise nothing is deleted by time";
+    let help = "0 while the wall clock may be wrong, so that nothing is deleted by time; otherwise 1";
     let metric = encoder.encode_descriptor("dmq_broker_clock_confirmed", help, None, MetricType::Gauge)?;
     ConstGauge::new(i64::from(state.is_confirmed())).encode(metric)?;
     if let ClockState::Agrees(ms) | ClockState::Differs(ms) = state {

@@ -18,4 +18,5 @@ pub mod key_file;
 pub mod metrics;
 pub mod producer_ids;
 pub mod state_machine;
+mod trusted_time;
 pub mod wall_clock;

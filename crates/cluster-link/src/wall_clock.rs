@@ -8,8 +8,11 @@
 //! [`WallTime::confirmed_ms`] is `None` while the clocks disagree, and until a majority of the
 //! controllers has responded. Meanwhile, nothing is deleted, expired or rejected by time. The
 //! broker repeats the comparison every few seconds, so it recovers automatically.
+//!
+//! The same applies for `clock.jump.pause.ms` after all clocks have jumped together.
 
 use std::{
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicI64, AtomicU32, Ordering},
@@ -24,9 +27,15 @@ use runtime::{
     StopSignal, TaskKind, Tasks,
     clock::{self, MonotonicClock},
 };
+use settings::broker_config::CLOCK_JUMP_PAUSE_MS;
+
+use crate::{
+    broker_config::LiveConfig,
+    trusted_time::{TimeFile, TrustedTime},
+};
 
 /// The wall clock and the controllers' clocks agree if they differ by at most this much, in ms.
-const DIFFERENCE_MAX_MS: i64 = 120_000;
+pub(crate) const DIFFERENCE_MAX_MS: i64 = 120_000;
 
 /// The time between two checks of the local clocks.
 const TICK: Duration = Duration::from_secs(1);
@@ -81,6 +90,8 @@ pub enum ClockState {
     Agrees(i64),
     /// The clocks disagree, by this many ms.
     Differs(i64),
+    /// The clocks agree, but are this many ms ahead of the last time that this broker trusted.
+    Jumped(i64),
 }
 
 impl ClockState {
@@ -92,7 +103,7 @@ impl ClockState {
     /// Whether an operator should check a clock. `false` while a broker that has just started waits
     /// for responses.
     pub fn is_degraded(self) -> bool {
-        matches!(self, Self::Disputed | Self::Differs(_))
+        matches!(self, Self::Disputed | Self::Differs(_) | Self::Jumped(_))
     }
 
     /// Describes the state in a sentence.
@@ -103,6 +114,15 @@ impl ClockState {
             Self::Disputed => format!("the controllers' clocks disagree; {PAUSED}: check NTP"),
             Self::Agrees(ms) => {
                 format!("the clock agrees with the controllers' clocks to within {} ms", ms.abs())
+            }
+            Self::Jumped(ms) => {
+                let minutes = ms.unsigned_abs() / 60_000;
+                let event = if ms > 0 {
+                    format!("the broker did not run for {minutes} minutes, or the clock has jumped ahead")
+                } else {
+                    format!("the clock has jumped back by {minutes} minutes")
+                };
+                format!("{event}; {PAUSED} until `clock.jump.pause.ms` has passed")
             }
             Self::Differs(ms) => {
                 let side = if ms > 0 { "ahead of" } else { "behind" };
@@ -127,33 +147,67 @@ struct Shared {
     offset_ms: AtomicI64,
     /// The number of controllers that agree on `offset_ms`.
     agreeing: AtomicU32,
+    /// The result of [`TrustedTime::observe`], or [`UNKNOWN`].
+    trusted_offset_ms: AtomicI64,
 }
 
 impl WallClock {
     /// Creates a clock that no controller has confirmed.
     pub fn new(monotonic: MonotonicClock) -> Self {
-        let shared = Shared { offset_ms: AtomicI64::new(UNKNOWN), agreeing: AtomicU32::new(0) };
+        let shared = Shared {
+            offset_ms: AtomicI64::new(UNKNOWN),
+            agreeing: AtomicU32::new(0),
+            trusted_offset_ms: AtomicI64::new(UNKNOWN),
+        };
         Self { monotonic, shared: Arc::new(shared) }
     }
 
-    /// Returns the current time.
+    /// Returns the current time. After all clocks have jumped back, it continues from the time
+    /// before the jump, because records that are stamped too early would expire too early.
     pub fn now(&self) -> WallTime {
-        let wall_ms = clock::timestamp_ms();
-        likely_time(wall_ms, self.controllers_ms(), self.shared.agreeing.load(Ordering::Relaxed))
+        self.check_for_jump(self.agreed_time())
+    }
+
+    /// Like [`now`](Self::now), but follows a jump of all clocks at once. Otherwise, jobs would run
+    /// early after the correction of a clock that was ahead.
+    pub fn now_for_timers(&self) -> WallTime {
+        let agreed = self.agreed_time();
+        WallTime { ms: agreed.ms, ..self.check_for_jump(agreed) }
+    }
+
+    fn agreed_time(&self) -> WallTime {
+        let controllers_ms = time_at(&self.shared.offset_ms, self.monotonic_ms());
+        likely_time(clock::timestamp_ms(), controllers_ms, self.shared.agreeing.load(Ordering::Relaxed))
+    }
+
+    fn check_for_jump(&self, agreed: WallTime) -> WallTime {
+        if !agreed.is_confirmed {
+            return agreed;
+        }
+        likely_time(agreed.ms, time_at(&self.shared.trusted_offset_ms, self.monotonic_ms()), 1)
     }
 
     /// Returns the current result of the comparison.
     pub fn state(&self) -> ClockState {
-        match self.shared.offset_ms.load(Ordering::Relaxed) {
-            DISPUTED => ClockState::Disputed,
-            _ => compare(clock::timestamp_ms(), self.controllers_ms()),
+        if self.shared.offset_ms.load(Ordering::Relaxed) == DISPUTED {
+            return ClockState::Disputed;
+        }
+        let wall_ms = clock::timestamp_ms();
+        let compare_with = |offset_ms| compare(wall_ms, time_at(offset_ms, self.monotonic_ms()));
+        match (compare_with(&self.shared.offset_ms), compare_with(&self.shared.trusted_offset_ms)) {
+            (ClockState::Agrees(_), ClockState::Differs(ms)) => ClockState::Jumped(ms),
+            (ClockState::Agrees(_), ClockState::Unknown) => ClockState::Unknown,
+            (state, _) => state,
         }
     }
 
-    /// Returns the time on the controllers' clocks, if it is known.
-    fn controllers_ms(&self) -> Option<i64> {
-        let offset_ms = self.shared.offset_ms.load(Ordering::Relaxed);
-        (offset_ms > DISPUTED).then(|| offset_ms.saturating_add(self.monotonic_ms()))
+    fn update_trust(&self, trusted: &mut TrustedTime, pause: Duration) {
+        let wall_ms = clock::timestamp_ms();
+        let monotonic_ms = self.monotonic_ms();
+        if compare(wall_ms, time_at(&self.shared.offset_ms, monotonic_ms)).is_confirmed() {
+            let offset_ms = trusted.observe(wall_ms - monotonic_ms, monotonic_ms, clock::as_signed_ms(pause));
+            self.shared.trusted_offset_ms.store(offset_ms, Ordering::Relaxed);
+        }
     }
 
     fn monotonic_ms(&self) -> i64 {
@@ -180,17 +234,36 @@ impl WallClock {
     #[cfg(any(test, feature = "testing"))]
     pub fn confirm(&self) {
         self.update(&[clock::timestamp_ms().saturating_sub(self.monotonic_ms())], 1);
+        self.update_trust(&mut TrustedTime::new(None), Duration::ZERO);
     }
 
-    /// Starts the task that asks the controllers at these base URLs for the time.
-    pub fn start(&self, tasks: &Tasks, http: &HttpClient, nodes: &[String]) {
+    /// Starts the task that asks the controllers at these base URLs for the time, and stores it in
+    /// `data_dir` for the next start.
+    pub fn start(
+        &self,
+        tasks: &Tasks,
+        http: &HttpClient,
+        nodes: &[String],
+        config: LiveConfig,
+        data_dir: &Path,
+    ) {
+        let file = TimeFile::new(data_dir);
         let (clock, http, nodes) = (self.clone(), http.clone(), nodes.to_vec());
         tasks.spawn(TaskKind::Background, "wall-clock", move |stop| async move {
-            clock.run(&stop, &http, &nodes).await;
+            clock.run(&stop, &http, &nodes, &config, file).await;
         });
     }
 
-    async fn run(&self, stop: &StopSignal, http: &HttpClient, nodes: &[String]) {
+    async fn run(
+        &self,
+        stop: &StopSignal,
+        http: &HttpClient,
+        nodes: &[String],
+        config: &LiveConfig,
+        mut file: TimeFile,
+    ) {
+        let mut trusted =
+            TrustedTime::new(file.read().await.map(|stored_ms| stored_ms - self.monotonic_ms()));
         let mut was_confirmed = None;
         // Before the first responses, the clock is not confirmed. This is normal and not logged.
         let mut has_responses = false;
@@ -202,8 +275,12 @@ impl WallClock {
                 let Some(offsets_ms) = stop.or(self.ask(http, nodes)).await else { return };
                 has_responses |= self.update(&offsets_ms, nodes.len());
             }
+            self.update_trust(&mut trusted, config.get(CLOCK_JUMP_PAUSE_MS));
             if has_responses {
                 self.report(&mut was_confirmed);
+            }
+            if let Some(now_ms) = self.now().confirmed_ms() {
+                file.update(now_ms).await;
             }
             if stop.or(tokio::time::sleep(TICK)).await.is_none() {
                 return;
@@ -236,6 +313,12 @@ impl WallClock {
             tracing::warn!(event = "clock.unconfirmed", "{}", state.describe());
         }
     }
+}
+
+/// Converts an offset of [`Shared`] to a wall time, if it is known.
+fn time_at(offset_ms: &AtomicI64, monotonic_ms: i64) -> Option<i64> {
+    let offset_ms = offset_ms.load(Ordering::Relaxed);
+    (offset_ms > DISPUTED).then(|| offset_ms.saturating_add(monotonic_ms))
 }
 
 fn compare(wall_ms: i64, controllers_ms: Option<i64>) -> ClockState {
@@ -290,6 +373,7 @@ mod tests {
         clock.update(&[right], 3);
         assert_eq!(clock.state(), ClockState::Unknown);
         clock.update(&[right, right + 10], 3);
+        clock.update_trust(&mut TrustedTime::new(None), Duration::ZERO);
         assert!(clock.now().confirmed_ms().is_some());
         // Missing responses do not revoke the confirmation.
         clock.update(&[], 3);
@@ -336,5 +420,16 @@ mod tests {
             "records are kept too long rather than too short"
         );
         assert_eq!(likely_time(NOW, None, 0), WallTime { ms: NOW, is_confirmed: false });
+    }
+
+    #[test]
+    fn only_timers_follow_a_jump_back() {
+        let clock = WallClock::new(MonotonicClock::start());
+        clock.confirm();
+        let before_jump_ms = clock::timestamp_ms() + DAY;
+        clock.update_trust(&mut TrustedTime::new(Some(before_jump_ms)), Duration::MAX);
+        assert!(matches!(clock.state(), ClockState::Jumped(..0)));
+        assert!(clock.now().ms >= before_jump_ms && !clock.now().is_confirmed);
+        assert!(clock.now_for_timers().ms < before_jump_ms && !clock.now_for_timers().is_confirmed);
     }
 }

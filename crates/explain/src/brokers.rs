@@ -14,6 +14,9 @@ use crate::{
 /// Name of the clock readiness check.
 const CLOCK_CHECK: &str = "clock";
 
+/// Its name during the pause after a jump of all clocks, which may only have been an outage.
+const CLOCK_JUMP_CHECK: &str = "clock-jump";
+
 /// Name of the check that exists while `log.cleanup.paused` is set.
 const CLEANUP_CHECK: &str = "cleanup";
 
@@ -93,7 +96,9 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
         return None;
     }
     let (kind, command) = match check.name.as_str() {
-        CLOCK_CHECK => (ProblemKind::ClockWrong, "timedatectl   # on its machine".to_owned()),
+        CLOCK_CHECK | CLOCK_JUMP_CHECK => {
+            (ProblemKind::ClockWrong, "timedatectl   # on its machine".to_owned())
+        }
         CLEANUP_CHECK => (
             ProblemKind::BrokerImpaired,
             "dmq cluster config --reset log.cleanup.paused   # first check the settings of all topics"
@@ -124,6 +129,6 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
     let text = format!("{name}: {}", check.detail);
     let problem = Problem::new(kind, name, text).with_commands([command]);
     // The broker keeps working in these cases.
-    let is_warning = matches!(check.name.as_str(), CERTIFICATES_CHECK | CLEANUP_CHECK);
+    let is_warning = matches!(check.name.as_str(), CERTIFICATES_CHECK | CLEANUP_CHECK | CLOCK_JUMP_CHECK);
     Some(if is_warning { problem.into_warning() } else { problem })
 }

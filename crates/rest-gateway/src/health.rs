@@ -317,7 +317,8 @@ fn clients(context: &Context) -> Check {
 
 /// A broker with a wrong clock still serves clients, so this check never fails.
 fn wall_clock(state: ClockState) -> Check {
-    Check { degraded: state.is_degraded(), ..check("clock", true, state.describe()) }
+    let name = if matches!(state, ClockState::Jumped(_)) { "clock-jump" } else { "clock" };
+    Check { degraded: state.is_degraded(), ..check(name, true, state.describe()) }
 }
 
 fn paused_cleanup(partitions: &Partitions) -> Option<Check> {

@@ -147,7 +147,12 @@ impl Job {
 
     /// Whether the job expired before any worker took it.
     pub(super) fn has_expired(&self, now: Now) -> bool {
-        now.is_confirmed && self.expiry_ms().is_some_and(|expires_ms| expires_ms <= now.unix_ms)
+        now.is_confirmed && self.seems_expired(now)
+    }
+
+    /// Like [`has_expired`](Self::has_expired), but also by a clock that may be wrong.
+    pub(super) fn seems_expired(&self, now: Now) -> bool {
+        self.expiry_ms().is_some_and(|expires_ms| expires_ms <= now.unix_ms)
     }
 
     /// Returns the time at which the job is dropped, in ms since 1970. A job that a worker has

@@ -1,7 +1,7 @@
 //! Leases jobs to workers. A worker holds its jobs until its lease ends. Leases are in the log, so
 //! they survive a failover.
 
-use std::sync::Arc;
+use std::{ops::Bound, sync::Arc};
 
 use super::{
     JobBody, JobLease, JobPhase, JobResult, JobState, Jobs, JobsError, Reply, ReturnJobs, StopWaiting,
@@ -124,10 +124,15 @@ impl Queue {
         if self.settings.is_paused {
             return jobs;
         }
+        let mut start = Bound::Unbounded;
         while jobs.len() < request.jobs_max && bytes < PAGE_BYTES {
-            let Some(id) = self.first_ready() else { break };
-            if self.jobs.get(&id).is_some_and(|it| it.job.has_expired(context.now)) {
-                self.finish(context, &id, JobResult::Expired);
+            let Some((place, id)) = self.first_ready(start) else { break };
+            start = Bound::Excluded(place);
+            if self.jobs.get(&id).is_some_and(|it| it.job.seems_expired(context.now)) {
+                // While the clock may be wrong, the job is neither run nor deleted.
+                if context.now.is_confirmed {
+                    self.finish(context, &id, JobResult::Expired);
+                }
                 continue;
             }
             self.update(context, &id, |job, _, now| {
@@ -150,9 +155,9 @@ impl Queue {
         jobs
     }
 
-    fn first_ready(&self) -> Option<JobId> {
-        let (place, id) = self.order.first_key_value()?;
-        (place.state == JobState::Ready).then(|| id.clone())
+    fn first_ready(&self, start: Bound<JobPlace>) -> Option<(JobPlace, JobId)> {
+        let (place, id) = self.order.range((start, Bound::Unbounded)).next()?;
+        (place.state == JobState::Ready).then(|| (*place, id.clone()))
     }
 
     /// Returns the jobs that a worker holds, ordered by lease expiry.

@@ -193,6 +193,7 @@ mod tests {
     fn a_large_result_ends_with_its_request() {
         let (mut requests, later) = (Requests::default(), REQUESTS_AGE_MS_MAX + 1);
         requests.remember(RememberedRequest { outcome: numbers(1), ..entry(1, 0) });
+        (1..=15).for_each(|minute| requests.remember(entry(100 + minute, minute as u64 * 60_000)));
         requests.remember(entry(2, later));
         assert!(requests.indexes_hold());
         requests.remember(RememberedRequest { outcome: numbers(2), ..entry(1, later) });
@@ -211,12 +212,11 @@ mod tests {
     #[test]
     fn requests_expire_by_a_clock_that_never_goes_back() {
         let mut requests = Requests::default();
-        requests.remember(entry(1, 1_000));
-        requests.remember(entry(2, 1_000 + REQUESTS_AGE_MS_MAX));
-        requests.remember(entry(3, 5));
-        requests.remember(entry(4, 1_001 + REQUESTS_AGE_MS_MAX));
+        (0..=15).for_each(|minute| requests.remember(entry(minute, minute as u64 * 60_000)));
+        requests.remember(entry(16, 5));
+        requests.remember(entry(17, REQUESTS_AGE_MS_MAX + 1));
         let ids: Vec<u64> = requests.iter().map(|entry| entry.fingerprint).collect();
-        assert_eq!(ids, [2, 3, 4]);
+        assert_eq!(ids, Vec::from_iter(1..=17));
         assert!(requests.indexes_hold());
     }
 }

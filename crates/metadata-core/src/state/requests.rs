@@ -141,17 +141,16 @@ mod tests {
     #[test]
     fn requests_expire_by_a_clock_that_never_goes_back() {
         let mut requests = Requests::default();
-        requests.remember(entry(1, 1_000, 0));
-        requests.remember(entry(2, 1_000 + REQUESTS_AGE_MS_MAX, 0));
+        (0..=15).for_each(|minute| requests.remember(entry(minute, minute as u64 * 60_000, 0)));
         // The clock of the next controller is behind, so the last known time is used.
-        requests.remember(entry(3, 5, 0));
-        assert_eq!(ids(&requests), [1, 2, 3]);
-        requests.remember(entry(4, 1_001 + REQUESTS_AGE_MS_MAX, 0));
-        assert_eq!(ids(&requests), [2, 3, 4]);
-        requests.remember(entry(5, u64::MAX, 0));
-        assert_eq!(ids(&requests), [5]);
-        requests.remember(entry(6, 0, 0));
-        assert_eq!(ids(&requests), [5, 6]);
+        requests.remember(entry(16, 5, 0));
+        assert_eq!(ids(&requests), Vec::from_iter(0..=16));
+        requests.remember(entry(17, REQUESTS_AGE_MS_MAX + 1, 0));
+        assert_eq!(ids(&requests), Vec::from_iter(1..=17));
+        requests.remember(entry(18, u64::MAX, 0));
+        assert_eq!(ids(&requests), Vec::from_iter(2..=18), "a jump counts as one minute");
+        requests.remember(entry(19, 0, 0));
+        assert_eq!(ids(&requests), Vec::from_iter(2..=19));
         assert!(requests.indexes_hold());
     }
 }

@@ -7,9 +7,7 @@ use std::{
     time::Duration,
 };
 
-use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerStatus, Endpoint, Listener, MetadataVersion, Term, TopicId,
-};
+use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Endpoint, Listener, MetadataVersion, Term};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use metadata_core::{
     Command, Event, State,
@@ -27,6 +25,7 @@ use super::{
     context::LeaderContext,
     process_watch::{self, SeenAlive},
     push::MetadataPushes,
+    topic_expiry::TopicExpiry,
 };
 use crate::raft::{Consensus, LeaderHint};
 
@@ -77,6 +76,7 @@ pub(super) struct LeaderTerm {
     next_rebalance: Option<Instant>,
     /// The time of the next scan for deleted topics that can no longer be restored.
     next_purge: Instant,
+    topic_expiry: TopicExpiry,
     /// Whether the metadata may have changed since the last refresh.
     needs_refresh: bool,
     /// The earliest time of the next refresh.
@@ -123,6 +123,7 @@ impl LeaderTerm {
             pushes: MetadataPushes::new(controller, hint.term),
             confirmed: false,
             next_purge: Instant::now(),
+            topic_expiry: TopicExpiry::default(),
             needs_refresh: true,
             next_refresh: Instant::now(),
             last_step: Instant::now(),
@@ -303,10 +304,8 @@ impl LeaderTerm {
     fn purge_topics(&mut self, now: Instant) {
         self.next_purge = now + PURGE_INTERVAL;
         let time_ms = clock::unix_ms();
-        let topic_ids: Vec<TopicId> = self.context.consensus.read(|state| {
-            let expired = state.deleted_topics().iter().filter(|it| it.restorable_until_ms <= time_ms);
-            expired.map(|it| it.topic.topic_id).collect()
-        });
+        let topic_ids =
+            self.context.consensus.read(|state| self.topic_expiry.find_expired(state, now, time_ms));
         if topic_ids.is_empty() {
             return;
         }

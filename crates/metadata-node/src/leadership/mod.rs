@@ -30,6 +30,7 @@ mod process_watch;
 mod push;
 mod sessions;
 mod supported_levels;
+mod topic_expiry;
 
 pub(crate) use context::ControllerConfig;
 pub(crate) use controller::Controller;

@@ -42,6 +42,9 @@ settings! {
         "Maximum bytes per second that `auto.balance.enable` copies to this broker.";
     PerBroker "auto.create.topics.enable" AUTO_CREATE_TOPICS_ENABLE: bool = ValueKind::Boolean, "true",
         "Create a missing topic when a client first requests it.";
+    ClusterWide "clock.jump.pause.ms" CLOCK_JUMP_PAUSE_MS: Duration = long(0), "3600000",
+        "Time for which nothing is deleted by age after the clocks have jumped, or after a broker was down \
+         for more than an hour (not in Kafka). 0 accepts the new time at once.";
     ReadOnly "connections.max.idle.ms" CONNECTIONS_MAX_IDLE_MS: Duration = long(1), "600000",
         "Close connections that have been idle for longer than this.";
     ReadOnly "connections.max.reauth.ms" CONNECTIONS_MAX_REAUTH_MS: Duration = long(0), "0",

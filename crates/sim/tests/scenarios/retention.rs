@@ -1,11 +1,11 @@
 //! Safeguards that keep retention and compaction from removing records.
 
-use http_api::{AlterBrokerConfigsRequest, CreateTopicRequest};
+use http_api::{CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest};
 use metadata_client::api;
 use serde_json::{Value, json};
-use sim::{SimCluster, eventually, scenario, sleep_ms};
+use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
-use crate::support::BrokerFixture;
+use crate::support::{BrokerFixture, metadata::delete_topic};
 
 const FREQUENT_CHECKS: [&str; 2] = ["log.retention.check.interval.ms=500", "log.cleaner.backoff.ms=500"];
 
@@ -83,5 +83,65 @@ fn nothing_is_removed_while_the_cleanup_is_paused() {
             eventually(topic, async || !has_all_records(&broker, topic).await).await;
         }
         assert!(!reports(&broker, "cleanup").await);
+    });
+}
+
+/// Moves the clock that the controller and the broker share, as under `dmq up`.
+async fn move_clocks(cluster: &SimCluster, days: i64) {
+    for server in [1, 101] {
+        cluster.move_clock(server, days * 86_400_000).await;
+    }
+}
+
+#[test]
+fn a_jump_of_all_clocks_deletes_nothing() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &FREQUENT_CHECKS).await;
+        fill(&broker, "orders", &[]).await;
+        for (topic, retention_ms) in [("restorable", "86400000"), ("expiring", "1000")] {
+            fill(&broker, topic, &[("deletion.retention.ms", retention_ms)]).await;
+            delete_topic(cluster, topic).await;
+        }
+        let add = api::kv::add("visits", 1);
+        let added = cluster.call(add.clone()).await;
+
+        move_clocks(cluster, 8).await;
+        // The controller searches for deleted topics every 30 s.
+        sleep_ms(61_000).await;
+        assert!(has_all_records(&broker, "orders").await);
+        let deleted = cluster.call(api::deleted_topics()).await;
+        assert_eq!(deleted.iter().map(|it| it.topic.topic_name.as_str()).collect::<Vec<_>>(), ["restorable"]);
+        cluster.call(api::kv::add("other", 1)).await;
+        assert_eq!(cluster.call(add).await.revision, added.revision, "a retry is not applied again");
+        assert!(reports(&broker, "clock-jump").await);
+
+        move_clocks(cluster, -8).await;
+        sleep_ms(ROUNDS_MS).await;
+        assert!(!reports(&broker, "clock-jump").await && !reports(&broker, "clock").await);
+        assert!(has_all_records(&broker, "orders").await);
+    });
+}
+
+#[test]
+fn deletion_by_age_waits_after_a_start_far_beyond_the_stored_time() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &FREQUENT_CHECKS).await;
+        configure(cluster, "clock.jump.pause.ms", "15000").await;
+        fill(&broker, "orders", &[]).await;
+        fill(&broker, "deleted", &[]).await;
+        delete_topic(cluster, "deleted").await;
+        broker.stop().await;
+        move_clocks(cluster, 8).await;
+        cluster.start(101).await;
+        sleep_ms(ROUNDS_MS).await;
+        // Another start must not take the new time for granted.
+        cluster.restart(101).await;
+        let started = Stopwatch::start();
+        started.sleep_until_ms(14_000).await;
+        assert!(has_all_records(&broker, "orders").await && reports(&broker, "clock-jump").await);
+        started.sleep_until_ms(18_000).await;
+        assert!(!has_all_records(&broker, "orders").await && !reports(&broker, "clock-jump").await);
+        started.sleep_until_ms(60_000).await;
+        assert!(cluster.call(api::deleted_topics()).await.is_empty());
     });
 }

@@ -97,3 +97,16 @@ fn ids_are_kept_for_five_minutes_after_all_clocks_jump_forward() {
     partition.wait(20_001);
     assert_eq!(partition.state("a"), None);
 }
+
+#[test]
+fn a_job_that_seems_expired_waits_for_a_confirmed_clock() {
+    let mut partition = Partition::with_queue();
+    let expires_ms = Some(partition.now().unix_ms + 60_000);
+    partition.enqueue(NewJob { expires_ms, ..new_job("a") }).unwrap();
+    partition.enqueue(new_job("b")).unwrap();
+    partition.clock_error_ms = DAY_MS;
+    partition.is_confirmed = false;
+    assert_eq!(partition.take(1, 10), ["b"]);
+    correct_clock(&mut partition);
+    assert_eq!(partition.take(2, 10), ["a"]);
+}

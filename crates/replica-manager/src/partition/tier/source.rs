@@ -54,11 +54,11 @@ impl TierPlan {
 }
 
 impl Partition {
-    /// Plans the pending work on the object store. Returns `None` if there is none, if this broker
-    /// is not the leader, or while the wall clock may be wrong.
+    /// Plans the pending work on the object store. Returns `None` if there is none, or if this
+    /// broker is not the leader. While the wall clock may be wrong, no record counts as old.
     pub(in crate::partition) fn plan_tiering(&self, progress: &TierProgress) -> Option<TierPlan> {
         let now = self.services.now();
-        let now_ms = now.wall.confirmed_ms()?;
+        let confirmed_ms = now.wall.confirmed_ms();
         let mut state = self.lock();
         let mut tier = TierRange::of(&state.desired);
         if !tier.is_used() || self.name().topic.is_internal() {
@@ -80,7 +80,7 @@ impl Partition {
         let copied_end = tier.copied_end(range.start);
         let total = total_retention(&config);
         let expired_end = |limits: Option<RetentionOptions>| match limits {
-            Some(limits) => log.expired_end(&limits, Some(now_ms), limit).ok(),
+            Some(limits) => log.expired_end(&limits, confirmed_ms, limit).ok(),
             None => Some(range.start),
         };
         let lag =
@@ -101,12 +101,12 @@ impl Partition {
             waiting: plan_waiting(log, waiting_from..limit, OBJECT_BYTES).ok()?,
             delete_before: delete_before.max(expired),
             retention: TierRetention {
-                max_age_ms: total.and_then(|total| total.max_age_ms),
+                max_age_ms: total.and_then(|total| total.max_age_ms).filter(|_| confirmed_ms.is_some()),
                 max_bytes: total.and_then(|total| total.max_bytes),
                 local_bytes: log.size_from(copied_end),
             },
             log: range,
-            now_ms,
+            now_ms: now.wall.ms,
         })
     }
 }

@@ -1,0 +1,114 @@
+//! Detects errors of a wall clock that the controllers share, as they do on one machine.
+//!
+//! A running broker compares the wall clock with the monotonic clock. A starting broker compares it
+//! with the last time that it has stored. Neither can tell an error from a suspended machine or a
+//! long outage, so the new time is accepted after a pause in which an operator can correct it.
+
+use std::path::{Path, PathBuf};
+
+use runtime::{atomic_file, blocking};
+
+use crate::wall_clock::DIFFERENCE_MAX_MS;
+
+/// A longer outage counts as a jump of the clock.
+const OUTAGE_MAX_MS: i64 = 3_600_000;
+
+/// The stored time is at most this old while the clock is confirmed.
+const STORE_INTERVAL_MS: u64 = 300_000;
+
+const FILE_NAME: &str = "last-time";
+const FORMAT_VERSION: u32 = 1;
+
+/// The last wall time that was accepted. All offsets are wall times minus monotonic times, in ms,
+/// so they change only if the wall clock jumps.
+#[derive(Debug)]
+pub(crate) struct TrustedTime {
+    offset_ms: Option<i64>,
+    /// The largest step forward that does not count as a jump.
+    step_max_ms: i64,
+    /// The offset after a jump, and the monotonic time at which it was first seen.
+    jump: Option<(i64, i64)>,
+}
+
+impl TrustedTime {
+    /// `offset_ms` is that of the stored time, if there is one.
+    pub(crate) fn new(offset_ms: Option<i64>) -> Self {
+        Self { offset_ms, step_max_ms: OUTAGE_MAX_MS, jump: None }
+    }
+
+    /// Considers an offset on which the broker and the controllers agree. Returns the trusted one.
+    pub(crate) fn observe(&mut self, offset_ms: i64, monotonic_ms: i64, pause_ms: i64) -> i64 {
+        let trusted_ms = self.offset_ms.unwrap_or(offset_ms);
+        if !(-DIFFERENCE_MAX_MS..=self.step_max_ms).contains(&offset_ms.saturating_sub(trusted_ms)) {
+            // Each further jump starts a new pause.
+            self.jump.take_if(|(seen_ms, _)| offset_ms.abs_diff(*seen_ms) > DIFFERENCE_MAX_MS.unsigned_abs());
+            let (_, since_ms) = *self.jump.get_or_insert((offset_ms, monotonic_ms));
+            if monotonic_ms - since_ms < pause_ms {
+                return trusted_ms;
+            }
+        }
+        *self = Self { offset_ms: Some(offset_ms), step_max_ms: DIFFERENCE_MAX_MS, jump: None };
+        offset_ms
+    }
+}
+
+/// The file with the last confirmed time, in ms since 1970.
+#[derive(Debug)]
+pub(crate) struct TimeFile {
+    path: PathBuf,
+    written_ms: Option<i64>,
+}
+
+impl TimeFile {
+    pub(crate) fn new(data_dir: &Path) -> Self {
+        Self { path: data_dir.join(FILE_NAME), written_ms: None }
+    }
+
+    /// Returns `None` for a new data directory. A damaged file counts as very old.
+    pub(crate) async fn read(&self) -> Option<i64> {
+        let path = self.path.clone();
+        match blocking::run(move || atomic_file::read(&path, FORMAT_VERSION)).await {
+            Ok(text) => Some(String::from_utf8_lossy(&text?).trim().parse().unwrap_or(0).max(0)),
+            Err(error) => {
+                tracing::warn!(event = "clock.not_read", "{error}; assuming a long outage");
+                Some(0)
+            }
+        }
+    }
+
+    /// Stores the time every few minutes. A failure can only cause a needless pause after a start.
+    pub(crate) async fn update(&mut self, now_ms: i64) {
+        if self.written_ms.is_some_and(|written_ms| now_ms.abs_diff(written_ms) < STORE_INTERVAL_MS) {
+            return;
+        }
+        self.written_ms = Some(now_ms);
+        let path = self.path.clone();
+        let write = move || atomic_file::write(&path, FORMAT_VERSION, format!("{now_ms}\n").as_bytes());
+        if let Err(error) = blocking::run(write).await {
+            tracing::warn!(event = "clock.not_stored", "{error}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: i64 = 86_400_000;
+
+    #[test]
+    fn a_new_time_is_trusted_after_it_has_lasted_for_the_pause() {
+        let mut time = TrustedTime::new(None);
+        let steps = [(0, 0), (DAY, 1), (0, 2), (DAY, 50), (DAY, 59), (-DAY, 60), (-DAY, 69), (-DAY, 70)];
+        let trusted = steps.map(|(offset_ms, at_ms)| time.observe(offset_ms, at_ms, 10));
+        assert_eq!(trusted, [0, 0, 0, 0, 0, 0, 0, -DAY]);
+    }
+
+    #[test]
+    fn only_the_first_step_can_be_an_outage() {
+        let mut time = TrustedTime::new(Some(0));
+        assert_eq!(time.observe(OUTAGE_MAX_MS + 1, 0, 10), 0);
+        assert_eq!(time.observe(OUTAGE_MAX_MS, 1, 10), OUTAGE_MAX_MS);
+        assert_eq!(time.observe(2 * OUTAGE_MAX_MS, 2, 10), OUTAGE_MAX_MS);
+    }
+}
