@@ -32,7 +32,7 @@ use super::{lag, shared_offsets::OWNER_TIMEOUT};
 use crate::{
     context::Context,
     forward::check_metadata,
-    records::{LargeRecord, RecordPart},
+    records::{LargeRecord, RecordPart, offset_after_undecodable},
 };
 
 /// Maximum number of reads per request. The next request continues where this one stopped.
@@ -310,6 +310,9 @@ impl<'a> DeadLetterQueue<'a> {
             }
             Err(problem) => problem,
         };
+        if let Some(next) = offset_after_undecodable(&problem).filter(|next| *next > from) {
+            return Ok(RecordRange { records: Vec::new(), large_bytes: None, next });
+        }
         let Some(large) = LargeRecord::from_problem(&problem) else { return Err(problem) };
         let (gateway, part) = (&self.context.records, RecordPart::Headers);
         let records = match large.read(gateway, name, partition, part, format).await {

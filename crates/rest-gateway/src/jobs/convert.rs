@@ -20,7 +20,7 @@ pub(super) const ATTEMPTS_MAX: u32 = 1_000;
 
 /// The valid range of job times, in ms since 1970: from 1973 to 2286. It excludes timestamps in
 /// seconds or microseconds.
-const TIMES_MS: RangeInclusive<i64> = 100_000_000_000..=10_000_000_000_000;
+pub(super) const TIMES_MS: RangeInclusive<i64> = 100_000_000_000..=10_000_000_000_000;
 
 /// Checks that a time is plausible in milliseconds. With the wrong unit, a job would run or expire
 /// either immediately or never.

@@ -27,7 +27,6 @@ use coordinator::{
 use futures_util::future::join_all;
 use http_api::{
     ErrorCode, Problem,
-    queues::JOB_ID_BYTES_MAX,
     records::{JsonBytes, NewRecord, ReadRecord, RecordHeader, RequestedFormat},
 };
 use runtime::{TaskHandle, TaskKind, Tasks};
@@ -39,26 +38,16 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
-    convert::check_id, problems, requests, take::wait_for_jobs, target_partitions::TargetPartitions,
+    delay_headers::{due_ms, is_time, job_id},
+    problems, requests,
+    take::wait_for_jobs,
+    target_partitions::TargetPartitions,
 };
 use crate::{
     context::Context,
     groups,
     records::{self, LargeRecord, RecordPart},
 };
-
-/// The header with the time of delivery, in ms since 1970.
-const DELIVER_AT: &str = "dmq-deliver-at";
-
-/// The header with the delay, in ms after the timestamp of the record.
-const DELAY_MS: &str = "dmq-delay-ms";
-
-/// The header with the job id, which clients use to find or delete the job.
-const ID: &str = "dmq-id";
-
-/// The maximum length of a client-supplied id in bytes. The queue appends a number to an id that is
-/// already in use.
-const ID_BYTES_MAX: usize = JOB_ID_BYTES_MAX - 21;
 
 /// Time between two checks for new and deleted delay topics.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -113,13 +102,31 @@ struct DelayTopic {
 #[serde(rename_all = "camelCase")]
 struct DelayedRecord {
     idempotency_key: Uuid,
-    record: NewRecord,
+    /// Absent for a batch that cannot be decoded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    record: Option<NewRecord>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source: Option<Placement>,
+    /// The reason why the record must not be delivered. Each attempt makes the job dead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
+/// The choice of the producer's partitioner. Clients hash keys in different ways, so the broker
+/// cannot repeat it.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Placement {
+    partition: PartitionId,
+    /// The number of partitions from which the producer chose.
+    partitions: usize,
 }
 
 /// Records of a delay topic.
 struct FetchedRecords<'a> {
     records: Vec<ReadRecord>,
     next: Offset,
+    /// The reason why the batch before `next` cannot be decoded.
+    undecodable: Option<String>,
     /// Held while a large record is in memory.
     _turn: Option<MutexGuard<'a, ()>>,
 }
@@ -210,7 +217,20 @@ impl Delivery {
         let known = positions.into_iter().find(|(known, _)| *known == partition);
         let mut from = known.map(|(_, position)| position);
         loop {
-            let page = self.fetch(partition, from).await?;
+            let page =
+                self.fetch(partition, from).await.or_else(
+                    |problem| match records::offset_after_undecodable(&problem)
+                        .filter(|next| Some(*next) > from)
+                    {
+                        Some(next) => Ok(FetchedRecords {
+                            records: Vec::new(),
+                            next,
+                            undecodable: Some(problem.detail),
+                            _turn: None,
+                        }),
+                        None => Err(problem),
+                    },
+                )?;
             if from == Some(page.next) {
                 self.pause_if_stopping().await;
                 continue;
@@ -218,6 +238,11 @@ impl Delivery {
             let mut jobs = Vec::with_capacity(page.records.len());
             for record in page.records {
                 jobs.push(self.new_job(record).await?);
+            }
+            if let error @ Some(_) = page.undecodable {
+                let delayed =
+                    DelayedRecord { idempotency_key: Uuid::nil(), record: None, source: None, error };
+                jobs.push(self.store(format!("{partition}-{}", page.next.0 - 1), 0, &delayed).await?);
             }
             let source = SourcePartition { topic_id: *id, partition };
             let source = SourceRange { partition: source, from, to: page.next };
@@ -251,7 +276,12 @@ impl Delivery {
         let (topic, partition) = (self.topic.name.as_str(), PartitionId(partition));
         let problem = match groups::fetch_page(&self.context, topic, partition, &query, READ_TIMEOUT).await {
             Ok((page, _)) => {
-                return Ok(FetchedRecords { records: page.records, next: page.next_offset, _turn: None });
+                return Ok(FetchedRecords {
+                    records: page.records,
+                    next: page.next_offset,
+                    undecodable: None,
+                    _turn: None,
+                });
             }
             Err(problem) => problem,
         };
@@ -259,13 +289,19 @@ impl Delivery {
         let Some(large) = LargeRecord::from_problem(&problem) else { return Err(problem) };
         let (gateway, format) = (&self.context.records, RequestedFormat::Base64);
         let (record, turn) = large.read(gateway, topic, partition, RecordPart::All, format).await?;
-        Ok(FetchedRecords { records: vec![record], next: large.offset + 1, _turn: Some(turn) })
+        Ok(FetchedRecords {
+            records: vec![record],
+            next: large.offset + 1,
+            undecodable: None,
+            _turn: Some(turn),
+        })
     }
 
     async fn new_job(&self, record: ReadRecord) -> Result<NewJob, Problem> {
         let id = job_id(&record);
-        let start = JobStart::At(due_ms(&record));
-        let headers = record.headers.into_iter().filter(|header| !is_time(header));
+        let due = due_ms(&record, self.context.partitions.services().wall_clock().now().ms);
+        let source = Some(Placement { partition: record.partition, partitions: self.topic.partitions });
+        let headers = record.headers.into_iter().filter(|header| due.is_err() || !is_time(header));
         let headers = headers.map(|header| RecordHeader { value: readable(header.value), ..header });
         let record = NewRecord {
             key: readable(record.key),
@@ -274,9 +310,19 @@ impl Delivery {
             partition: None,
             timestamp: None,
         };
-        let delayed = DelayedRecord { idempotency_key: Uuid::new_v4(), record };
+        let delayed = DelayedRecord {
+            idempotency_key: Uuid::new_v4(),
+            record: Some(record),
+            source,
+            error: due.clone().err(),
+        };
+        self.store(id, due.unwrap_or(0), &delayed).await
+    }
+
+    async fn store(&self, id: String, due_ms: i64, delayed: &DelayedRecord) -> Result<NewJob, Problem> {
+        let start = JobStart::At(due_ms);
         // Serializing the API's own types cannot fail.
-        let body = Bytes::from(serde_json::to_vec(&delayed).unwrap_or_default());
+        let body = Bytes::from(serde_json::to_vec(delayed).unwrap_or_default());
         let queue = self.topic.name.as_str();
         let body = self.context.jobs.queues.store_body(queue, body).await;
         let body = body.map_err(|error| problems::unavailable(queue, error))?;
@@ -350,10 +396,17 @@ impl Delivery {
         let delayed: DelayedRecord = serde_json::from_slice(&body)
             .map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))?;
         let (gateway, target) = (&self.context.records, self.topic.target.as_str());
+        let (Some(mut record), None) = (delayed.record, &delayed.error) else {
+            return Err(Problem::new(ErrorCode::InvalidRecord, delayed.error.unwrap_or_default()));
+        };
+        let partitions = gateway.topic(target).await?.partitions.len();
+        if let Some(source) = delayed.source.filter(|source| source.partitions == partitions) {
+            record.partition = Some(source.partition);
+        }
         let time_limit = |partition| self.target.time_limit(partition);
         let key = delayed.idempotency_key;
         let codec = records::codec_of_copy(u64::try_from(body.len()).unwrap_or(u64::MAX));
-        let written = records::write_record(gateway, target, &delayed.record, key, codec, &time_limit).await;
+        let written = records::write_record(gateway, target, &record, key, codec, &time_limit).await;
         self.target.update(&written);
         written.map(drop)
     }
@@ -388,33 +441,6 @@ fn is_refused(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::InvalidRecord | ErrorCode::RecordTooLarge)
 }
 
-/// Returns the job id for a record, taken from its `dmq-id` header or derived from its position.
-/// The queue modifies an id that is already in use.
-fn job_id(record: &ReadRecord) -> String {
-    let is_valid = |id: &String| id.len() <= ID_BYTES_MAX && check_id(ID, id).is_ok();
-    let own = header_text(record, ID).filter(is_valid);
-    own.unwrap_or_else(|| format!("{}-{}", record.partition, record.offset))
-}
-
-/// Returns the text of the last header with this name.
-fn header_text(record: &ReadRecord, name: &str) -> Option<String> {
-    let header = record.headers.iter().rfind(|header| header.key == name)?;
-    let bytes = header.value.as_ref()?.decode().ok()??;
-    std::str::from_utf8(&bytes).ok().map(str::to_owned)
-}
-
-/// Returns the time at which a record is due, in ms since 1970. Without a valid header, it is due
-/// immediately.
-fn due_ms(record: &ReadRecord) -> i64 {
-    let number = |name: &str| header_text(record, name)?.trim().parse::<i64>().ok();
-    let delay = || number(DELAY_MS).map(|delay_ms| record.timestamp.saturating_add(delay_ms));
-    number(DELIVER_AT).or_else(delay).unwrap_or(0)
-}
-
-fn is_time(header: &RecordHeader) -> bool {
-    matches!(header.key.as_str(), DELIVER_AT | DELAY_MS)
-}
-
 /// Replaces base64 with text or JSON, if this does not change the bytes. Text with many escapes
 /// stays as base64, because the jobs of a page must fit into one batch.
 fn readable(encoded: Option<JsonBytes>) -> Option<JsonBytes> {
@@ -429,36 +455,6 @@ fn readable(encoded: Option<JsonBytes>) -> Option<JsonBytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn record(headers: &str) -> ReadRecord {
-        let text = format!(
-            r#"{{"partition": 0, "offset": 5, "timestamp": 1000, "key": null, "value": null, "headers": {headers}}}"#
-        );
-        serde_json::from_str(&text).unwrap()
-    }
-
-    #[test]
-    fn headers_determine_the_time_of_delivery() {
-        assert_eq!(due_ms(&record("[]")), 0);
-        assert_eq!(due_ms(&record(r#"[{"key": "dmq-delay-ms", "value": "500"}]"#)), 1_500);
-        let both = r#"[{"key": "dmq-delay-ms", "value": "5"}, {"key": "dmq-deliver-at", "value": "9000"}]"#;
-        assert_eq!(due_ms(&record(both)), 9_000);
-        assert_eq!(due_ms(&record(r#"[{"key": "dmq-deliver-at", "value": "tomorrow"}]"#)), 0);
-        // `NTAw` is `500` in base64.
-        let base64 = r#"[{"key": "dmq-delay-ms", "value": {"base64": "NTAw"}}]"#;
-        assert_eq!(due_ms(&record(base64)), 1_500);
-    }
-
-    #[test]
-    fn a_header_can_contain_the_id_of_the_job() {
-        assert_eq!(job_id(&record("[]")), "0-5");
-        assert_eq!(job_id(&record(r#"[{"key": "dmq-id", "value": "order-7"}]"#)), "order-7");
-        let too_long = "x".repeat(ID_BYTES_MAX + 1);
-        for invalid in ["..", too_long.as_str()] {
-            let headers = format!(r#"[{{"key": "dmq-id", "value": "{invalid}"}}]"#);
-            assert_eq!(job_id(&record(&headers)), "0-5");
-        }
-    }
 
     #[test]
     fn bytes_stay_the_same() {

@@ -18,6 +18,7 @@
 
 mod change;
 mod convert;
+mod delay_headers;
 mod delay_topics;
 mod enqueue;
 mod gateway;

@@ -99,6 +99,7 @@ impl LargeRecord {
                 ErrorCode::StorageUnavailable,
                 format!("cannot read the record from {topic}-{partition}: {error}"),
             )
+            .with("nextOffset", (self.offset + 1).0)
         })?;
         let record = record.filter(|record| record.offset == self.offset).ok_or_else(|| {
             let detail = format!("{topic}-{partition} no longer has offset {}", self.offset);

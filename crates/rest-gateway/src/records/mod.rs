@@ -46,6 +46,7 @@ pub(super) use idempotent::{write_one, write_record};
 pub(super) use import::{__path_import, import};
 pub(super) use large_record::{LargeRecord, RecordPart, codec_of_copy};
 pub(super) use leased::{ConversionError, LeasedRange, RecordMemory, convert_leased};
+pub(super) use problems::offset_after_undecodable;
 pub(super) use produce::{__path_produce, produce};
 pub(super) use read::{__path_read, read};
 pub(super) use stream::{__path_stream, stream};

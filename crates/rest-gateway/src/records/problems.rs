@@ -1,6 +1,6 @@
 //! Converts errors to problems of the REST API.
 
-use common::PartitionId;
+use common::{Offset, PartitionId};
 use http_api::{ErrorCode, Problem};
 use kafka_client::{ClusterError, ErrorCode as KafkaCode, ProduceError};
 use record_batch::BatchError;
@@ -55,6 +55,13 @@ pub(super) fn unreadable_record(
         _ => Problem::new(ErrorCode::StorageUnavailable, detail),
     };
     problem.with("topicName", topic).with("partition", partition.0).with("nextOffset", next.0)
+}
+
+/// Returns the offset at which to continue if a read failed because a batch cannot be decoded.
+/// Brokers store compressed batches without decoding them, so any producer can write such a batch.
+pub(crate) fn offset_after_undecodable(problem: &Problem) -> Option<Offset> {
+    let next = problem.fields.get("nextOffset")?.as_i64()?;
+    (problem.code == ErrorCode::StorageUnavailable).then_some(Offset(next))
 }
 
 /// Converts the error of a record that was not written, or whose result is unknown.

@@ -4,7 +4,10 @@
 use std::collections::BTreeSet;
 
 use common::Offset;
-use kafka_wire::ErrorCode;
+use kafka_wire::{
+    ErrorCode,
+    messages::{MetadataRequest, metadata::MetadataRequestTopic},
+};
 use record_batch::{BatchBuilder, Compression};
 use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario};
@@ -12,7 +15,7 @@ use sim::{SimCluster, eventually, scenario};
 use crate::support::{
     BrokerFixture,
     groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
-    kafka::{batch, produce_request},
+    kafka::{batch, produce_request, produce_undecodable},
     metadata::find_topic,
 };
 
@@ -283,5 +286,24 @@ fn records_that_are_delivered_too_often_become_dead_letters() {
         let broker = start(cluster).await;
         assert_eq!(dead_letters(&broker, 3).await, letters);
         broker.stop().await;
+    });
+}
+
+#[test]
+fn other_clients_of_the_topic_neither_block_nor_hide_dead_letters() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let topics = Some(vec![MetadataRequestTopic { name: Some("dlq.g".into()), ..Default::default() }]);
+        broker
+            .call(9, &MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() })
+            .await;
+        let configs = find_topic(cluster, "dlq.g").await.unwrap().configs;
+        let limits = ["cleanup.policy", "retention.bytes", "retention.ms"].map(|name| configs[name].as_str());
+        assert_eq!(limits, ["delete", "-1", "-1"], "no default of the cluster applies");
+
+        let polled = poll(&broker).await;
+        produce_undecodable(&broker, "dlq.g").await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        dead_letters(&broker, 3).await;
     });
 }

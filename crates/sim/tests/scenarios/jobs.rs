@@ -7,6 +7,7 @@ use sim::{Stopwatch, eventually, scenario};
 
 use crate::support::{
     BrokerFixture,
+    kafka::produce_undecodable,
     metadata::{create_topic, wait_until_offline},
     without_heartbeats,
 };
@@ -204,5 +205,43 @@ fn records_of_a_delay_topic_are_delivered_on_time() {
         let offsets: Value = body(&broker.get(path).await);
         assert_eq!(offsets["highWatermark"], 1, "each record is delivered once");
         broker.stop().await;
+    });
+}
+
+#[test]
+fn invalid_records_of_a_delay_topic_die_and_the_others_keep_their_partitions() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        for topic in ["orders", "orders.later"] {
+            create_topic(cluster, topic, 3, &[101]).await;
+        }
+        let queue = "/api/v1/queues/orders.later";
+        eventually("the delay topic exists", async || {
+            broker.put(queue, br#"{"deliverTo": "orders"}"#.to_vec()).await.status == 200
+        })
+        .await;
+        produce_undecodable(&broker, "orders.later").await;
+        let headers = json!([{"key": "dmq-delay-ms", "value": "1h"}]);
+        let mut records = vec![json!({"value": "in an hour", "partition": 0, "headers": headers})];
+        records.extend((0..3).map(|partition| json!({"key": "k", "value": "now", "partition": partition})));
+        body(&broker.post("/api/v1/topics/orders.later/records", &json!({"records": records})).await);
+        eventually("only the invalid records are left", async || {
+            let queue = body(&broker.get(queue).await);
+            queue["lastMinute"]["enqueued"] == 5
+                && queue["dead"] == 2
+                && queue["ready"] == 0
+                && queue["taken"] == 0
+        })
+        .await;
+
+        for partition in 0..3 {
+            let path = format!("/api/v1/topics/orders/partitions/{partition}/records?offset=earliest");
+            let page = body(&broker.get(&path).await);
+            assert!(page["highWatermark"] == 1 && page["records"][0]["value"] == "now", "{page}");
+        }
+        for (id, reason) in [("0-0", "orders.later-0"), ("0-1", "`dmq-delay-ms` is \"1h\"")] {
+            let job = body(&broker.get(&format!("{queue}/jobs/{id}")).await);
+            assert!(job["error"].as_str().unwrap().contains(reason), "{job}");
+        }
     });
 }

@@ -15,6 +15,9 @@ const GROUP: &str = "__dlq.errors.group";
 const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
 const MESSAGE: &str = "__dlq.errors.message";
 
+/// The reason for a dead letter without its record.
+pub(super) const REMOVED: &str = "retention or compaction has removed it";
+
 /// The maximum size of a compressed batch after decompression.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
@@ -120,7 +123,8 @@ pub(super) fn build(
     });
     let batch = match copied {
         Ok(Some(batch)) => batch,
-        Ok(None) => origin.encode(None, Compression::None, producer, now_ms),
+        Ok(None) if batches.is_empty() => origin.encode(None, Compression::None, producer, now_ms),
+        Ok(None) => origin.without_copy(REMOVED).encode(None, Compression::None, producer, now_ms),
         Err(BatchError::RecordTooLarge { size, .. }) => return Ok(BuiltLetter::NeedsMemory(size)),
         Err(error) => {
             origin.without_copy(&error.to_string()).encode(None, Compression::None, producer, now_ms)
@@ -252,6 +256,9 @@ mod tests {
     fn a_record_that_does_not_exist_has_a_dead_letter_without_a_value() {
         let (value, headers) = build_and_read(&[], RECORD_BYTES, &origin(5));
         assert_eq!((value, headers.len()), (None, 6));
+        let later = BatchBuilder::default().record(0, None, Some(b"v")).build(Offset(6)).unwrap();
+        let (_, headers) = build_and_read(&[later.into()], RECORD_BYTES, &origin(5));
+        assert!(headers[5].1.ends_with(REMOVED), "{headers:?}");
         let damaged = [Bytes::from_static(b"damaged")];
         let (_, headers) = build_and_read(&damaged, RECORD_BYTES, &origin(5));
         assert!(headers[5].1.starts_with("no disk space; the record is not copied: "), "{headers:?}");

@@ -20,9 +20,11 @@ const HASH_SEPARATOR: &str = "--";
 
 /// The settings of topics that brokers create. Dead letters stay until an administrator deletes
 /// them, and are slightly larger than their records.
-const CONFIGS: [(&str, &str); 3] = [
+const CONFIGS: [(&str, &str); 5] = [
     ("errors.deadletterqueue.group.enable", "true"),
+    ("cleanup.policy", "delete"),
     ("max.message.bytes", "2147483647"),
+    ("retention.bytes", "-1"),
     ("retention.ms", "-1"),
 ];
 
@@ -54,6 +56,15 @@ pub(crate) fn topic_name(group_id: &str, config: &LiveConfig, image: &SharedImag
     let is_automatic = config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
     let prefix = config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
     is_automatic.then(|| automatic_name(&prefix, group_id))
+}
+
+/// Returns the settings with which brokers create a topic for dead letters, or `None` if they would
+/// not create one with this name.
+pub(crate) fn dead_letter_configs(name: &str, config: &LiveConfig) -> Option<BTreeMap<String, String>> {
+    let prefix = config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
+    let may_create = config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
+    let configs = CONFIGS.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+    (may_create && name.starts_with(&prefix)).then(|| configs.collect())
 }
 
 /// Returns the topic name for a group that has not configured one. Each group has its own, because
@@ -110,24 +121,22 @@ impl DeadLetterTopics {
 
     async fn create(&self, name: &str) -> Result<Arc<Topic>, String> {
         let prefix = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
-        let may_create = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
-        if !may_create || !name.starts_with(&prefix) {
+        let Some(configs) = dead_letter_configs(name, &self.config) else {
             return Err(format!(
                 "topic `{name}` does not exist; create it, or use a name that starts with `{prefix}`"
             ));
-        }
+        };
         let _creating = self.creating.lock().await;
         if let Some(topic) = self.find(name) {
             return Ok(topic);
         }
         let replicas = self.config.get(broker_config::DEFAULT_REPLICATION_FACTOR);
         let replicas_max = i32::from(self.image.replicas_max(self.configured_brokers));
-        let configs = CONFIGS.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
         let request = CreateTopicRequest {
             topic_name: name.to_owned(),
             num_partitions: Some(self.config.get(broker_config::NUM_PARTITIONS).into()),
             replication_factor: Some(replicas.min(replicas_max).into()),
-            configs: configs.collect::<BTreeMap<_, _>>(),
+            configs,
             assignments: None,
         };
         match self.metadata.call(&api::create_topic(&request).sent_by(self.proof)).await {

@@ -138,6 +138,8 @@ impl GroupPartition {
         let origin = self.origin(record);
         let is_copied = self.settings().copies_dead_records;
         let batches = if is_copied { self.read_batches(record.offset).await? } else { Vec::new() };
+        let origin =
+            if is_copied && batches.is_empty() { origin.without_copy(letter::REMOVED) } else { origin };
         let is_copied = !batches.is_empty();
         match self.send(topic, batches, origin.clone()).await? {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),

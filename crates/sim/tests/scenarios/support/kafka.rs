@@ -16,7 +16,7 @@ use kafka_wire::{
     },
 };
 use metadata_client::api;
-use record_batch::BatchBuilder;
+use record_batch::{Batch, BatchBuilder, ProducerId, ProducerStamp};
 use sim::{SimCluster, eventually};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -131,6 +131,18 @@ pub(crate) fn batch(values: &[&str]) -> Bytes {
         builder.record(1_000, None, Some(value.as_bytes()));
     }
     builder.build(Offset(0)).unwrap().into()
+}
+
+/// Writes a batch to partition 0 whose records are not the gzip data that its header announces.
+pub(crate) async fn produce_undecodable(broker: &BrokerFixture, topic: &str) {
+    let mut bytes = batch(&["not gzip"]).to_vec();
+    bytes[22] |= 1;
+    // This also updates the CRC.
+    let stamp = ProducerStamp { id: ProducerId(1), epoch: 0, base_sequence: 0 };
+    let bytes = Batch::split_first(&bytes).unwrap().0.with_producer(stamp);
+    let mut request = produce_request(-1, 0, bytes.into());
+    request.topic_data[0].name = topic.to_owned();
+    assert!(broker.call(9, &request).await.responses[0].partition_responses[0].error_code.is_none());
 }
 
 pub(crate) fn produce_request(acks: i16, partition: i32, records: Bytes) -> ProduceRequest {
