@@ -174,6 +174,8 @@ async fn controllers_survive_a_full_disk_as_root() {
     let client =
         MetadataClient::new(HttpClient::default(), cluster.node_urls(), MetadataClientOptions::default());
     create(&client, "before").await;
+    // A follower that lacks the topic cannot store it once the disk is full.
+    cluster.observer().wait_for_equal_versions(DEADLINE).await.unwrap();
 
     let ballast = volume.path().join("ballast");
     let mut attempts = 0;
@@ -214,6 +216,8 @@ async fn controllers_survive_a_full_disk_as_root() {
     create(&client, "after").await;
     cluster.wait_until_ready(DEADLINE).await.unwrap();
     assert!(cluster.take_exited().is_empty(), "no process exited");
+    // A ready node can still be behind the leader.
+    cluster.observer().wait_for_equal_versions(DEADLINE).await.unwrap();
     for name in written {
         client.call(&api::topic(&name)).await.unwrap_or_else(|error| panic!("{name}: {error}"));
     }

@@ -81,9 +81,10 @@ async fn exceed_change_log(cluster: &Cluster) {
 
 /// Waits until the broker has the controller's metadata version.
 async fn wait_until_current(cluster: &Cluster) {
-    let url = broker_url(cluster).await;
+    let url = broker_url(cluster);
     eventually("the broker has the newest metadata", cluster::DEADLINE, async || {
-        let newest = cluster.client().call(&api::cluster()).await.map_err(|error| error.to_string())?.version;
+        let newest =
+            cluster.client().call(&api::latest_cluster()).await.map_err(|error| error.to_string())?.version;
         let request = HttpRequest::get(format!("{url}{}", paths::STORAGE_STATUS));
         let reply = cluster.observer().http().send(request).await.map_err(|error| error.to_string())?;
         let status: StorageStatus = reply.json().map_err(|error| error.to_string())?;
@@ -95,8 +96,8 @@ async fn wait_until_current(cluster: &Cluster) {
     .await;
 }
 
-async fn broker_url(cluster: &Cluster) -> String {
-    cluster.client().call(&api::broker(ABSENT)).await.unwrap().url()
+fn broker_url(cluster: &Cluster) -> String {
+    cluster.config().broker(ABSENT).unwrap().url.clone()
 }
 
 /// Numbers of full and incremental pulls.
@@ -108,7 +109,7 @@ struct Pulls {
 
 impl Pulls {
     async fn of(cluster: &Cluster) -> Self {
-        let url = broker_url(cluster).await;
+        let url = broker_url(cluster);
         let request = HttpRequest::get(format!("{url}{}", paths::METRICS));
         let text = cluster.observer().http().send(request).await.unwrap().body;
         let text = String::from_utf8(text.to_vec()).unwrap();

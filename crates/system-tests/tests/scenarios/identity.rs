@@ -6,8 +6,10 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
+use http_api::{RaftLogEntry, query::RaftLogQuery};
+use local_cluster::Observer;
 use metadata_client::api;
-use testkit::{Cluster, Storage, cluster, postgres::PostgresServer};
+use testkit::{Cluster, DEADLINE, Storage, cluster, postgres::PostgresServer, wait_until};
 
 use crate::{dmq, on_both_databases};
 
@@ -19,6 +21,21 @@ async fn metadata_node(services: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(dmq());
     command.args(["metadata-node", "--services"]).arg(services).args(args).stdin(Stdio::null());
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+}
+
+/// Waits until each node has a membership entry with the databases of all nodes.
+///
+/// The founders of a cluster are ready earlier. Until then, a wiped node is admitted as a new one.
+pub(crate) async fn wait_for_recorded_databases(observer: &Observer) {
+    let size = observer.nodes().count();
+    let is_complete = |entry: &RaftLogEntry| entry.payload.to_string().matches("storageId").count() == size;
+    let read = api::raft_log(&RaftLogQuery { from: Some(0), limit: Some(1000) });
+    for node in observer.nodes() {
+        wait_until("every database is recorded", DEADLINE, async || {
+            observer.call(node, &read).await.is_ok_and(|entries| entries.iter().any(is_complete))
+        })
+        .await;
+    }
 }
 
 on_both_databases!(nodes_without_their_own_database_refuse_to_start);
@@ -51,6 +68,7 @@ async fn the_second_node_on_one_database_refuses_to_start(cluster: &Cluster) {
 }
 
 async fn a_node_without_its_disk_does_not_rejoin(cluster: &mut Cluster, storage: Storage) {
+    wait_for_recorded_databases(cluster.observer()).await;
     let leader = cluster.leader().await;
     let wiped = cluster.observer().nodes().find(|node| *node != leader.id).unwrap();
     cluster.kill(&cluster::node_name(wiped)).await;

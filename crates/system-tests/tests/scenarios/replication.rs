@@ -61,7 +61,7 @@ async fn acknowledged_records_survive_failures_of_leaders() {
         cluster.restart(&cluster::broker_name(leader)).await;
         cluster.wait_until_in_sync(TOPIC).await;
     }
-    // After it resumes, a paused leader does not know that it was repartitiond.
+    // After it resumes, a paused leader does not know that it was replaced.
     let paused = leader_of(&cluster, PartitionId(3)).await;
     cluster.pause(&cluster::broker_name(paused));
     producer.wait_for_records(RECORDS_BETWEEN).await;
@@ -302,7 +302,7 @@ async fn fetch_from(cluster: &Cluster, broker: BrokerId, rack: &str) -> Partitio
     response.responses.remove(0).partitions.remove(0)
 }
 
-/// Changes a bit in the middle of the log of partition 0. Writes in partition, because the broker
+/// Changes a bit in the middle of the log of partition 0. Writes in place, because the broker
 /// may read at any time.
 fn flip_a_bit(cluster: &Cluster, broker: BrokerId) {
     let segment = dir_of_partition_0(cluster, broker).join("00000000000000000000.log");

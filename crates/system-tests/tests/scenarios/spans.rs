@@ -38,8 +38,13 @@ async fn spans_of_all_processes_reach_the_collector() {
 
     let broker = cluster.local().members().into_iter().find(|it| it.name == "broker-101").unwrap();
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
-    let metrics = Scrape::fetch(&http, &broker.url).await;
-    assert!(metrics.value("dmq_spans_total{result=\"exported\"}").unwrap() > 0.0);
+    // The broker counts spans only after the collector has responded.
+    let metrics = eventually("the broker counts exported spans", DEADLINE, async || {
+        let metrics = Scrape::fetch(&http, &broker.url).await;
+        let exported = metrics.value("dmq_spans_total{result=\"exported\"}").unwrap();
+        if exported > 0.0 { Ok(metrics) } else { Err("the count is 0") }
+    })
+    .await;
     assert_eq!(metrics.value("dmq_spans_total{result=\"dropped\"}"), Some(0.0));
 }
 

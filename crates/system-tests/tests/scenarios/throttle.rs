@@ -38,6 +38,8 @@ async fn a_replica_catches_up_only_as_far_as_the_rate_allows() {
     let topics = [SIDES[0], SIDES[1], FREE];
     for topic in topics {
         run(&shell, &["topic", "create", topic, "--assignment", "101,102,103"]).await;
+        // The node that serves the reads of this test may apply the change later.
+        cluster.wait_until_in_sync(topic).await;
     }
     cluster.kill(&cluster::broker_name(ABSENT)).await;
     for topic in topics {

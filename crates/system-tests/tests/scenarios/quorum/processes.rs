@@ -7,6 +7,7 @@ use http_api::ErrorCode;
 use metadata_client::{CallError, api};
 
 use super::support::{DEADLINE, Quorum, create_topic};
+use crate::identity::wait_for_recorded_databases;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn terminated_leader_transfers_leadership_and_exits_successfully() {
@@ -27,11 +28,13 @@ async fn node_that_lost_its_disk_refuses_to_start() {
     let mut quorum = Quorum::start(3).await;
     let leader = quorum.leader().await;
     quorum.converged().await;
-    let recorded = testkit::eventually("every database is recorded", DEADLINE, async || {
+    let recorded = testkit::eventually("the leader logs recorded databases", DEADLINE, async || {
         let recorded = (1..=3).any(|id| quorum.logged(id).contains("raft.members_recorded"));
         if recorded { Ok(()) } else { Err("not yet") }
     });
     recorded.await;
+    // The first entry may cover only some of the nodes.
+    wait_for_recorded_databases(&quorum.observer).await;
     let wiped = (1..=3).find(|id| *id != leader.id.0).unwrap();
     quorum.kill(wiped).await;
     std::fs::remove_dir_all(quorum.database(wiped).parent().unwrap()).unwrap();

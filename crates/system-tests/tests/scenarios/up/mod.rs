@@ -222,6 +222,10 @@ async fn ctrl_c_stops_all_processes_and_keeps_the_data() {
     let body = r#"{"topicName": "orders", "numPartitions": 3, "replicationFactor": 2}"#;
     let request = reqwest::Client::new().post(topics).header("content-type", "application/json").body(body);
     assert_eq!(request.send().await.unwrap().status(), 201);
+    // After a restart, a node guarantees only the changes that it had applied before.
+    let orders = format!("{url}/api/v1/metadata/topics/orders");
+    let read = async || reqwest::get(&orders).await.unwrap().error_for_status().map(drop);
+    wait_for("the first node has the topic", DEADLINE, read).await.unwrap();
     // A second cluster in this directory would write the same files.
     let second = directory.command().output().await.unwrap();
     assert_eq!(second.status.code(), Some(3), "{}", stderr(&second));
@@ -233,7 +237,7 @@ async fn ctrl_c_stops_all_processes_and_keeps_the_data() {
     wait_until_gone(&pids).await;
 
     let up = directory.start().await;
-    let topic = reqwest::get(format!("{url}/api/v1/metadata/topics/orders")).await.unwrap();
+    let topic = reqwest::get(&orders).await.unwrap();
     assert_eq!(topic.status(), 200);
     assert_eq!(up.interrupt().await.0.code(), Some(0));
 }
@@ -388,6 +392,19 @@ impl SecureCluster {
         tokio::time::timeout(DEADLINE, accepted).await.expect("the broker accepts the user");
     }
 
+    /// Waits until all `brokers` or all `metadataNodes` accept a GET request with this login.
+    async fn wait_for_access(&self, kind: &str, path: &str, login: &str) {
+        for process in self.up.view[kind].as_array().unwrap() {
+            let url = format!("{}{path}", process["url"].as_str().unwrap());
+            let curl = ["-sSf", "-m", "20", "--cacert", "data/security/ca.crt", "-u", login, url.as_str()];
+            let accepted = async || {
+                let output = self.run("curl", &curl, "").await;
+                if output.status.success() { Ok(()) } else { Err(stderr(&output)) }
+            };
+            wait_for(&format!("{url} accepts the user"), DEADLINE, accepted).await.unwrap();
+        }
+    }
+
     async fn stop(self) {
         self.stop_and_keep_files().await;
     }
@@ -434,6 +451,8 @@ async fn users_have_only_their_permissions() {
     assert_eq!(cluster.write("orders", &wrong).await, "401");
     assert_eq!(cluster.write("orders", &[]).await, "401");
 
+    // kcat connects to the leader, which can be either broker, and also needs the second ACL.
+    cluster.wait_for_access("brokers", "/api/v1/topics/orders/partitions/0/records", &basic).await;
     let written = cluster.kcat("alice", password, &["-P", "-t", "orders"], "y\n").await;
     assert!(written.status.success(), "{}", stderr(&written));
     let read = ["-C", "-q", "-e", "-o", "beginning", "-t"];

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::up::{DEADLINE, SecureCluster, TestDirectory, stderr};
+use crate::up::{SecureCluster, TestDirectory, stderr};
 
 /// A command with its input.
 type Step = (&'static [&'static str], &'static str);
@@ -131,12 +131,9 @@ async fn add_user(cluster: &SecureCluster) -> String {
     std::fs::copy(cluster.security_directory().join("ca.crt"), directory.join("ca.crt")).unwrap();
     std::fs::write(directory.join("password"), &password).unwrap();
     let login = format!("alice:{password}");
-    for broker in cluster.up.view["brokers"].as_array().unwrap() {
-        let url = format!("{}/api/v1/groups", broker["url"].as_str().unwrap());
-        let curl = ["-s", "-f", "-m", "20", "--cacert", "ca/ca.crt", "-u", &login, &url];
-        let accepted = async { while !cluster.run("curl", &curl, "").await.status.success() {} };
-        tokio::time::timeout(DEADLINE, accepted).await.expect("the broker accepts the user");
-    }
+    cluster.wait_for_access("brokers", "/api/v1/groups", &login).await;
+    // Commands read from any node, and do not retry a refused login.
+    cluster.wait_for_access("metadataNodes", "/api/v1/metadata/brokers", &login).await;
     password
 }
 
