@@ -108,7 +108,7 @@ impl ConnectionArgs {
             retry_timeout: self.retry_time(),
             attempt_timeout: self.timeout.min(ATTEMPT_TIMEOUT),
         };
-        Ok(MetadataClient::new(self.http(), self.nodes()?, options))
+        Ok(MetadataClient::new(self.http(), self.nodes()?, options).reading_from_controller())
     }
 
     /// How long to retry.

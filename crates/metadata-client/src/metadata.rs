@@ -11,7 +11,7 @@ use std::{
 use common::BackOff;
 use futures_util::future::BoxFuture;
 use http_api::Retry;
-use tokio::time::Instant;
+use tokio::{sync::OnceCell, time::Instant};
 
 use crate::{
     call::{Call, CallError, CallResponse, Target, UntypedCall},
@@ -57,6 +57,7 @@ pub struct MetadataClient {
     discovery: ControllerDiscovery,
     options: MetadataClientOptions,
     hints: Arc<NodeHints>,
+    reads_from_controller: bool,
 }
 
 /// The nodes to try first, based on the results of earlier calls.
@@ -66,6 +67,8 @@ struct NodeHints {
     leader: Mutex<Option<String>>,
     /// The node that handles reads, as an index into the list of nodes.
     reader: AtomicUsize,
+    /// Set after the attempt to make the controller the reader.
+    reader_chosen: OnceCell<()>,
 }
 
 /// The action to take after a failed attempt.
@@ -87,8 +90,19 @@ impl MetadataClient {
     ) -> Self {
         let discovery = ControllerDiscovery::new(http.clone(), nodes);
         // Start at a random node to spread the load, because all clients have the same list.
-        let hints = NodeHints { leader: Mutex::default(), reader: AtomicUsize::new(fastrand::usize(..)) };
-        Self { http, discovery, options, hints: Arc::new(hints) }
+        let hints = NodeHints {
+            leader: Mutex::default(),
+            reader: AtomicUsize::new(fastrand::usize(..)),
+            reader_chosen: OnceCell::new(),
+        };
+        Self { http, discovery, options, hints: Arc::new(hints), reads_from_controller: false }
+    }
+
+    /// Starts with the controller instead of a random node for plain reads. A short-lived process
+    /// then sees the changes of the one before it. Without a controller, any node still responds.
+    #[must_use]
+    pub fn reading_from_controller(self) -> Self {
+        Self { reads_from_controller: self.discovery.nodes().len() > 1, ..self }
     }
 
     /// Returns the underlying HTTP client.
@@ -123,6 +137,9 @@ impl MetadataClient {
     }
 
     async fn retry(&self, call: UntypedCall) -> Result<CallResponse, CallError> {
+        if self.reads_from_controller && call.target == Target::AnyNode {
+            self.hints.reader_chosen.get_or_init(|| self.make_controller_the_reader()).await;
+        }
         let deadline = Instant::now() + self.options.retry_timeout;
         let mut pauses = 0;
         let mut immediate_retries = 0;
@@ -232,6 +249,14 @@ impl MetadataClient {
                 self.hints.reader.fetch_add(1, Ordering::Relaxed);
                 NextStep::RetryNow
             }
+        }
+    }
+
+    async fn make_controller_the_reader(&self) {
+        if let Ok(Ok(controller)) = tokio::time::timeout(RECHECK_AFTER, self.leader()).await
+            && let Some(position) = self.discovery.nodes().iter().position(|node| *node == controller)
+        {
+            self.hints.reader.store(position, Ordering::Relaxed);
         }
     }
 

@@ -253,3 +253,22 @@ fn an_overdue_session_is_renewed_at_once() {
         assert!(is_renewed, "the session was given up without a renewal");
     });
 }
+
+#[test]
+fn new_clients_can_read_from_the_controller_but_do_not_need_one() {
+    with_paused_clock(async {
+        let nodes = [Node::start().await, Node::start().await];
+        let read = async || {
+            nodes.iter().for_each(|node| node.will_respond([MockResponse::Json(topic())]));
+            client(&nodes.each_ref()).reading_from_controller().call(&api::topic("orders")).await.unwrap();
+        };
+        read().await;
+        let [controller, follower] = &nodes;
+        nodes.iter().for_each(|node| node.set_controller(&controller.url, 1, 1));
+        let before = follower.requests().len();
+        for _ in 0..20 {
+            read().await;
+        }
+        assert_eq!(follower.requests().len(), before);
+    });
+}
