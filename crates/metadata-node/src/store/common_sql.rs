@@ -9,8 +9,8 @@ use super::{
     database::{DatabaseError, DurableState, from_column, json_column},
 };
 
-/// The version of the payload format in `raft_log`.
-pub(super) const LOG_FORMAT: i64 = 1;
+/// The version of the payload format in `raft_log`, and of the rules by which it is applied.
+pub(super) const LOG_FORMAT: i64 = 2;
 
 /// A migration of the schema.
 #[derive(Debug, Clone, Copy)]
@@ -135,6 +135,12 @@ pub(super) fn log_row(
     payload: Option<String>,
 ) -> Result<LogRow, DatabaseError> {
     let wrong = |what: String| DatabaseError::Damaged(format!("raft_log entry {idx}: {what}"));
+    if (1..LOG_FORMAT).contains(&fmt) {
+        return Err(DatabaseError::Other(format!(
+            "an earlier build has written this database (log format {fmt}), and this one needs format \
+             {LOG_FORMAT}; run `dmq backup create` with the earlier build, and restore it to a new cluster"
+        )));
+    }
     if fmt != LOG_FORMAT {
         return Err(wrong(format!("fmt is {fmt}; this version supports {LOG_FORMAT}")));
     }
