@@ -122,10 +122,13 @@ async fn bit_rot_is_repaired_from_another_replica() {
         }
     })
     .await;
-    let log = std::fs::read_to_string(
-        cluster.local().process(&cluster::broker_name(damaged)).unwrap().member().log,
-    );
-    assert!(log.unwrap().contains("partition.repaired"), "the log reports no repair");
+    // The records are readable before the broker logs their repair.
+    let log = cluster.local().process(&cluster::broker_name(damaged)).unwrap().member().log;
+    eventually("the log reports the repair", DEADLINE, async || {
+        let text = std::fs::read_to_string(&log).unwrap();
+        if text.contains("partition.repaired") { Ok(()) } else { Err(text) }
+    })
+    .await;
 }
 
 /// A bit changes in an old segment of a follower that no client reads. The scrubber finds the
