@@ -181,10 +181,9 @@ impl WallClock {
     }
 
     fn check_for_jump(&self, agreed: WallTime) -> WallTime {
-        if !agreed.is_confirmed {
-            return agreed;
-        }
-        likely_time(agreed.ms, time_at(&self.shared.trusted_offset_ms, self.monotonic_ms()), 1)
+        let trusted_ms = time_at(&self.shared.trusted_offset_ms, self.monotonic_ms());
+        let checked = likely_time(agreed.ms, trusted_ms, 1);
+        WallTime { is_confirmed: agreed.is_confirmed && checked.is_confirmed, ..checked }
     }
 
     /// Returns the current result of the comparison.
@@ -262,8 +261,10 @@ impl WallClock {
         config: &LiveConfig,
         mut file: TimeFile,
     ) {
-        let mut trusted =
-            TrustedTime::new(file.read().await.map(|stored_ms| stored_ms - self.monotonic_ms()));
+        let stored_offset_ms = file.read().await.map(|stored_ms| stored_ms - self.monotonic_ms());
+        // Clients can write before the controllers have responded.
+        self.shared.trusted_offset_ms.store(stored_offset_ms.unwrap_or(UNKNOWN), Ordering::Relaxed);
+        let mut trusted = TrustedTime::new(stored_offset_ms);
         let mut was_confirmed = None;
         // Before the first responses, the clock is not confirmed. This is normal and not logged.
         let mut has_responses = false;
@@ -431,5 +432,7 @@ mod tests {
         assert!(matches!(clock.state(), ClockState::Jumped(..0)));
         assert!(clock.now().ms >= before_jump_ms && !clock.now().is_confirmed);
         assert!(clock.now_for_timers().ms < before_jump_ms && !clock.now_for_timers().is_confirmed);
+        clock.shared.offset_ms.store(UNKNOWN, Ordering::Relaxed);
+        assert!(clock.now().ms >= before_jump_ms, "also before the controllers have responded");
     }
 }

@@ -15,6 +15,10 @@ use thiserror::Error;
 
 /// A state machine whose state is the committed records of one partition of an internal topic.
 pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
+    /// Whether the wall time follows a clock that has jumped back. Timers need this, or they would
+    /// fire early. State that expires must not, or it would seem old after the clock's correction.
+    const FOLLOWS_CLOCK_BACK: bool = false;
+
     /// A request.
     type Request: Debug + Send + 'static;
 

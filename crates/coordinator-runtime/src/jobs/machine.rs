@@ -33,6 +33,8 @@ impl Drop for JobMachine {
 }
 
 impl StateMachine for JobMachine {
+    const FOLLOWS_CLOCK_BACK: bool = true;
+
     type Request = Request;
     type Reply = Reply;
     type Action = Infallible;

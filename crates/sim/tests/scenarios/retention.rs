@@ -5,7 +5,7 @@ use metadata_client::api;
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
-use crate::support::{BrokerFixture, metadata::delete_topic};
+use crate::support::{BrokerFixture, groups::post_to_group, metadata::delete_topic};
 
 const FREQUENT_CHECKS: [&str; 2] = ["log.retention.check.interval.ms=500", "log.cleaner.backoff.ms=500"];
 
@@ -143,5 +143,26 @@ fn deletion_by_age_waits_after_a_start_far_beyond_the_stored_time() {
         assert!(!has_all_records(&broker, "orders").await && !reports(&broker, "clock-jump").await);
         started.sleep_until_ms(60_000).await;
         assert!(cluster.call(api::deleted_topics()).await.is_empty());
+    });
+}
+
+#[test]
+fn writes_during_a_jump_back_survive_the_correction() {
+    scenario(async |cluster| {
+        let checks = [FREQUENT_CHECKS[0], "offsets.retention.check.interval.ms=500"];
+        let broker = BrokerFixture::start(cluster, &checks).await;
+        sleep_ms(ROUNDS_MS).await;
+        move_clocks(cluster, -8).await;
+        sleep_ms(ROUNDS_MS).await;
+        fill(&broker, "orders", &[]).await;
+        let reset = json!({"to": {"offset": 2}, "topics": [{"topic": "orders"}], "dryRun": false});
+        post_to_group(&broker, "offsets", reset).await;
+
+        move_clocks(cluster, 8).await;
+        sleep_ms(2 * ROUNDS_MS).await;
+        assert!(!reports(&broker, "clock-jump").await && !reports(&broker, "clock").await);
+        assert!(has_all_records(&broker, "orders").await);
+        let group: Value = broker.get("/api/v1/groups/g").await.json().unwrap();
+        assert_eq!(group["offsets"][0]["offset"], 2, "{group}");
     });
 }
