@@ -19,7 +19,7 @@ use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::command::FEATURE_LEVEL_MAX;
-use replica_manager::{data_dir::DataDirError, data_dirs::DataDirs, partition::Services};
+use replica_manager::{data_dir::DataDirError, data_dirs::DataDirs};
 use rest_gateway::{Context, GatewayMetrics, JobGateway, KvGateway, RecordGateway, ReportedGroups};
 use runtime::{StartError, TaskKind, Tasks, http::HttpLimits, metrics::Metrics};
 use tokio::sync::watch;
@@ -93,7 +93,6 @@ async fn run_broker(options: Options) -> Result<(), StartError> {
 #[derive(Debug)]
 pub struct Broker {
     link: ControllerLink,
-    services: Arc<Services>,
     url: String,
     kafka_ports: Vec<u16>,
     shutdown_timeout: Duration,
@@ -169,9 +168,8 @@ impl Broker {
             data_dir = %data_dir.path().display(), %directory_id,
             "broker {} is listening at {url}", settings.broker_id,
         );
-        let services = Arc::clone(data_plane.partitions.services());
         let shutdown_timeout = settings.shutdown_timeout;
-        Ok(Self { link, services, url, kafka_ports, shutdown_timeout, ended, _data_dirs: data_dirs })
+        Ok(Self { link, url, kafka_ports, shutdown_timeout, ended, _data_dirs: data_dirs })
     }
 
     /// The base URL of the REST API.
@@ -193,7 +191,6 @@ impl Broker {
     /// leaves, the controller elects new leaders for its partitions.
     pub async fn serve(mut self, tasks: &Tasks) -> Result<(), StartError> {
         tasks.shutdown().requested().await;
-        self.services.begin_leaving();
         self.link.leave();
         // The link uses the same timeout. The extra second is for a request in flight.
         let limit = self.shutdown_timeout + Duration::from_secs(1);

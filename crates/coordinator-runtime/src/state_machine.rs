@@ -84,8 +84,8 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// Whether a request changes nothing, and can be served while the partition accepts no records.
     fn is_read_only(request: &Self::Request) -> bool;
 
-    /// Whether a stale reply would be harmful. If another broker may be the leader, the host
-    /// commits a [barrier](crate::host::BARRIER_KEY) before it replies to such a request.
+    /// Whether a stale reply would be harmful. The host then confirms its leadership before it
+    /// returns the reply. This costs a round trip to the followers, unless records were committed.
     fn needs_current_state(_request: &Self::Request) -> bool {
         false
     }

@@ -39,7 +39,9 @@ pub mod versions;
 pub use address::{Address, InvalidAddress};
 pub use admin::NewTopic;
 pub use cluster::{Cluster, ClusterError, ClusterOptions, Leader, LeaderHint};
-pub use connection::{Connection, ConnectionOptions, PendingResponse, PendingWrite, RequestError};
+pub use connection::{
+    Connection, ConnectionOptions, PendingResponse, PendingWrite, RequestError, SharedConnection,
+};
 pub use consumer::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt};
 pub use disk_usage::DiskUsage;
 pub use fetch_session::FetchSession;

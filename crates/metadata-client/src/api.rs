@@ -82,6 +82,17 @@ pub fn cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
     Call::read(paths::CLUSTER).query(&query)
 }
 
+/// Like [`cluster_since`], but includes every change acknowledged before the call. Requires a
+/// quorum.
+pub fn latest_cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
+    let consistency = Consistency::Linearizable;
+    Call::read(paths::CLUSTER).query(&ClusterQuery {
+        since: Some(since),
+        consistency,
+        ..ClusterQuery::default()
+    })
+}
+
 /// Returns the full cluster metadata, including every change acknowledged before the call. Requires
 /// a quorum.
 pub fn latest_cluster() -> Call<ClusterImage> {

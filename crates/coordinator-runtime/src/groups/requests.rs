@@ -268,8 +268,7 @@ impl<C: Call> PendingReply<C> {
     /// Returns [`CoordinatorError`]. If it is [`CoordinatorError::InDoubt`], the request may have
     /// been carried out.
     pub async fn reply(self) -> Result<C::Reply, CoordinatorError> {
-        // If the owner has stopped, it has dropped the reply sender.
-        let reply = self.reply.await.map_err(|_| CoordinatorError::InDoubt)??;
+        let reply = self.reply.receive().await?;
         C::reply(reply).ok_or(CoordinatorError::NotCoordinator)
     }
 }

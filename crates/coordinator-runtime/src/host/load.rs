@@ -16,7 +16,6 @@ use runtime::blocking;
 use thiserror::Error;
 use tokio::sync::Notify;
 
-use super::BARRIER_KEY;
 use crate::state_machine::{ReplayError, StateMachine};
 
 /// The maximum number of bytes per read.
@@ -121,7 +120,7 @@ fn replay_batch<M: StateMachine>(batch: &Batch<'_>, progress: &mut Progress<M>) 
     let producer = ProducerId(header.producer_id);
     while let Some(record) = records.next() {
         let record = record.map_err(batch_error)?;
-        if record.offset < progress.next || record.key == Some(BARRIER_KEY) {
+        if record.offset < progress.next {
             continue;
         }
         if attributes.is_control() {

@@ -28,18 +28,14 @@ use common::{LeaderEpoch, PartitionId};
 use replica_manager::partition::Partition;
 use runtime::{RunningClock, TaskHandle, Tasks, lock::abort_if_poisoned};
 use thiserror::Error;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 
 use self::owner::Command;
-pub(crate) use self::{leadership::Inputs, stage::Stage};
+pub(crate) use self::{leadership::Inputs, routing::ReplyReceiver, stage::Stage};
 use crate::{
     state_machine::{ActionSink, StateMachine},
     topic::CoordinatorTopic,
 };
-
-/// The key of a barrier: a tombstone without an effect, whose commit proves that this broker still
-/// leads the partition. The key is an unused record type, which other readers of the topic skip.
-pub(crate) const BARRIER_KEY: &[u8] = &i16::MAX.to_be_bytes();
 
 /// The reason why a coordinator cannot respond now. Clients retry, on this broker or another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -61,10 +57,6 @@ pub enum CoordinatorError {
     #[error(transparent)]
     Producer(#[from] ProducerError),
 }
-
-/// The reply of an owner. An owner that stops drops the sender, which means
-/// [`CoordinatorError::InDoubt`].
-pub(crate) type ReplyReceiver<M> = oneshot::Receiver<Result<<M as StateMachine>::Reply, CoordinatorError>>;
 
 /// The state machines of one internal topic on this broker.
 pub(crate) struct Host<M: StateMachine> {

@@ -4,15 +4,45 @@ use std::sync::Arc;
 
 use commit_log::{TransactionGuard, TransactionMarker};
 use common::PartitionId;
-use replica_manager::partition::{Partition, PartitionError};
+use replica_manager::partition::{LeadershipCheck, Partition, PartitionError};
 use runtime::TaskKind;
-use tokio::sync::{
-    mpsc::{self, error::TrySendError},
-    oneshot,
+use tokio::{
+    sync::{
+        mpsc::{self, error::TrySendError},
+        oneshot,
+    },
+    time::Instant,
 };
 
-use super::{CoordinatorError, Host, ReplyReceiver, owner::Command};
+use super::{CoordinatorError, Host, owner::Command};
 use crate::state_machine::StateMachine;
+
+/// The pending reply of an owner.
+#[derive(Debug)]
+pub(crate) struct ReplyReceiver<M: StateMachine> {
+    reply: oneshot::Receiver<Result<M::Reply, CoordinatorError>>,
+    /// Set if the reply must not come from an owner that has been replaced.
+    check: Option<LeadershipCheck>,
+    is_read_only: bool,
+}
+
+impl<M: StateMachine> ReplyReceiver<M> {
+    /// Waits for the reply.
+    ///
+    /// # Errors
+    /// Returns [`CoordinatorError`].
+    pub(crate) async fn receive(self) -> Result<M::Reply, CoordinatorError> {
+        // If the owner has stopped, it has dropped the reply sender.
+        let reply = self.reply.await.map_err(|_| CoordinatorError::InDoubt)??;
+        if let Some(check) = self.check {
+            let error =
+                if self.is_read_only { CoordinatorError::NotAvailable } else { CoordinatorError::InDoubt };
+            // Boxed, because most requests need no check.
+            Box::pin(check.confirm()).await.map_err(|_| error)?;
+        }
+        Ok(reply)
+    }
+}
 
 impl<M: StateMachine> Host<M> {
     /// Returns the partition of a group, transactional id or queue.
@@ -35,20 +65,31 @@ impl<M: StateMachine> Host<M> {
         request: M::Request,
         guard: Option<TransactionGuard>,
     ) -> Result<ReplyReceiver<M>, CoordinatorError> {
-        let (reply_to, reply) = oneshot::channel();
-        let command = Command::Request { request, guard, reply_to };
-        let sent = match self.queue_of(partition) {
-            Ok(queue) => queue.send(command).await.map_err(|_| CoordinatorError::NotCoordinator),
-            Err(error) => Err(error),
+        let sent = async {
+            // In this order, the check cannot belong to a later owner than the queue.
+            let check =
+                M::needs_current_state(&request).then(|| self.check_leadership(partition)).transpose()?;
+            let queue = self.queue_of(partition)?;
+            let is_read_only = M::is_read_only(&request);
+            let (reply_to, reply) = oneshot::channel();
+            let command = Command::Request { request, guard, reply_to };
+            queue.send(command).await.map_err(|_| CoordinatorError::NotCoordinator)?;
+            Ok(ReplyReceiver { reply, check, is_read_only })
         };
-        match sent {
-            Ok(()) => Ok(reply),
+        match sent.await {
             // The metadata can name this broker as the leader shortly before the owner has started.
             Err(CoordinatorError::NotCoordinator) if self.topic.is_led_here(partition) => {
                 Err(CoordinatorError::Loading)
             }
-            Err(error) => Err(error),
+            sent => sent,
         }
+    }
+
+    fn check_leadership(&self, partition: PartitionId) -> Result<LeadershipCheck, CoordinatorError> {
+        let owner =
+            self.read(|owners| owners.get(&partition).map(|it| (Arc::clone(&it.partition), it.epoch)));
+        let (partition, epoch) = owner.ok_or(CoordinatorError::NotCoordinator)?;
+        partition.check_leadership(epoch, Instant::now()).map_err(|_| CoordinatorError::NotAvailable)
     }
 
     /// Sends a request to the owner of a partition, and waits for the reply.
@@ -60,9 +101,7 @@ impl<M: StateMachine> Host<M> {
         partition: PartitionId,
         request: M::Request,
     ) -> Result<M::Reply, CoordinatorError> {
-        let reply = self.submit(partition, request, None).await?;
-        // If the owner has stopped, it has dropped the reply sender.
-        reply.await.map_err(|_| CoordinatorError::InDoubt)?
+        self.submit(partition, request, None).await?.receive().await
     }
 
     /// Sends a request to the owners of all partitions on this broker, one after the other, and
@@ -85,14 +124,17 @@ impl<M: StateMachine> Host<M> {
         Ok(replies)
     }
 
-    /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond.
+    /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond. The replies
+    /// can be stale, so that periodic work causes no requests to other brokers.
     pub(crate) async fn call_available(&self, request: M::Request) -> Vec<M::Reply>
     where
         M::Request: Clone,
     {
         let mut replies = Vec::new();
         for partition in self.partitions() {
-            if let Ok(reply) = self.call(partition, request.clone()).await {
+            if let Ok(pending) = self.submit(partition, request.clone(), None).await
+                && let Ok(Ok(reply)) = pending.reply.await
+            {
                 replies.push(reply);
             }
         }

@@ -10,11 +10,6 @@
 //! disk is full, or another broker may be the leader. Nothing is decided that could not be stored,
 //! and no time passes for the state machine. Requests that change nothing are still answered,
 //! unless another broker may be the leader.
-//!
-//! An owner may have been replaced without its knowledge, for example while its broker has no
-//! session or its partition moves. Before it answers a request that needs the current state, it
-//! then commits a barrier. The commit requires all in-sync replicas, so it succeeds only if none of
-//! them follows a newer leader.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -33,7 +28,7 @@ use thiserror::Error;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::{
-    BARRIER_KEY, CoordinatorError,
+    CoordinatorError,
     actions::PendingActions,
     batch::{BatchTransaction, ClosedBatch, OpenBatch, Replies},
     owner::{Command, MarkerSender, Owner, ReplySender},
@@ -274,14 +269,13 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         guard: Option<TransactionGuard>,
         reply_to: ReplySender<M>,
     ) -> Result<(), StoreError> {
-        let needs_barrier = M::needs_current_state(&request) && self.owner.partition.may_have_successor();
         let refused = match self.suspension.as_ref().map(|suspension| &suspension.reason) {
             None => None,
             Some(
                 PartitionError::NotEnoughReplicas { .. }
                 | PartitionError::Storage(_)
                 | PartitionError::NothingAppended(_),
-            ) => (needs_barrier || !M::is_read_only(&request)).then_some(CoordinatorError::NotAvailable),
+            ) => (!M::is_read_only(&request)).then_some(CoordinatorError::NotAvailable),
             Some(_) => Some(CoordinatorError::NotCoordinator),
         };
         if let Some(unavailable) = refused {
@@ -298,10 +292,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         self.next_token += 1;
         let token = Token(self.next_token);
         self.waiting.insert(token, reply_to);
-        let mut transition = self.machine.handle(token, request, self.now())?;
-        if needs_barrier && transition.records.is_empty() {
-            transition.records.push((BARRIER_KEY.to_vec(), None));
-        }
+        let transition = self.machine.handle(token, request, self.now())?;
         self.add_to(transaction.as_ref(), transition)
     }
 

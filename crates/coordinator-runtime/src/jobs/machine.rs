@@ -84,6 +84,12 @@ impl StateMachine for JobMachine {
         self.jobs.next_deadline()
     }
 
+    /// A change needs the check, too: a replaced owner would refuse it because of an unknown job
+    /// or lease. An empty take is harmless, and positions are checked when jobs are enqueued.
+    fn needs_current_state(request: &Request) -> bool {
+        !matches!(request, Request::TakeJobs(_) | Request::StopWaiting(_) | Request::FetchPositions(_))
+    }
+
     fn is_read_only(request: &Request) -> bool {
         match request {
             Request::ListQueues(_)

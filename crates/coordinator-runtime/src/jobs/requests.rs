@@ -78,7 +78,8 @@ impl JobQueues {
         Ok(replies.into_iter().filter_map(C::reply).collect())
     }
 
-    /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond.
+    /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond. The replies
+    /// can be stale.
     pub async fn call_available<C: Call + Clone>(&self, request: &C) -> Vec<C::Reply> {
         let replies = self.host.call_available(request.clone().into()).await;
         replies.into_iter().filter_map(C::reply).collect()

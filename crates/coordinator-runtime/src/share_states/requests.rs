@@ -157,8 +157,7 @@ impl PendingStateWrite {
     /// # Errors
     /// Returns [`CoordinatorError`], or the [`StateError`] of the owner.
     pub async fn result(self) -> Result<Result<(), StateError>, CoordinatorError> {
-        // If the owner has stopped, it has dropped the reply sender.
-        match self.reply.await.map_err(|_| CoordinatorError::InDoubt)?? {
+        match self.reply.receive().await? {
             StateReply::Changed(result) => Ok(result),
             _ => Err(CoordinatorError::NotCoordinator),
         }

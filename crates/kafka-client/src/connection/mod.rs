@@ -14,7 +14,7 @@ mod write_buffer;
 pub use error::RequestError;
 pub use handle::{Connection, PendingResponse, PendingWrite};
 pub use options::ConnectionOptions;
-pub(crate) use shared_connection::SharedConnection;
+pub use shared_connection::SharedConnection;
 
 #[cfg(test)]
 mod tests;

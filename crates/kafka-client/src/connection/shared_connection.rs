@@ -7,7 +7,7 @@ use crate::single_flight::SingleFlight;
 
 /// A connection that is opened on demand. Concurrent callers share one attempt to open it.
 #[derive(Debug)]
-pub(crate) struct SharedConnection<E> {
+pub struct SharedConnection<E> {
     current: Mutex<Option<Arc<Connection>>>,
     opening: SingleFlight<Result<Arc<Connection>, E>>,
 }
@@ -20,7 +20,10 @@ impl<E> Default for SharedConnection<E> {
 
 impl<E: Clone + Send + 'static> SharedConnection<E> {
     /// Returns the current connection if it is open and `is_usable`. Otherwise opens a new one.
-    pub(crate) async fn get(
+    ///
+    /// # Errors
+    /// Returns the error of `open`, or of the attempt that was already in progress.
+    pub async fn get(
         &self,
         is_usable: impl Fn(&Connection) -> bool,
         open: impl Future<Output = Result<Connection, E>> + Send + 'static,

@@ -364,7 +364,8 @@ impl Fetch {
         let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or(0).min(bytes_left);
         let from = Offset(requested.fetch_offset);
         let preferred = self.preferred_replica(partition, from);
-        let mut planned = partition.plan_read(self.reader(requested, readable), from, bytes_max)?;
+        let reader = self.reader(requested, readable);
+        let mut planned = partition.plan_client_read(reader, from, bytes_max, self.context.arrived).await?;
         let caught_up = planned.caught_up.take().map(|revision| CaughtUpPartition::new(partition, revision));
         let offsets = planned.offsets.clone();
         result.urgent |= offsets.diverged.is_some() || offsets.has_new_high_watermark || preferred.is_some();

@@ -8,6 +8,7 @@
 //! | -4 | the first offset on the leader's disk |
 //! | -5 | the last offset in object storage; see `docs/tiered-storage.md` |
 //! | -6 | the first offset that is not in object storage |
+//! | -1000 | the offset up to which the log is compacted; not in Kafka |
 //! | >= 0 | the first record whose timestamp is at or after this time |
 //!
 //! A timestamp that the request version does not support returns UNSUPPORTED_VERSION. Only the
@@ -24,7 +25,9 @@ use kafka_wire::{
     },
 };
 use replica::Isolation;
-use replica_manager::partition::{FoundOffset, OffsetSpec, PartitionError};
+use replica_manager::partition::{
+    COMPACTED_TIMESTAMP, FoundOffset, OffsetSpec, PartitionError, THIS_REPLICA,
+};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::{
@@ -33,9 +36,6 @@ use super::shared::{
     topics::TopicRef,
 };
 use crate::errors;
-
-/// `ReplicaId` of tools that read a particular replica.
-const DEBUGGING_CONSUMER: i32 = -2;
 
 /// Before this version, a leader that does not know the latest offset returns LEADER_NOT_AVAILABLE.
 const OFFSET_NOT_AVAILABLE_SINCE: i16 = 5;
@@ -48,7 +48,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 const LEADER_EPOCH_SINCE: i16 = 4;
 
 pub(super) async fn handle(context: Arc<RequestContext>, request: ListOffsetsRequest) -> ListOffsetsResponse {
-    let of_this_replica = request.replica_id == DEBUGGING_CONSUMER;
+    let of_this_replica = request.replica_id == THIS_REPLICA;
     let isolation = (!of_this_replica).then(|| isolation(request.isolation_level));
     let timeout = u64::try_from(request.timeout_ms).ok().filter(|timeout_ms| *timeout_ms > 0);
     let timeout = timeout.map_or(SEARCH_TIMEOUT, Duration::from_millis).min(SEARCH_TIMEOUT);
@@ -98,6 +98,7 @@ async fn find(
         -4 => OffsetSpec::EarliestLocal,
         -5 => OffsetSpec::LatestTiered,
         -6 => OffsetSpec::EarliestPendingUpload,
+        COMPACTED_TIMESTAMP => OffsetSpec::Compacted,
         timestamp if timestamp >= 0 => OffsetSpec::Since(timestamp),
         _ => return Err(ErrorCode::UNSUPPORTED_VERSION),
     };

@@ -19,6 +19,7 @@
 //! - `durability` syncs the logs and moves their recovery points.
 //! - `maintenance` has the periodic work and the handling of damaged logs and failed disks.
 //! - `tier` copies old records to object storage, and reads them there.
+//! - `peers` queries other replicas and the controllers.
 //! - `revision` detects without the lock that a replica has not changed.
 //! - `history` has the latest events of all replicas.
 //! - `services` holds what all replicas share, `options` derives log options from topic
@@ -36,6 +37,7 @@ mod metrics;
 mod options;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 mod partition;
+mod peers;
 mod reconciler;
 mod revision;
 mod serve;
@@ -53,6 +55,8 @@ pub use history::{HISTORY_ENTRIES_MAX, PartitionHistory};
 pub use maintenance::{compaction_pauses::CompactionPauses, metrics::IntegrityMetrics};
 pub use metrics::PartitionCollector;
 pub use partition::{Partition, PartitionEvent, PartitionName};
+pub(crate) use peers::Peers;
+pub use peers::{COMPACTED_TIMESTAMP, THIS_REPLICA};
 pub use reconciler::PartitionReconciler;
 pub use revision::Revision;
 pub use serve::{
@@ -61,6 +65,7 @@ pub use serve::{
     decompression::{Decompression, DecompressionBusy, DecompressionJob, ReservedMemory},
     fetch::{PartitionOffsets, PlannedRead, ReadRecords, Reader},
     follow::{FetchOutcome, NextFetch},
+    leadership::LeadershipCheck,
     offsets::{FoundOffset, LogStats, OffsetLookup, OffsetSpec},
     prepare::PreparedBatch,
     produce::ProducedBatch,

@@ -9,7 +9,10 @@ use std::{
 use commit_log::{Log, LogError};
 use common::{LeaderEpoch, Offset, PartitionId, TopicId, TopicName};
 use replica::{Effects, IsrProposal, IsrResult, Replica, RoleChange};
-use tokio::sync::{Notify, Semaphore};
+use tokio::{
+    sync::{Notify, Semaphore},
+    time::Instant,
+};
 
 use super::{
     PartitionError, Services,
@@ -64,6 +67,8 @@ pub struct Partition {
     /// Held while records are copied to object storage or deleted there. Most partitions never
     /// need it.
     pub(super) tier_progress: OnceLock<Box<tokio::sync::Mutex<TierProgress>>>,
+    /// The latest time at which this leader provably had no successor. Held during a check.
+    pub(super) leadership_proof: tokio::sync::Mutex<Option<(LeaderEpoch, Instant)>>,
     /// Readers that wait for committed records.
     committed: Watchers,
     /// Followers and fetchers that wait for appended records and new positions.
@@ -94,7 +99,6 @@ impl Partition {
             closed_by_panic: false,
             data_dir_failure: None,
             fetched_in: None,
-            asked_to_leave_in: None,
             confirmed: Vec::new(),
         };
         Self {
@@ -107,6 +111,7 @@ impl Partition {
             clean_mark: CleanMark::default(),
             opening: Mutex::new(()),
             tier_progress: OnceLock::new(),
+            leadership_proof: tokio::sync::Mutex::default(),
             committed: Watchers::default(),
             appended: Watchers::default(),
         }
@@ -305,7 +310,6 @@ impl Partition {
         let feature_level = self.services.config().feature_level();
         let mut state = self.lock();
         if let Some(leaving) = state.isr_without(self.services.settings.broker_id, feature_level) {
-            state.asked_to_leave_in = Some(leaving.partition_epoch);
             return Some(leaving);
         }
         match state.running() {

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock,
-        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicI64, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -30,7 +30,7 @@ use crate::{
 };
 
 use super::{
-    CompactionPauses, Decompression, IntegrityMetrics, Partition, Throttles,
+    CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, Throttles,
     durability::sync_threads::SyncThreads, serve::confirmations::Confirmations,
 };
 
@@ -101,7 +101,8 @@ pub struct Services {
     pub(super) role_changed: Notify,
     /// When the session with the controllers expires, on the monotonic clock.
     session_ends_ms: AtomicI64,
-    is_leaving: AtomicBool,
+    /// Unset until replication has started.
+    peers: OnceLock<Peers>,
     metadata_version: AtomicU64,
     clock: MonotonicClock,
     wall_clock: WallClock,
@@ -145,7 +146,7 @@ impl Services {
             log_dirs: LogDirs::default(),
             role_changed: Notify::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
-            is_leaving: AtomicBool::new(false),
+            peers: OnceLock::new(),
             metadata_version: AtomicU64::new(0),
             clock,
             wall_clock: WallClock::new(clock),
@@ -250,13 +251,12 @@ impl Services {
         self.monotonic_ms() < self.session_ends_ms.load(Ordering::Relaxed)
     }
 
-    /// Records that the broker is about to ask the controllers to replace it in all partitions.
-    pub fn begin_leaving(&self) {
-        self.is_leaving.store(true, Ordering::Relaxed);
+    pub(crate) fn set_peers(&self, peers: Peers) {
+        self.peers.get_or_init(|| peers);
     }
 
-    pub(super) fn is_leaving(&self) -> bool {
-        self.is_leaving.load(Ordering::Relaxed)
+    pub(super) fn peers(&self) -> Option<&Peers> {
+        self.peers.get()
     }
 
     /// Returns the wall clock. All time-based deletion, expiry and rejection uses this clock.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use commit_log::{Log, RetentionOptions};
-use common::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
+use common::{BrokerId, LeaderEpoch, Offset};
 use replica::{Leader, PartitionMetadata, Replica, ReplicaLog};
 use settings::topic_config::TopicConfig;
 
@@ -48,9 +48,6 @@ pub(super) struct PartitionState {
     pub(super) data_dir_failure: Option<String>,
     /// The leader epoch of the last fetch that was sent.
     pub(super) fetched_in: Option<LeaderEpoch>,
-    /// The partition epoch of the last request to leave the ISR. The request can take effect until
-    /// the epoch changes.
-    pub(super) asked_to_leave_in: Option<PartitionEpoch>,
     /// The offset up to which each replica has confirmed records. Used only on the leader.
     pub(super) confirmed: Vec<(BrokerId, Offset)>,
 }

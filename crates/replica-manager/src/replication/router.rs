@@ -10,6 +10,7 @@ use cluster_link::{
     image::SharedImage,
 };
 use common::BrokerId;
+use kafka_client::ConnectionOptions;
 use metadata_client::MetadataClient;
 use runtime::{StopSignal, TaskKind, Tasks, lock::abort_if_poisoned};
 
@@ -21,7 +22,7 @@ use super::{
     repair::Repairer,
     session,
 };
-use crate::partition::Partitions;
+use crate::partition::{Partitions, Peers};
 
 /// The components that replication uses.
 #[derive(Debug)]
@@ -54,6 +55,13 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     let http = metadata.http().clone();
     let metrics = ReplicationMetrics::default();
     let services = Arc::clone(partitions.services());
+    let connection = ConnectionOptions {
+        client_id: format!("dmq-broker-{}-queries", options.broker_id),
+        connection_setup_timeout: options.session_timeout,
+        request_timeout: options.session_timeout,
+        ..ConnectionOptions::default()
+    };
+    services.set_peers(Peers::new(Arc::clone(&image), metadata.clone(), connection));
     // The session starts with the first successful heartbeat.
     services.set_session(None);
     tasks.spawn(TaskKind::Replication, "replication.session", {

@@ -53,7 +53,7 @@ impl Leader {
     }
 
     /// Whether `id` might be in the controller's ISR: it is a member, or a pending change adds it.
-    pub(super) fn may_be_in_isr(&self, id: BrokerId) -> bool {
+    pub fn may_be_in_isr(&self, id: BrokerId) -> bool {
         if Mutant::ShrinkIsrEarly.is_active() && self.proposal().is_some() {
             return self.change.adds(id);
         }

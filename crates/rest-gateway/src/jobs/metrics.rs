@@ -37,8 +37,8 @@ impl JobMetrics {
 
     /// Updates the metrics before they are encoded. They are omitted if an owner does not respond.
     pub(crate) async fn refresh(&self, context: &Context) {
-        let queues = timeout(OWNER_TIMEOUT, context.jobs.queues.call_all(&ListQueues)).await;
-        let queues = queues.ok().and_then(Result::ok).unwrap_or_default();
+        let queues = timeout(OWNER_TIMEOUT, context.jobs.queues.call_available(&ListQueues)).await;
+        let queues = queues.unwrap_or_default();
         let snapshot = QueueSnapshot {
             queues: queues.into_iter().flatten().collect(),
             taken_ms: context.partitions.services().wall_clock().now().ms,

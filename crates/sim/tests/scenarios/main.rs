@@ -19,6 +19,7 @@ mod lifecycle;
 mod own_client;
 mod permissions;
 mod quotas;
+mod replaced_leader;
 mod rest;
 mod retention;
 mod share_groups;

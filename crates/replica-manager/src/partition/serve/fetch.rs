@@ -124,7 +124,7 @@ impl ReadRecords {
 
 impl Partition {
     /// Plans a read of at most `max_bytes`. The read always includes at least one batch, if there
-    /// is one.
+    /// is one. Use [`plan_client_read`](Self::plan_client_read) if a client chose the offset.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -173,10 +173,6 @@ impl Partition {
         if log_start != local_start && from < log_start.max(local_start) {
             let epoch = leader.leader_epoch();
             return self.plan_tier_read(&tier, epoch, isolation, from, max_bytes, offsets);
-        }
-        if from > positions.log_end() && (!self.services.has_session() || self.services.is_leaving()) {
-            // A newer leader may have this offset. OFFSET_OUT_OF_RANGE would reset the consumer.
-            return Err(PartitionError::NotLeader);
         }
         let limit = positions.readable(isolation);
         let plan = log.plan_read(from, limit, max_bytes)?;
@@ -373,29 +369,6 @@ mod tests {
 
     use super::*;
     use crate::partition::testing::leader;
-
-    /// A replaced leader reset a consumer that had already read from its successor.
-    #[test]
-    fn only_a_leader_with_a_session_reports_an_offset_beyond_its_end() {
-        let partition = leader(&SimDisk::new(), &[]);
-        let read = |offset| {
-            let reader = Reader::Consumer {
-                isolation: Isolation::ReadUncommitted,
-                leader_epoch: None,
-                last_fetched_epoch: None,
-                from_follower: false,
-            };
-            partition.plan_read(reader, Offset(offset), 1024).map(drop)
-        };
-        assert!(matches!(read(5), Err(PartitionError::OffsetOutOfRange { .. })));
-        partition.services().set_session(None);
-        assert!(matches!(read(5), Err(PartitionError::NotLeader)));
-        assert!(read(0).is_ok());
-        partition.services().set_session(Some(Instant::now() + std::time::Duration::from_secs(3_600)));
-        assert!(matches!(read(5), Err(PartitionError::OffsetOutOfRange { .. })));
-        partition.services().begin_leaving();
-        assert!(matches!(read(5), Err(PartitionError::NotLeader)));
-    }
 
     /// The latest batches are in memory, and large ones are in two pieces.
     #[test]

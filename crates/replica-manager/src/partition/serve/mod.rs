@@ -7,7 +7,7 @@
 //! - [`fetch`] reads batches, [`offsets`] finds and deletes them. [`watchers`] wakes long polls.
 //! - [`follow`] appends the records that a fetcher received from the leader.
 //! - [`coordinator_log`] gives coordinators access to the log that holds their state.
-//!   [`succession`] detects when that state may be stale.
+//! - [`leadership`] confirms that this leader has not been replaced.
 //! - [`decompression`] and [`throttle`] limit memory, threads and bandwidth.
 
 pub(super) mod acks;
@@ -17,10 +17,10 @@ pub(super) mod decompression;
 pub(super) mod fetch;
 pub(super) mod follow;
 mod import;
+pub(super) mod leadership;
 pub(super) mod offsets;
 pub(super) mod prepare;
 pub(super) mod produce;
-mod succession;
 pub(super) mod throttle;
 mod timestamps;
 mod transactions;

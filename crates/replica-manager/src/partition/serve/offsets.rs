@@ -31,6 +31,8 @@ pub enum OffsetSpec {
     /// The offset of the first record that is not in object storage. -1 if the topic does not copy
     /// records to object storage.
     EarliestPendingUpload,
+    /// The offset up to which the log is compacted.
+    Compacted,
     /// The offset of the record with the largest timestamp.
     MaxTimestamp,
     /// The offset of the first record whose timestamp is at least this, in ms.
@@ -84,6 +86,7 @@ impl Partition {
             }
             OffsetSpec::LatestTiered => return Ok(tier.last_copied()),
             OffsetSpec::EarliestPendingUpload => return Ok(tier.first_not_copied(log.log_start())),
+            OffsetSpec::Compacted => return Ok(OffsetLookup::Known(log.compacted_until(), None)),
             OffsetSpec::Latest => {
                 let latest = leader.latest_offset(isolation, &LogView(log))?;
                 return Ok(OffsetLookup::Known(latest, Some(leader.leader_epoch())));
@@ -157,6 +160,7 @@ impl Partition {
                 OffsetLookup::Known(start, log.epoch_at(start))
             }
             OffsetSpec::LatestTiered | OffsetSpec::EarliestPendingUpload => OffsetLookup::NONE,
+            OffsetSpec::Compacted => OffsetLookup::Known(log.compacted_until(), None),
             OffsetSpec::Latest => OffsetLookup::Known(end, Some(replica.leader_epoch())),
             OffsetSpec::MaxTimestamp => OffsetLookup::Search(log.plan_timestamp(TimestampSpec::Max, end)),
             OffsetSpec::Since(timestamp_ms) => {

@@ -84,7 +84,7 @@ impl Partition {
         from: Offset,
         max_bytes: usize,
     ) -> Result<PlannedRead, PartitionError> {
-        let planned = self.plan_read(reader, from, max_bytes)?;
+        let planned = self.plan_client_read(reader, from, max_bytes, Instant::now()).await?;
         if !planned.awaits_tier() {
             return Ok(planned);
         }

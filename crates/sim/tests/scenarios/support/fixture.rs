@@ -48,11 +48,17 @@ impl BrokerFixture {
     pub(crate) async fn launch(cluster: &SimCluster, settings: Settings) -> Self {
         let id = u16::try_from(settings.broker_id.0).unwrap();
         cluster.launch_broker(settings).await;
+        let broker = Self::of(cluster, id);
+        let livez = HttpRequest::get(format!("{}{}", cluster.url(id), paths::LIVEZ));
+        eventually("the broker responds", async || broker.http.send(livez.clone()).await.is_ok()).await;
+        broker
+    }
+
+    /// Returns the clients of a broker that has been started.
+    pub(crate) fn of(cluster: &SimCluster, id: u16) -> Self {
         // Long enough for long polls.
         let http =
             HttpClient::new(HttpOptions { request_timeout: WAIT_TIMEOUT * 2, ..HttpOptions::default() });
-        let livez = HttpRequest::get(format!("{}{}", cluster.url(id), paths::LIVEZ));
-        eventually("the broker responds", async || http.send(livez.clone()).await.is_ok()).await;
         Self { cluster: cluster.clone(), id, http }
     }
 

@@ -1,0 +1,106 @@
+//! Queries to other replicas and to the controllers, for decisions that must not rely on metadata
+//! that may be stale.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use cluster_link::image::SharedImage;
+use common::{BrokerId, LeaderEpoch, Offset};
+use http_api::ClusterMetadata;
+use kafka_client::{Address, Connection, ConnectionOptions, SharedConnection};
+use kafka_wire::messages::{
+    ListOffsetsRequest,
+    list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
+};
+use metadata_client::{MetadataClient, api};
+use runtime::lock::abort_if_poisoned;
+use tokio::time::Instant;
+
+use super::PartitionName;
+
+/// The `ReplicaId` with which ListOffsets reads the log of the receiver, even if it is a follower.
+pub const THIS_REPLICA: i32 = -2;
+
+/// The timestamp with which ListOffsets returns the offset up to which a replica is compacted.
+/// Kafka does not have it.
+pub const COMPACTED_TIMESTAMP: i64 = -1000;
+
+/// The timestamp with which ListOffsets returns the end of a log.
+pub(super) const LATEST_TIMESTAMP: i64 = -1;
+
+/// Sends the queries. Callers limit the time that they wait.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    image: SharedImage,
+    metadata: MetadataClient,
+    options: ConnectionOptions,
+    connections: Mutex<BTreeMap<BrokerId, Arc<SharedConnection<()>>>>,
+    /// The image has all changes from before this time. Locked during a request, so that a broker
+    /// has at most one in flight.
+    synced_at: tokio::sync::Mutex<Option<Instant>>,
+}
+
+impl Peers {
+    pub(crate) fn new(image: SharedImage, metadata: MetadataClient, options: ConnectionOptions) -> Self {
+        Self { image, metadata, options, connections: Mutex::default(), synced_at: Default::default() }
+    }
+
+    /// Looks up an offset in the replica on `broker`. Returns `None` if the replica does not
+    /// respond, or if it is in another leader epoch.
+    pub(super) async fn offset(
+        &self,
+        broker: BrokerId,
+        name: &PartitionName,
+        epoch: LeaderEpoch,
+        timestamp: i64,
+    ) -> Option<Offset> {
+        let partition = ListOffsetsPartition {
+            partition_index: name.partition.0,
+            current_leader_epoch: epoch.0,
+            timestamp,
+        };
+        let topics = vec![ListOffsetsTopic { name: name.topic.to_string(), partitions: vec![partition] }];
+        let request =
+            ListOffsetsRequest { replica_id: THIS_REPLICA, topics, ..ListOffsetsRequest::default() };
+        let response = self.connection(broker).await?.call(&request).await.ok()?;
+        let found = response.topics.first()?.partitions.first()?;
+        found.error_code.is_none().then_some(Offset(found.offset))
+    }
+
+    async fn connection(&self, broker: BrokerId) -> Option<Arc<Connection>> {
+        let address = Address::from(self.image.kafka_address_of(broker)?);
+        let shared = Arc::clone(abort_if_poisoned(self.connections.lock()).entry(broker).or_default());
+        let options = self.options.clone();
+        let open = async move {
+            Connection::open(&address, &options).await.map_err(|error| {
+                tracing::debug!(event = "replication.query_failed", %broker, "cannot connect: {error}");
+            })
+        };
+        shared.get(|_| true, open).await.ok()
+    }
+
+    /// Returns the metadata of a partition, with all changes that were committed before `since`.
+    /// Returns `None` without a quorum, or if the partition no longer exists.
+    pub(super) async fn latest_metadata(
+        &self,
+        name: &PartitionName,
+        since: Instant,
+    ) -> Option<common::Partition> {
+        let mut synced_at = self.synced_at.lock().await;
+        if synced_at.is_none_or(|synced_at| synced_at <= since) {
+            let started = Instant::now();
+            let version =
+                match self.metadata.call(&api::latest_cluster_since(self.image.version())).await.ok()? {
+                    ClusterMetadata::Deltas(deltas) => deltas.version,
+                    ClusterMetadata::Full(image) => image.version,
+                };
+            self.image.wait_for(|state| (state.version() >= version).then_some(())).await;
+            *synced_at = Some(started);
+        }
+        drop(synced_at);
+        let index = usize::try_from(name.partition.0).ok()?;
+        self.image.read(|state| state.topic_by_id(name.topic_id)?.partitions.get(index).cloned())
+    }
+}

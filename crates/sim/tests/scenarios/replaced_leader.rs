@@ -1,0 +1,132 @@
+//! A leader that is replaced during its session has no sign of it. It still sends no stale
+//! responses.
+
+use common::{BrokerId, PartitionId, TopicName};
+use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
+use kafka_wire::{ErrorCode, messages::OffsetFetchRequest};
+use metadata_client::api;
+use serde_json::{Value, json};
+use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
+
+use crate::support::{
+    BrokerFixture,
+    groups::post_to_group,
+    kafka::{Client, batch, fetch_partition, fetch_request, produce_batch},
+    metadata::{PUSH_MS, create_topic},
+};
+
+const TOPICS: [&str; 3] = ["orders", "__consumer_offsets", "__jobs"];
+
+/// Moves all partitions of a topic.
+async fn move_topic(cluster: &SimCluster, name: &str, replicas: &[i32]) {
+    let replicas: Vec<_> = replicas.iter().copied().map(BrokerId).collect();
+    let partitions = async || cluster.call(api::topic(name)).await.partitions;
+    let reassignments = (0..).take(partitions().await.len()).map(|partition| ReassignmentRequest {
+        topic_name: TopicName::new(name).unwrap(),
+        partition: PartitionId(partition),
+        replicas: Some(replicas.clone()),
+    });
+    cluster.call(api::reassign_partitions(&ReassignRequest { reassignments: reassignments.collect() })).await;
+    eventually("the move is complete", async || {
+        partitions().await.iter().all(|it| it.replicas == replicas && it.isr.len() == replicas.len())
+    })
+    .await;
+}
+
+/// Writes the next record, commits the offset after it, and enqueues a job with that number.
+async fn advance(broker: &BrokerFixture, end: i64) {
+    let written = produce_batch(&mut Client::new(broker).await, batch(&["v"])).await;
+    assert_eq!((written.error_code, written.base_offset), (ErrorCode::NONE, end - 1));
+    let reset = json!({"to": {"offset": end}, "topics": [{"topic": "orders"}], "dryRun": false});
+    post_to_group(broker, "offsets", reset).await;
+    let job = json!({"jobs": [{"id": end.to_string(), "body": 0}]});
+    assert!(broker.post("/api/v1/queues/mail/jobs?create=true", &job).await.status.is_success());
+}
+
+/// Starts broker 101 as the leader of all partitions, and broker 102 as its follower.
+async fn start(cluster: &SimCluster) -> BrokerFixture {
+    let broker = BrokerFixture::start(cluster, &["offsets.topic.num.partitions=1"]).await;
+    create_topic(cluster, "orders", 1, &[101]).await;
+    sleep_ms(PUSH_MS).await;
+    advance(&broker, 1).await;
+    cluster.start_brokers(&[102], &[]).await;
+    for topic in TOPICS {
+        move_topic(cluster, topic, &[101, 102]).await;
+    }
+    sleep_ms(1_000).await;
+    broker
+}
+
+/// Returns a broker that considers itself the leader, although broker 102 has newer records.
+async fn replaced_leader(cluster: &SimCluster) -> BrokerFixture {
+    let broker = start(cluster).await;
+    cluster.partition(1, 101).await;
+    let separated = Stopwatch::start();
+    for topic in TOPICS {
+        move_topic(cluster, topic, &[102]).await;
+    }
+    sleep_ms(PUSH_MS).await;
+    advance(&BrokerFixture::of(cluster, 102), 2).await;
+    // The session of broker 101 lasts for at least 2.5 s.
+    separated.assert_ms(0..=2_000);
+    broker
+}
+
+async fn committed_offset(broker: &BrokerFixture) -> Result<i64, ErrorCode> {
+    let request = OffsetFetchRequest { group_id: "g".into(), topics: None, ..Default::default() };
+    let response = broker.call(7, &request).await;
+    match response.error_code {
+        ErrorCode::NONE => Ok(response.topics[0].partitions[0].committed_offset),
+        code => Err(code),
+    }
+}
+
+async fn fetch_error(broker: &BrokerFixture, offset: i64) -> ErrorCode {
+    fetch_partition(&mut Client::new(broker).await, &fetch_request(0, offset, 0)).await.error_code
+}
+
+#[test]
+fn a_replaced_coordinator_returns_no_offsets() {
+    scenario(async |cluster| {
+        let broker = replaced_leader(cluster).await;
+        assert_eq!(committed_offset(&broker).await, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    });
+}
+
+#[test]
+fn a_replaced_leader_resets_no_consumer() {
+    scenario(async |cluster| {
+        let broker = replaced_leader(cluster).await;
+        let rest = broker.get("/api/v1/topics/orders/partitions/0/records?offset=2");
+        let (kafka, rest) = tokio::join!(fetch_error(&broker, 2), rest);
+        assert_eq!(kafka, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        assert_eq!(rest.json::<Value>().unwrap()["code"], "LEADER_NOT_AVAILABLE");
+    });
+}
+
+#[test]
+fn a_replaced_owner_does_not_report_a_job_as_unknown() {
+    scenario(async |cluster| {
+        let broker = replaced_leader(cluster).await;
+        let job = "/api/v1/queues/mail/jobs/2";
+        let (read, canceled, listed) =
+            tokio::join!(broker.get(job), broker.delete(job), broker.get("/api/v1/queues"));
+        let statuses = [read.status, canceled.status, listed.status];
+        assert!(statuses.iter().all(http::StatusCode::is_server_error), "{statuses:?}");
+    });
+}
+
+#[test]
+fn either_the_followers_or_the_controllers_confirm_a_leader() {
+    for unreachable in [1, 102] {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            cluster.partition(101, unreachable).await;
+            let separated = Stopwatch::start();
+            assert_eq!(committed_offset(&broker).await, Ok(1));
+            assert_eq!(fetch_error(&broker, 2).await, ErrorCode::OFFSET_OUT_OF_RANGE);
+            assert_eq!(broker.get("/api/v1/queues/mail/jobs/2").await.status, 404);
+            separated.assert_ms(0..=400);
+        });
+    }
+}
