@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::Offset;
 use record_batch::{
     Batch, BatchError, BuildError, CompactedBatchBuilder, ProducerId, Record, encode_without_records,
 };
@@ -42,6 +43,10 @@ pub(crate) struct Cleaner {
     /// The wall clock, or `None` if it may be wrong. In that case, tombstones and markers are kept.
     pub(crate) now_ms: Option<i64>,
     pub(crate) delete_retention_ms: i64,
+    /// Tombstones at or above this offset are kept, even after their delete horizon.
+    pub(crate) keep_tombstones_from: Offset,
+    /// The same for transaction markers.
+    pub(crate) keep_markers_from: Offset,
 }
 
 impl Cleaner {
@@ -64,10 +69,12 @@ impl Cleaner {
         let header = &applied.header;
         let is_unneeded = self.transactions.is_unneeded(&applied);
         let is_control = header.attributes.is_control();
-        let horizon_passed = header
-            .delete_horizon_ms()
-            .zip(self.now_ms)
-            .is_some_and(|(horizon_ms, now_ms)| horizon_ms <= now_ms);
+        let keep_from = if is_control { self.keep_markers_from } else { self.keep_tombstones_from };
+        let horizon_passed = header.last_offset() < keep_from
+            && header
+                .delete_horizon_ms()
+                .zip(self.now_ms)
+                .is_some_and(|(horizon_ms, now_ms)| horizon_ms <= now_ms);
         let is_obsolete = is_unneeded && (!is_control || horizon_passed);
         let (mut kept, mut has_tombstones) = (0, false);
         if !is_obsolete {

@@ -14,7 +14,8 @@
 //!   aborted, or if they have no key.
 //! - A tombstone remains for `delete.retention.ms` after the first compaction, so that consumers
 //!   see the deletion. This delete horizon is stored in the batch. The same applies to the marker
-//!   of a transaction without remaining records.
+//!   of a transaction without remaining records. Both also remain while another replica may have
+//!   the records that they apply to.
 //! - Batches keep their offsets, sequence numbers, epochs and codec.
 //! - The last batch of each producer is kept even if it is empty, because its sequence number is
 //!   needed. The last batch of a segment also remains, so that the end of the segment does not

@@ -99,6 +99,8 @@ pub struct CompactionJob {
     /// All segments that may be compacted, beginning at the start of the log.
     segments: Vec<Segment>,
     first_dirty: Offset,
+    /// The offset up to which all replicas are compacted.
+    compacted_everywhere: Offset,
     /// Each producer's last batch as of the recovery point. Later batches may not survive a crash.
     producers: BTreeMap<ProducerId, LastProducerBatch>,
     aborted: Vec<AbortedTransaction>,
@@ -128,6 +130,14 @@ pub struct CompactionStep {
 }
 
 impl CompactionJob {
+    /// Keeps the tombstones and markers that other replicas may still need. `compacted_until` is
+    /// the lowest [`Log::compacted_until`] of these replicas. Call this before the first step.
+    pub fn keep_for_replicas(&mut self, compacted_until: Offset) {
+        // A batch that was copied from another log can have a delete horizon before its first
+        // compaction here.
+        self.compacted_everywhere = compacted_until.min(self.first_dirty);
+    }
+
     /// Performs the next step. Returns `None` after the last one. An error ends the job and does
     /// not affect the log. Pass damage to [`Log::confirm_damage`], which also rebuilds damaged
     /// indexes.
@@ -192,7 +202,12 @@ impl CompactionJob {
             }
             map.set_end(segment.end);
         }
+        // Any record below `first_dirty` may have replaced the records of a transaction here. A
+        // replica that is not compacted as far may still have them.
+        let may_remove_markers = self.compacted_everywhere >= self.first_dirty;
         Ok(Cleaner {
+            keep_tombstones_from: self.compacted_everywhere,
+            keep_markers_from: if may_remove_markers { self.compacted_everywhere } else { Offset(0) },
             map,
             transactions: TransactionCleaner::new(self.aborted.clone()),
             producers: self.producers.clone(),
@@ -369,6 +384,7 @@ impl Log {
             producers: checkpoint.derived().unwrap_or_default().producers.last_batches(),
             segments,
             first_dirty,
+            compacted_everywhere: Offset(i64::MAX),
             cleaner: None,
             processed: 0,
             done: false,

@@ -119,6 +119,12 @@ impl Running {
 }
 
 impl PartitionState {
+    /// Whether the topic is compacted, or the log has records from a time at which it was.
+    pub(super) fn is_compacted(&self) -> bool {
+        self.desired.config.cleanup_policy.compact
+            || matches!(&self.stage, Stage::Running(it) if it.log.compacted_until() > it.log.log_start())
+    }
+
     /// Returns the log and its role, if the log is open.
     pub(super) fn running(&mut self) -> Result<&mut Running, PartitionError> {
         match &mut self.stage {

@@ -26,4 +26,5 @@ mod share_groups;
 mod simulator;
 mod support;
 mod throttle;
+mod tombstones;
 mod transactions;

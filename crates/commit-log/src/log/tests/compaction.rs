@@ -98,6 +98,24 @@ fn tombstone_is_removed_after_its_retention_time() {
 }
 
 #[test]
+fn tombstone_remains_until_all_replicas_are_compacted_beyond_it() {
+    let (mut log, _) = open(&SimDisk::new(), options()).unwrap();
+    let mut model = Model::default();
+    write(&mut log, &mut model, &record(b"a", Some(b"1")));
+    write(&mut log, &mut model, &record(b"a", None));
+    for (now_ms, on_others, left) in [(0, 0, 1), (9_000, 1, 1), (9_000, 2, 0)] {
+        roll(&mut log, &mut model);
+        let end = log.log_end();
+        let mut job = log.plan_compaction(&ALWAYS, now_ms, end).unwrap().unwrap();
+        job.keep_for_replicas(Offset(on_others));
+        while let Some(step) = job.next_step() {
+            assert!(log.install_compacted(step.unwrap()).unwrap());
+        }
+        assert_eq!(records(&log).len(), left, "compacted up to {on_others}");
+    }
+}
+
+#[test]
 fn tombstone_remains_while_the_clock_may_be_wrong() {
     let (mut log, _) = open(&SimDisk::new(), options()).unwrap();
     let mut model = Model::default();

@@ -1,13 +1,24 @@
 //! Compacts the logs of topics with `cleanup.policy=compact`, one partition at a time. The crate
 //! `commit-log` decides which records to keep; this file decides when to compact.
+//!
+//! Each replica compacts its own log, and each can become the leader. A tombstone is therefore
+//! removed only after all replicas have compacted their logs beyond it. It is not enough that they
+//! have received it: a new replica could copy the old value from one leader, and continue with
+//! another that has removed the tombstone.
 
 use std::{sync::Arc, time::Duration};
 
-use commit_log::{CompactionOptions, LogError};
+use commit_log::{CompactionJob, CompactionOptions, LogError};
+use common::Offset;
+use futures_util::future::join_all;
 use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use settings::{broker_config, topic_config::TopicConfig};
+use tokio::time::{Instant, timeout};
 
-use crate::partition::{Partition, Partitions, state::Running, tier::range::TierRange};
+use crate::partition::{COMPACTED_TIMESTAMP, Partition, Partitions, state::Running, tier::range::TierRange};
+
+/// The number of partitions whose other replicas are queried together.
+const QUERIES_MAX: usize = 64;
 
 /// The minimum interval between rounds, even if `log.cleaner.backoff.ms` is smaller. The cost of a
 /// round grows with the number of partitions.
@@ -19,47 +30,82 @@ pub(in crate::partition) fn start(tasks: &Tasks, partitions: &Partitions) {
         let pause =
             || partitions.services().config.get(broker_config::LOG_CLEANER_BACKOFF_MS).max(BACKOFF_MIN);
         while stop.or(tokio::time::sleep(pause())).await.is_some() {
-            let (all, stop) = (partitions.all(), stop.clone());
-            let round = blocking::run(move || {
-                for partition in all {
-                    partition.compact(&stop);
-                }
-            });
-            round.await;
+            compact_all(partitions.all(), &stop).await;
             partitions.services().integrity().compaction_round();
         }
     });
 }
 
+async fn compact_all(mut partitions: Vec<Arc<Partition>>, stop: &StopSignal) {
+    // These plans are discarded, because the settings can change before a partition has its turn.
+    let due = blocking::run(move || {
+        partitions.retain(|partition| partition.plan_compaction().is_some());
+        partitions
+    });
+    for due in due.await.chunks(QUERIES_MAX) {
+        let queries = due.iter().cloned().map(|partition| async move {
+            let limit = partition.services.settings.session_timeout;
+            let progress = timeout(limit, partition.compacted_on_other_replicas()).await;
+            (partition, progress.ok().flatten().unwrap_or(Offset(0)))
+        });
+        let Some(due) = stop.or(join_all(queries)).await else { return };
+        let stop = stop.clone();
+        let compactions = blocking::run(move || {
+            for (partition, on_others) in due {
+                partition.compact(on_others, &stop);
+            }
+        });
+        compactions.await;
+    }
+}
+
 impl Partition {
-    /// Compacts the log if the topic requires it and there is enough to remove. Holds the lock only
-    /// briefly. Blocks.
-    pub(in crate::partition) fn compact(self: &Arc<Self>, stop: &StopSignal) {
+    /// Returns the offset up to which all other replicas are compacted. `None` if it is unknown.
+    async fn compacted_on_other_replicas(&self) -> Option<Offset> {
+        let known = self.lock_in_same_revision().desired.metadata.partition.clone();
+        if known.isr.len() < known.replicas.len() {
+            return None;
+        }
+        let peers = self.services.peers()?;
+        let others = known.replicas.iter().filter(|id| **id != self.services.settings.broker_id);
+        let queries =
+            others.map(|id| peers.offset(*id, self.name(), known.leader_epoch, COMPACTED_TIMESTAMP));
+        let lowest = join_all(queries).await.into_iter().min().unwrap_or(Some(Offset(i64::MAX)))?;
+        // A replica that was added or emptied in the meantime may have copied older records.
+        let latest = peers.latest_metadata(self.name(), Instant::now()).await?;
+        (latest.partition_epoch == known.partition_epoch).then_some(lowest)
+    }
+
+    /// Plans a compaction if the topic requires one and there is enough to remove. Blocks.
+    fn plan_compaction(self: &Arc<Self>) -> Option<CompactionJob> {
         let now = self.services.now();
         let mut state = self.lock();
         let buffer_bytes = self.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
-        let Some(settings) = compaction_options(&state.desired.config, buffer_bytes) else { return };
+        let settings = compaction_options(&state.desired.config, buffer_bytes)?;
         // Without its tombstone, a key's older value in object storage would be the latest one.
         if TierRange::of(&state.desired).copied().is_some() {
-            return;
+            return None;
         }
         // Checked under the lock, so that every job stops at a high watermark from before the
         // pause.
         if self.services.compaction_pauses().is_paused() {
-            return;
+            return None;
         }
-        let Ok(Running { log, replica, .. }) = state.running() else { return };
-        let job = match log.plan_compaction(&settings, now.wall.confirmed_ms(), replica.high_watermark()) {
-            Ok(job) => job,
-            Err(LogError::Damaged(damage)) => {
-                drop(state);
-                return self.report_damage(&damage);
-            }
-            // A fenced log does not change. The reason was logged when it was fenced.
-            Err(_) => return,
-        };
+        let Running { log, replica, .. } = state.running().ok()?;
+        let planned = log.plan_compaction(&settings, now.wall.confirmed_ms(), replica.high_watermark());
         drop(state);
-        let Some(mut job) = job else { return };
+        if let Err(LogError::Damaged(damage)) = &planned {
+            self.report_damage(damage);
+        }
+        // A fenced log does not change. The reason was logged when it was fenced.
+        planned.ok()?
+    }
+
+    /// Compacts the log if that is due. All other replicas are compacted up to `on_others`. Holds
+    /// the lock only briefly. Blocks.
+    pub(in crate::partition) fn compact(self: &Arc<Self>, on_others: Offset, stop: &StopSignal) {
+        let Some(mut job) = self.plan_compaction() else { return };
+        job.keep_for_replicas(on_others);
         let (mut read_bytes, mut kept_bytes) = (0, 0);
         while !stop.is_requested()
             && let Some(step) = job.next_step()
@@ -119,7 +165,6 @@ fn compaction_options(config: &TopicConfig, buffer_bytes: usize) -> Option<Compa
 mod tests {
     use bytes::Bytes;
     use commit_log::disk::sim::SimDisk;
-    use common::Offset;
     use record_batch::BatchBuilder;
     use replica::Acks;
 
@@ -141,7 +186,7 @@ mod tests {
         while partition.flush() {}
         assert!(!partition.checkpoint());
         let before = partition.lock().running().unwrap().log.size_bytes();
-        partition.compact(&StopSignal::never());
+        partition.compact(Offset(i64::MAX), &StopSignal::never());
         let mut state = partition.lock();
         let log = &state.running().unwrap().log;
         assert!(log.size_bytes() * 4 < before, "{} of {before} bytes are left", log.size_bytes());

@@ -26,7 +26,7 @@ impl Partition {
     pub(in crate::partition) fn rebuild_if_damaged(self: &Arc<Self>) {
         let me = self.services.settings.broker_id;
         let mut state = self.lock();
-        let is_compacted = state.desired.config.cleanup_policy.compact;
+        let is_compacted = state.is_compacted();
         let fetched_in = state.fetched_in;
         let Ok(Running { log, rebuilding, .. }) = state.running() else { return };
         let rebuilding = *rebuilding;
@@ -60,7 +60,7 @@ impl Partition {
     /// Describes the damage to the log, or returns `None` if it is intact.
     pub fn describe_damage(&self) -> Option<String> {
         let mut state = self.lock();
-        let is_compacted = state.desired.config.cleanup_policy.compact;
+        let is_compacted = state.is_compacted();
         let Running { log, rebuilding, .. } = state.running().ok()?;
         let first = log.missing().first()?;
         let action = match (is_compacted, rebuilding) {

@@ -56,7 +56,7 @@ impl Partition {
     /// which is rebuilt instead.
     pub fn missing_range(&self) -> Option<Range<Offset>> {
         let mut state = self.lock();
-        let compacted = state.desired.config.cleanup_policy.compact;
+        let compacted = state.is_compacted();
         let missing = state.running().ok()?.log.missing().first().cloned();
         missing.filter(|_| !compacted)
     }

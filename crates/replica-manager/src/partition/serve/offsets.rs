@@ -160,7 +160,7 @@ impl Partition {
                 OffsetLookup::Known(start, log.epoch_at(start))
             }
             OffsetSpec::LatestTiered | OffsetSpec::EarliestPendingUpload => OffsetLookup::NONE,
-            OffsetSpec::Compacted => OffsetLookup::Known(log.compacted_until(), None),
+            OffsetSpec::Compacted => OffsetLookup::Known(log.compacted_until().max(start), None),
             OffsetSpec::Latest => OffsetLookup::Known(end, Some(replica.leader_epoch())),
             OffsetSpec::MaxTimestamp => OffsetLookup::Search(log.plan_timestamp(TimestampSpec::Max, end)),
             OffsetSpec::Since(timestamp_ms) => {

@@ -53,7 +53,7 @@ fn use_partition(topic: &Configs, started: &[&str]) {
     }
     partition.run_periodic(usize::MAX);
     assert!(until_done(&|| partition.apply_retention()), "retention never ends");
-    partition.compact(&StopSignal::never());
+    partition.compact(Offset(i64::MAX), &StopSignal::never());
     partition.run_periodic(0);
     assert_eq!(partition.storage_error(), None);
     partition.close().unwrap();

@@ -227,11 +227,11 @@ fn after_compaction(settings: &Configs) -> String {
     produce(b"gone", None);
     (0..40).for_each(|_| produce(b"key", Some(&[7; 100])));
     sync(&partition);
-    partition.compact(&StopSignal::never());
+    partition.compact(Offset(i64::MAX), &StopSignal::never());
     (0..20).for_each(|n: u8| produce(&[n], Some(&[7; 100])));
     (0..12).for_each(|_| produce(b"key", Some(&[7; 100])));
     sync(&partition);
-    partition.compact(&StopSignal::never());
+    partition.compact(Offset(i64::MAX), &StopSignal::never());
     let bytes = read(&partition);
     let mut keys = String::new();
     for batch in Batch::all(&bytes) {
