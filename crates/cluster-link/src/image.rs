@@ -104,6 +104,11 @@ impl MetadataImage {
         read(&abort_if_poisoned(self.inner.read()).state)
     }
 
+    /// Whether another topic than the one with this id now has the name.
+    pub fn is_name_reused(&self, name: &str, id: common::TopicId) -> bool {
+        self.read(|state| state.topic(name).is_some_and(|topic| topic.topic_id != id))
+    }
+
     /// Returns the base URL of a broker's REST API, without a trailing slash. `None` if the broker
     /// is not registered.
     pub fn url_of(&self, broker: BrokerId) -> Option<String> {

@@ -21,6 +21,8 @@ pub struct Topics {
     /// Deleted topics that can be restored, and whose names are not in use. Committed offsets are
     /// kept for them.
     restorable: BTreeMap<TopicName, TopicId>,
+    /// All deleted topics that can be restored.
+    deleted: BTreeMap<TopicId, TopicName>,
 }
 
 impl Topics {
@@ -38,9 +40,10 @@ impl Topics {
         }
     }
 
-    /// Adds a deleted topic that can be restored. Does nothing if another topic has its name. If
-    /// several deleted topics have this name, the last one wins.
+    /// Adds a deleted topic that can be restored. If no live topic has the name, the last deleted
+    /// one owns its offsets.
     pub fn insert_restorable(&mut self, name: TopicName, id: TopicId) {
+        self.deleted.insert(id, name.clone());
         if !self.by_name.contains_key(&name) {
             self.restorable.insert(name, id);
         }
@@ -61,10 +64,19 @@ impl Topics {
         self.by_id.get(&id)
     }
 
-    /// Whether a topic's records still exist: it was not deleted, or it can be restored under its
-    /// name.
+    /// Returns the name of a topic that exists or can be restored.
+    pub(crate) fn name_of_records(&self, id: TopicId) -> Option<&TopicName> {
+        self.by_id.get(&id).or_else(|| self.deleted.get(&id))
+    }
+
+    /// Whether a topic's records still exist: it was not deleted, or it can be restored.
     pub fn has_records(&self, id: TopicId) -> bool {
-        self.by_id.contains_key(&id) || self.restorable.values().any(|restorable| *restorable == id)
+        self.name_of_records(id).is_some()
+    }
+
+    /// Whether a deleted topic was restored or purged in `later`.
+    pub(crate) fn has_restored_or_purged(&self, later: &Self) -> bool {
+        self.deleted.keys().any(|id| !later.deleted.contains_key(id))
     }
 
     /// Whether the list is empty.
@@ -103,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deleted_topics_have_records_while_their_name_is_free() {
+    fn deleted_topics_have_records_even_if_their_name_is_in_use() {
         let [deleted, other] = [1, 2].map(|id| TopicId(Uuid::from_u128(id)));
         let name = || TopicName::new("orders").unwrap();
         let mut topics = Topics::default();
@@ -111,6 +123,7 @@ mod tests {
         assert!(topics.has_records(deleted) && topics.name_of(deleted).is_none());
         let mut topics = Topics::from_iter([(name(), TopicInfo { id: other, partitions: 1 })]);
         topics.insert_restorable(name(), deleted);
-        assert!(topics.has_records(other) && !topics.has_records(deleted));
+        assert!(topics.has_records(other) && topics.has_records(deleted));
+        assert_eq!(topics.owner_of_offsets("orders"), Some(other));
     }
 }

@@ -40,6 +40,16 @@ impl Offsets {
                     result = self.check_memory(ctx, group_id, &topic.name, &requested, transaction);
                 }
                 if result.is_ok() {
+                    if transaction.is_none() {
+                        // The commit can arrive before the coordinator learns of a new topic.
+                        self.retain(
+                            ctx.decision,
+                            ctx.topics,
+                            group_id,
+                            (&topic.name, partition),
+                            topic.topic_id,
+                        );
+                    }
                     let value = OffsetCommitValue {
                         offset: requested.offset,
                         leader_epoch: requested.leader_epoch,

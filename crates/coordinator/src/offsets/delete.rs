@@ -1,6 +1,6 @@
 //! OffsetDelete, DeleteGroups, and offsets of deleted topics.
 
-use common::{TopicId, TopicName};
+use common::TopicName;
 
 use super::store::{Entry, Offsets};
 use crate::{
@@ -52,18 +52,20 @@ impl Offsets {
         // scanned only if a topic was deleted, or if the previous topics are unknown.
         let is_first_check = before.is_empty();
         let gone = before.deleted_in(now);
-        if gone.is_empty() && !is_first_check {
+        if gone.is_empty() && !is_first_check && !before.has_restored_or_purged(now) {
             return Vec::new();
         }
         let is_affected = |topic: &TopicName| is_first_check || gone.contains(topic);
-        let is_gone = |topic: &TopicName, committed_for: Option<TopicId>| {
+        let is_gone = |topic: &TopicName, entry: &Entry| {
             let current = now.owner_of_offsets(topic.as_str());
-            let known = committed_for.or_else(|| before.owner_of_offsets(topic.as_str()));
-            known.is_some() && known != current
+            let known = entry.value.topic_id.or_else(|| before.owner_of_offsets(topic.as_str()));
+            known.is_some() && known != current && !entry.is_retained(topic)
         };
         let group_ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         for group_id in &group_ids {
+            self.retain_displaced(decision, now, group_id);
             self.delete_where(decision, group_id, is_affected, is_gone);
+            self.release_retained(decision, now, group_id);
         }
         group_ids
     }
@@ -73,16 +75,16 @@ impl Offsets {
         decision: &mut Decision,
         group_id: &GroupId,
         is_affected: impl Fn(&TopicName) -> bool,
-        is_gone: impl Fn(&TopicName, Option<TopicId>) -> bool,
+        is_gone: impl Fn(&TopicName, &Entry) -> bool,
     ) {
         let mut gone = std::collections::BTreeSet::new();
         for (topic, partitions) in self.groups.get(group_id).into_iter().flatten() {
-            let is_gone = |entry: &Entry| is_affected(topic) && is_gone(topic, entry.value.topic_id);
+            let is_gone = |entry: &Entry| is_affected(topic) && is_gone(topic, entry);
             let partitions = partitions.iter().filter(|(_, entry)| is_gone(entry));
             gone.extend(partitions.map(|(partition, _)| (topic.clone(), *partition)));
         }
         for (topic, partitions) in self.transactions.of_group(group_id).into_iter().flatten() {
-            let is_gone = |entry: &Entry| is_affected(topic) && is_gone(topic, entry.value.topic_id);
+            let is_gone = |entry: &Entry| is_affected(topic) && is_gone(topic, entry);
             let partitions = partitions.iter().filter(|(_, producers)| producers.values().any(is_gone));
             gone.extend(partitions.map(|(partition, _)| (topic.clone(), *partition)));
         }

@@ -37,7 +37,8 @@ impl Offsets {
         for (topic, partitions) in self.groups.get(group_id).into_iter().flatten() {
             let start = retention_start(topic.as_str());
             for (partition, entry) in partitions {
-                let is_expired = has_expired(&entry.value, start, now_unix_ms, retention_ms);
+                let is_expired =
+                    has_expired(&entry.value, start, now_unix_ms, retention_ms) && !entry.is_retained(topic);
                 if is_expired && !self.transactions.is_pending(group_id, topic, *partition) {
                     expired.push((topic.clone(), *partition));
                 }

@@ -41,13 +41,11 @@ impl Offsets {
 
     /// All committed offsets of a group.
     pub(crate) fn list(&self, group_id: &GroupId) -> Vec<PartitionOffset> {
-        let topics = self.groups.get(group_id).into_iter().flatten();
-        let each = topics.flat_map(|(topic, partitions)| {
-            partitions.iter().map(move |(partition, entry)| PartitionOffset {
-                topic: topic.clone(),
-                partition: *partition,
-                offset: entry.value.offset,
-            })
+        let visible = self.entries(group_id).filter(|(topic, _, entry)| !entry.is_retained(topic));
+        let each = visible.map(|(topic, partition, entry)| PartitionOffset {
+            topic: topic.clone(),
+            partition,
+            offset: entry.value.offset,
         });
         each.collect()
     }
@@ -66,8 +64,8 @@ impl Offsets {
     /// offset is in an open transaction.
     fn all_partitions(&self, group_id: &GroupId, require_stable: bool) -> Vec<OffsetFetchTopic> {
         let mut all = std::collections::BTreeMap::<TopicName, std::collections::BTreeSet<i32>>::new();
-        for (topic, partitions) in self.groups.get(group_id).into_iter().flatten() {
-            all.entry(topic.clone()).or_default().extend(partitions.keys());
+        for PartitionOffset { topic, partition, .. } in self.list(group_id) {
+            all.entry(topic).or_default().insert(partition);
         }
         let pending = self.transactions.of_group(group_id).filter(|_| require_stable);
         for (topic, partitions) in pending.into_iter().flatten() {

@@ -5,6 +5,7 @@ mod delete;
 mod expire;
 mod fetch;
 mod memory;
+mod retained;
 mod store;
 mod transactions;
 

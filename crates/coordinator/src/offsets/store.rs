@@ -48,6 +48,12 @@ impl Offsets {
         self.groups.get(group_id)?.get(topic)?.get(&partition)
     }
 
+    /// Returns the committed offsets of a group, including the [retained](super::retained) ones.
+    pub(super) fn entries(&self, group_id: &GroupId) -> impl Iterator<Item = (&TopicName, i32, &Entry)> {
+        let topics = self.groups.get(group_id).into_iter().flatten();
+        topics.flat_map(|(topic, partitions)| partitions.iter().map(move |(id, entry)| (topic, *id, entry)))
+    }
+
     /// Applies an OffsetCommit record outside of transactions.
     pub(crate) fn apply(
         &mut self,

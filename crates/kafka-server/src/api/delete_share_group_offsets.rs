@@ -31,7 +31,12 @@ pub(super) async fn handle(
         }
     };
     let deadline = context.arrived + OWNER_TIMEOUT;
-    let find = |name: &str| group.topics.iter().find(|known| known.name.as_str() == name);
+    let find = |name: &str| {
+        group
+            .topics
+            .iter()
+            .find(|it| it.name.as_str() == name && !context.server.image.is_name_reused(name, it.topic_id))
+    };
     let known: Vec<Option<&SharedTopic>> = topics.iter().map(|topic| find(&topic.topic_name)).collect();
     let deletions = known.iter().copied().map(|known| {
         let (server, group_id) = (&context.server, &group_id);

@@ -55,7 +55,12 @@ async fn describe_group(
             topic_name: topic.name.as_str().to_owned(),
             partitions: topic.partitions,
         };
-        known.into_iter().map(topic).collect()
+        let image = &context.server.image;
+        known
+            .into_iter()
+            .filter(|it| !image.is_name_reused(it.name.as_str(), it.topic_id))
+            .map(topic)
+            .collect()
     });
     let mut topics = Vec::with_capacity(requested.len());
     for topic in requested {

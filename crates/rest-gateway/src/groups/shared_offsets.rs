@@ -44,7 +44,7 @@ pub(super) async fn progress(
     topics: &[SharedTopic],
     deadline: Instant,
 ) -> Vec<GroupOffset> {
-    let load = stream::iter(partitions(topics)).map(|(topic, topic_id, partition)| async move {
+    let load = stream::iter(partitions(context, topics)).map(|(topic, topic_id, partition)| async move {
         let id = PartitionId(partition);
         let progress = context.kafka.share_progress(group_id, topic_id, id, deadline).await;
         let progress = progress.ok().flatten().filter(|progress| progress.start.is_some());
@@ -68,7 +68,7 @@ pub(super) async fn next_offsets(
     group_id: &str,
     topics: &[SharedTopic],
 ) -> Result<BTreeMap<TopicPartition, i64>, Problem> {
-    let load = stream::iter(partitions(topics)).map(|(topic, topic_id, partition)| async move {
+    let load = stream::iter(partitions(context, topics)).map(|(topic, topic_id, partition)| async move {
         let id = PartitionId(partition);
         let progress = context.kafka.share_progress(group_id, topic_id, id, Instant::now()).await;
         let progress = progress.map_err(|code| {
@@ -81,9 +81,10 @@ pub(super) async fn next_offsets(
     Ok(loaded.into_iter().flatten().collect())
 }
 
-fn partitions(topics: &[SharedTopic]) -> Vec<(String, TopicId, i32)> {
+/// Omits the progress that is kept for a deleted topic whose name is in use again.
+fn partitions(context: &Context, topics: &[SharedTopic]) -> Vec<(String, TopicId, i32)> {
     let mut partitions = Vec::new();
-    for topic in topics {
+    for topic in topics.iter().filter(|it| !context.image.is_name_reused(it.name.as_str(), it.topic_id)) {
         let ids = topic.partitions.iter();
         partitions.extend(ids.map(|id| (topic.name.to_string(), topic.topic_id, *id)));
     }

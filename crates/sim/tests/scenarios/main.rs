@@ -28,3 +28,4 @@ mod support;
 mod throttle;
 mod tombstones;
 mod transactions;
+mod undo;

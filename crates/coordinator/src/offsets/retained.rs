@@ -1,0 +1,104 @@
+//! Retains the offsets of a deleted topic while a new topic has its name.
+//!
+//! The key of an offset contains the topic's name, so a commit for the new topic would replace it.
+//! Running clients usually cause this within seconds. The offset therefore moves to a name that
+//! contains the topic id, and returns when the topic has its name again. Clients do not see such
+//! offsets, and they do not expire before the topic is purged.
+
+use common::{TopicId, TopicName};
+
+use super::store::{Entry, Offsets};
+use crate::{Decision, GroupId, Record, Topics, records::OffsetCommitValue};
+
+const PREFIX: &str = "__deleted.";
+
+/// The original name is shortened, so that the result is a valid name.
+fn retained_name(topic: &TopicName, id: TopicId) -> Option<TopicName> {
+    TopicName::new(&format!("{PREFIX}{}.{:.200}", id.0.simple(), topic.as_str())).ok()
+}
+
+impl Entry {
+    /// Whether this offset, which is stored under `name`, is retained. The name of a real topic
+    /// cannot contain its own id, because the controller chooses the id later.
+    pub(super) fn is_retained(&self, name: &TopicName) -> bool {
+        let rest = name.as_str().strip_prefix(PREFIX);
+        rest.zip(self.value.topic_id).is_some_and(|(rest, id)| rest.starts_with(&id.0.simple().to_string()))
+    }
+}
+
+impl Offsets {
+    /// Retains a copy of an offset, if it belongs to another topic than `successor` and that topic
+    /// can return under this name. The caller replaces or deletes the original.
+    pub(super) fn retain(
+        &mut self,
+        decision: &mut Decision,
+        topics: &Topics,
+        group_id: &GroupId,
+        (topic, partition): (&TopicName, i32),
+        successor: Option<TopicId>,
+    ) {
+        if let Some(entry) = self.get(group_id, topic, partition)
+            && let Some(id) = entry.value.topic_id
+            && successor.is_some_and(|successor| successor != id)
+            && topics.name_of_records(id) == Some(topic)
+            && let Some(name) = retained_name(topic, id)
+        {
+            // The record format with an expiry time does not have the topic id.
+            let value = OffsetCommitValue { expire_timestamp_ms: None, ..entry.value.clone() };
+            self.store(decision, group_id, name, partition, value);
+        }
+    }
+
+    /// Retains the offsets of a group whose topics have lost their names.
+    pub(super) fn retain_displaced(&mut self, decision: &mut Decision, topics: &Topics, group_id: &GroupId) {
+        let owner = |name: &TopicName| topics.owner_of_offsets(name.as_str());
+        for (name, partition, _) in self.select(group_id, |name, entry| entry.value.topic_id != owner(name)) {
+            self.retain(decision, topics, group_id, (&name, partition), owner(&name));
+        }
+    }
+
+    /// Returns retained offsets to topics that have their names again. Deletes those of topics that
+    /// were purged, or restored under another name.
+    pub(super) fn release_retained(&mut self, decision: &mut Decision, topics: &Topics, group_id: &GroupId) {
+        for (name, partition, value) in self.select(group_id, |name, entry| entry.is_retained(name)) {
+            if let Some(id) = value.topic_id
+                && let Some(topic) = topics.name_of_records(id)
+                && retained_name(topic, id).as_ref() == Some(&name)
+            {
+                if topics.owner_of_offsets(topic.as_str()) != Some(id) {
+                    continue;
+                }
+                if self.get(group_id, topic, partition).is_none() {
+                    self.store(decision, group_id, topic.clone(), partition, value);
+                }
+            }
+            self.tombstone(decision, group_id, &name, partition);
+        }
+    }
+
+    fn select(
+        &self,
+        group_id: &GroupId,
+        is_selected: impl Fn(&TopicName, &Entry) -> bool,
+    ) -> Vec<(TopicName, i32, OffsetCommitValue)> {
+        let selected = self.entries(group_id).filter(|(name, _, entry)| is_selected(name, entry));
+        selected.map(|(name, partition, entry)| (name.clone(), partition, entry.value.clone())).collect()
+    }
+
+    fn store(
+        &mut self,
+        decision: &mut Decision,
+        group_id: &GroupId,
+        topic: TopicName,
+        partition: i32,
+        value: OffsetCommitValue,
+    ) {
+        self.apply(group_id.clone(), topic.clone(), partition, Some(value.clone()));
+        decision.records.push(Record::OffsetCommit {
+            group_id: group_id.clone(),
+            topic,
+            partition,
+            value: Some(value),
+        });
+    }
+}
