@@ -10,7 +10,10 @@
 use std::collections::BTreeMap;
 
 use common::{BrokerId, MinInsyncReplicas, Partition, Topic};
-use settings::topic_config::{min_insync_replicas, unclean_leader_election_enable};
+use settings::{
+    broker_config::LOG_CLEANUP_PAUSED,
+    topic_config::{min_insync_replicas, unclean_leader_election_enable},
+};
 
 use crate::{State, reassignment, state::Brokers};
 
@@ -41,9 +44,13 @@ impl ElectionRules {
     pub(crate) fn new(topic: &BTreeMap<String, String>, cluster_wide: &BTreeMap<String, String>) -> Self {
         // Both settings have the same name for topics and for brokers.
         let effective = |name| if topic.contains_key(name) { topic } else { cluster_wide };
+        // After a recovery, the setting may be outdated, and the first broker to return would lead.
+        let is_paused =
+            || LOG_CLEANUP_PAUSED.read(cluster_wide.get(LOG_CLEANUP_PAUSED.name()).map(String::as_str));
         Self {
             min_insync: min_insync_replicas(effective("min.insync.replicas")),
-            unclean: unclean_leader_election_enable(effective("unclean.leader.election.enable")),
+            unclean: unclean_leader_election_enable(effective("unclean.leader.election.enable"))
+                && !is_paused(),
         }
     }
 

@@ -18,6 +18,7 @@ use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::{DeletedTopic, State};
 use replica::PartitionMetadata;
 use runtime::{StopSignal, blocking, lock::abort_if_poisoned};
+use settings::broker_config;
 use tokio::time::Instant;
 
 use super::{
@@ -561,6 +562,10 @@ impl DirectoryReconciler {
     /// If a disk is almost full, purges the earliest-deleted topic that has data on it. If that is
     /// not enough, purges another topic once the data has been removed.
     async fn free_space(&mut self) {
+        // Outdated metadata can list a topic as deleted although it was restored.
+        if self.partitions.services().config().get(broker_config::LOG_CLEANUP_PAUSED) {
+            return;
+        }
         let mut full = Vec::new();
         for root in self.dirs.roots() {
             let space = DiskSpace::query(root).await;

@@ -159,7 +159,7 @@ settings! {
         "Memory for the keys of the log that is being compacted, in bytes (128 MiB in Kafka). A log with \
          more keys takes several rounds.";
     ClusterWide "log.cleanup.paused" LOG_CLEANUP_PAUSED: bool = ValueKind::Boolean, "false",
-        "Suspend retention, compaction and the expiry of deleted topics (not in Kafka). \
+        "Suspend retention, compaction, and automatic purges and unclean elections (not in Kafka). \
          `dmq metadata recover` sets it if the recovered settings may be outdated.";
     ReadOnly "log.retention.check.interval.ms" LOG_RETENTION_CHECK_INTERVAL_MS: Duration = long(1), "300000",
         "Interval between two searches for segments to delete.";

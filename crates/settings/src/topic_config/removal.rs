@@ -78,4 +78,47 @@ mod tests {
             assert_eq!(before.stricter_setting_in(&after), None, "{change}");
         }
     }
+
+    /// A new setting must be compared by `stricter_setting_in`, or be added here with a reason.
+    #[test]
+    fn each_setting_is_compared_or_cannot_remove_records() {
+        let harmless = [
+            // They apply only to new records, or to the layout of files.
+            "compression.",
+            "errors.",
+            "flush.",
+            "index.",
+            "max.message.bytes",
+            "message.",
+            "min.insync.replicas",
+            "preallocate",
+            "segment.",
+            // They change when records are copied, and where they are read from.
+            "follower.replication.",
+            "leader.replication.",
+            "local.retention.",
+            "remote.copy.lag.",
+            "remote.log.copy.disable",
+            // They change only how soon a rule is applied.
+            "file.delete.delay.ms",
+            "max.compaction.lag.ms",
+            "min.cleanable.dirty.ratio",
+            "read.only",
+            // The protection itself, and the time after a deletion that it refuses.
+            "deletion.",
+        ];
+        let bases = [
+            "",
+            "cleanup.policy=compact min.compaction.lag.ms=9",
+            "remote.storage.enable=true remote.log.delete.on.disable=true",
+        ];
+        for name in crate::topic_config::SETTINGS.iter().map(|setting| setting.name) {
+            let is_compared = bases.iter().any(|base| {
+                ["1", "true", "false", "compact"].iter().any(|value| {
+                    config(base).stricter_setting_in(&config(&format!("{base} {name}={value}"))).is_some()
+                })
+            });
+            assert_ne!(is_compared, harmless.iter().any(|prefix| name.starts_with(prefix)), "{name}");
+        }
+    }
 }
