@@ -10,7 +10,7 @@ use super::{
     command::at_most,
     limits::{BATCH_BYTES_MAX, COUNTER_MAX, KEYS_MAX, SESSION_KEYS_MAX, SESSIONS_MAX, STORE_BYTES_MAX},
     requests::RememberedRequest,
-    store::size,
+    store::is_restore_key,
 };
 
 /// A change to a key, as reported to watching clients.
@@ -291,24 +291,23 @@ impl Draft<'_> {
     /// Rejects changes that would grow a full store. Shrinking or deleting values is always
     /// allowed.
     fn check_size(&self) -> Result<(), KvRejection> {
-        let (mut keys, mut bytes) = (self.store.len(), self.store.bytes());
-        for (key, entry) in &self.keys {
-            if let Some(entry) = entry {
-                keys += 1;
-                bytes += size(key, entry);
+        for of_restores in [false, true] {
+            let before = self.store.usage(of_restores);
+            let mut after = before;
+            for (key, entry) in self.keys.iter().filter(|(key, _)| is_restore_key(key) == of_restores) {
+                if let Some(entry) = entry {
+                    after.add(key, entry);
+                }
+                if let Some(replaced) = self.store.get(key.as_str()) {
+                    after.remove(key, replaced);
+                }
             }
-        }
-        for key in self.keys.keys() {
-            if let Some(before) = self.store.get(key.as_str()) {
-                keys -= 1;
-                bytes -= size(key, before);
+            if after.keys > KEYS_MAX.max(before.keys) {
+                return Err(full("keys", after.keys, KEYS_MAX));
             }
-        }
-        if keys > KEYS_MAX && keys > self.store.len() {
-            return Err(full("keys", keys, KEYS_MAX));
-        }
-        if bytes > STORE_BYTES_MAX && bytes > self.store.bytes() {
-            return Err(full("bytes", bytes, STORE_BYTES_MAX));
+            if after.bytes > STORE_BYTES_MAX.max(before.bytes) {
+                return Err(full("bytes", after.bytes, STORE_BYTES_MAX));
+            }
         }
         Ok(())
     }

@@ -17,6 +17,9 @@ pub const BATCH_BYTES_MAX: usize = 512 * 1_024;
 pub const KEYS_MAX: usize = 1_000_000;
 /// Maximum total length of all keys and values in the store, in bytes.
 pub const STORE_BYTES_MAX: usize = 64 * 1_024 * 1_024;
+/// The prefix of the keys with which a restore records its progress. They have their own space, so
+/// that the backup of a full store can be restored.
+pub const RESTORE_KEYS: &str = "_restores/";
 /// Maximum number of sessions.
 pub const SESSIONS_MAX: usize = 16_384;
 /// Maximum number of keys attached to one session.

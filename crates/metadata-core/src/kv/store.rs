@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use common::{CowMap, PrincipalName, Revision, SessionId};
 use serde::{Deserialize, Serialize};
 
-use super::{JsonText, Key, requests::Requests};
+use super::{JsonText, Key, limits::RESTORE_KEYS, requests::Requests};
 use crate::{RequestId, digest::Digest};
 
 /// A key with its value, as the store keeps it.
@@ -46,6 +46,8 @@ pub struct KeyValueStore {
     entries: CowMap<Key, Arc<KeyEntry>>,
     /// The total length of all keys and values, in bytes.
     bytes: usize,
+    /// The part of the store that has the prefix [`RESTORE_KEYS`].
+    restores: StoreUsage,
     sessions: CowMap<SessionId, Session>,
     /// A counter of session starts and ends. It can differ between nodes after a restart; only the
     /// fact that it changed matters.
@@ -111,6 +113,14 @@ impl KeyValueStore {
         self.bytes
     }
 
+    /// Returns the space that the keys of restores use, or that all other keys use.
+    pub(super) fn usage(&self, of_restores: bool) -> StoreUsage {
+        if of_restores {
+            return self.restores;
+        }
+        StoreUsage { keys: self.len() - self.restores.keys, bytes: self.bytes - self.restores.bytes }
+    }
+
     /// Returns a session.
     pub fn session(&self, id: SessionId) -> Option<&Session> {
         self.sessions.get(&id)
@@ -152,6 +162,9 @@ impl KeyValueStore {
     pub(super) fn set(&mut self, key: &Key, entry: Option<Arc<KeyEntry>>) -> Option<Arc<KeyEntry>> {
         if let Some(entry) = &entry {
             self.bytes += size(key, entry);
+            if is_restore_key(key) {
+                self.restores.add(key, entry);
+            }
             self.digest = self.digest.wrapping_add(entry_digest(key, entry));
         }
         let session = entry.as_ref().and_then(|entry| entry.session);
@@ -161,6 +174,9 @@ impl KeyValueStore {
         };
         if let Some(before) = &before {
             self.bytes -= size(key, before);
+            if is_restore_key(key) {
+                self.restores.remove(key, before);
+            }
             self.digest = self.digest.wrapping_sub(entry_digest(key, before));
         }
         let session_before = before.as_ref().and_then(|before| before.session);
@@ -216,6 +232,29 @@ impl KeyValueStore {
         }
         if self.requests.indexes_hold() { Ok(()) } else { Err("the requests are inconsistent".to_owned()) }
     }
+}
+
+/// The number and the total size of some entries.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct StoreUsage {
+    pub(super) keys: usize,
+    pub(super) bytes: usize,
+}
+
+impl StoreUsage {
+    pub(super) fn add(&mut self, key: &Key, entry: &KeyEntry) {
+        self.keys += 1;
+        self.bytes += size(key, entry);
+    }
+
+    pub(super) fn remove(&mut self, key: &Key, entry: &KeyEntry) {
+        self.keys -= 1;
+        self.bytes -= size(key, entry);
+    }
+}
+
+pub(super) fn is_restore_key(key: &Key) -> bool {
+    key.as_str().starts_with(RESTORE_KEYS)
 }
 
 /// The number of bytes that an entry counts towards the store's size limit.

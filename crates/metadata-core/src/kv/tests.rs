@@ -265,6 +265,8 @@ fn a_full_store_accepts_only_smaller_changes() {
         kv.store.apply(Revision(kv.index), &proposal).result.result.err()
     });
     assert!(matches!(refused, Some(KvRejection::StoreFull { .. })), "{refused:?}");
+    // The marks of a restore neither need the space of other keys nor take it.
+    kv.apply(batch(vec![], vec![put("_restores/a", &large), put("_restores/b", &large)])).unwrap();
     kv.apply(batch(vec![], vec![put("0", "1")])).unwrap();
     kv.apply(batch(vec![], vec![KvOperation::Delete { key: key("1") }])).unwrap();
     kv.apply(batch(vec![], vec![put("1", &large)])).unwrap();
