@@ -32,6 +32,8 @@ pub enum AuditActivity {
     RequestReported,
     /// The cluster metadata has changed.
     Change,
+    /// A user has deleted or redirected data outside of the metadata, such as a queue or a key.
+    DataChange,
     /// Some entries were dropped because there were too many.
     EntriesLost,
 }
@@ -98,6 +100,7 @@ impl AuditActivity {
             Self::RequestRefused => "REQUEST_REFUSED",
             Self::RequestReported => "REQUEST_REPORTED",
             Self::Change => "CHANGE",
+            Self::DataChange => "DATA_CHANGE",
             Self::EntriesLost => "ENTRIES_LOST",
         }
     }
@@ -111,7 +114,7 @@ impl AuditActivity {
             Self::LoginRefused => OcsfClass { severity: 2, status: 2, ..authentication },
             Self::RequestRefused => OcsfClass { severity: 2, status: 2, ..api },
             Self::RequestReported => api,
-            Self::Change => OcsfClass { activity: 3, status: 1, ..api },
+            Self::Change | Self::DataChange => OcsfClass { activity: 3, status: 1, ..api },
             Self::EntriesLost => OcsfClass { severity: 3, ..api },
         }
     }
@@ -195,7 +198,7 @@ fn parse_author(author: &str) -> (&str, Option<IpAddr>) {
     }
 }
 
-/// Describes a permission change: the affected ACLs, user roles or quota entity. `after` is the
+/// Describes the ACLs, user roles, group or quota entity that a change affects. `after` is the
 /// event.
 fn details(kind: &str, after: &Value) -> Vec<(&'static str, String)> {
     let list = |items: Option<&Value>, describe: fn(&Value) -> String| {
@@ -208,6 +211,11 @@ fn details(kind: &str, after: &Value) -> Vec<(&'static str, String)> {
         "USER_CHANGED" => {
             let roles = after.get("user").and_then(|user| user.get("roles"));
             vec![("roles", list(roles, |role| role.as_str().unwrap_or_default().to_owned()))]
+        }
+        "GROUP_CONFIGS_CHANGED" => {
+            let topic = after.pointer("/configs/errors.deadletterqueue.topic.name");
+            let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
+            vec![("group", text(after.get("groupId"))), ("dead letters", text(topic))]
         }
         "QUOTAS_CHANGED" => {
             let name = |field: &str| after.get("entity")?.get(field)?.as_str().map(str::to_owned);

@@ -10,6 +10,7 @@
 
 pub mod acls;
 pub mod audit;
+pub mod audited_routes;
 pub mod backups;
 pub mod broker_configs;
 pub mod brokers;

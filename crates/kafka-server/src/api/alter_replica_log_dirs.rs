@@ -55,6 +55,9 @@ fn request_move(context: &RequestContext, path: &str, topic: &str, index: i32) -
             } else {
                 log_dirs.request_move(replica, path);
             }
+            context
+                .audit(format_args!("partition {topic}-{index} to {}", path.display()))
+                .finish(ErrorCode::NONE);
             ErrorCode::NONE
         }
         Err(code) => {

@@ -91,5 +91,9 @@ async fn reset(
     }
     let (index, start) = (PartitionId(partition.partition_index), Offset(partition.start_offset));
     let deadline = context.arrived + OWNER_TIMEOUT;
-    context.server.reset_share_offset(group_id, topic.topic_id, index, start, deadline).await
+    let name = &topic.topic_name;
+    let audited = context.audit(format_args!("partition {name}-{index} to offset {start}, group {group_id}"));
+    let result = context.server.reset_share_offset(group_id, topic.topic_id, index, start, deadline).await;
+    audited.finish(result.err().unwrap_or_default());
+    result
 }

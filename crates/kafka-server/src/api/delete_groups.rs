@@ -20,7 +20,9 @@ pub(super) async fn handle(
 ) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in request.groups_names {
+        let audited = context.audit(format_args!("group {group_id}"));
         if let Err(error_code) = delete_share_states(&context, &group_id).await {
+            audited.finish(error_code);
             results.push(DeletableGroupResult { group_id, error_code });
             continue;
         }
@@ -32,6 +34,7 @@ pub(super) async fn handle(
             Ok(Err(error)) => errors::from_group_error(&error),
             Err(error) => errors::from_coordinator_error(error),
         };
+        audited.finish(error_code);
         results.push(DeletableGroupResult { group_id, error_code });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }

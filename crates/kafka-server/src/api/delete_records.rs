@@ -44,12 +44,15 @@ pub(super) async fn handle(
                 });
                 continue;
             }
+            let end = before.map_or_else(|| "its end".to_owned(), |offset| format!("offset {offset}"));
+            let audited = context.audit(format_args!("partition {}-{index} before {end}", topic.name));
             let deleted = match context.server.leader_partition(TopicRef::Name(&topic.name), index).await {
                 Ok(partition) => delete(&partition, before, deadline)
                     .await
                     .map_err(|error| errors::from_partition_error(&error)),
                 Err(code) => Err(code),
             };
+            audited.finish(deleted.err().unwrap_or_default());
             partitions.push(DeleteRecordsPartitionResult {
                 partition_index: index,
                 low_watermark: deleted.map_or(-1, |low_watermark| low_watermark.0),

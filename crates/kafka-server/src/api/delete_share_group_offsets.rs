@@ -39,11 +39,16 @@ pub(super) async fn handle(
     };
     let known: Vec<Option<&SharedTopic>> = topics.iter().map(|topic| find(&topic.topic_name)).collect();
     let deletions = known.iter().copied().map(|known| {
-        let (server, group_id) = (&context.server, &group_id);
+        let context = &context;
+        let group_id = &group_id;
         async move {
             let Some(known) = known else { return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION };
-            let deleted = server.delete_share_states(group_id, slice::from_ref(known), deadline).await;
-            deleted.err().unwrap_or_default()
+            let audited = context.audit(format_args!("topic {}, group {group_id}", known.name));
+            let deleted =
+                context.server.delete_share_states(group_id, slice::from_ref(known), deadline).await;
+            let code = deleted.err().unwrap_or_default();
+            audited.finish(code);
+            code
         }
     });
     let error_codes = run_concurrently(deletions.collect()).await;

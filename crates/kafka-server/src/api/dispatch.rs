@@ -251,6 +251,7 @@ where
                 return context.respond(response, Vec::new(), MemoryPermit::default());
             }
         };
+        context.audit_request();
         let response = handle(Arc::clone(&context), request);
         if releases_memory_early {
             memory = MemoryPermit::default();

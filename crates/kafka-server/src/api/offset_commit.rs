@@ -55,7 +55,13 @@ pub(super) async fn start(context: RequestContext, body: &Bytes) -> Result<Pendi
         let response = refuse(request, ErrorCode::GROUP_AUTHORIZATION_FAILED);
         return Ok(std::future::ready(context.respond(response, Vec::new(), MemoryPermit::default())).boxed());
     }
+    let is_member = request.generation_id_or_member_epoch >= 0;
     let (commit, topics) = prepare(&context, request);
+    if !is_member && commit.is_some() {
+        // Tools reset offsets in this way. So do consumers that choose their own partitions.
+        let change = format!("OffsetCommit requested from outside of group {group_id}");
+        context.server.authorizer().record_frequent_change(&context.client.session, change);
+    }
     let submitted = match commit {
         Some(commit) => Some(context.server.groups.submit(&group_id, commit).await),
         None => None,

@@ -40,10 +40,22 @@ pub(super) async fn handle(
         let unknown_partition = |index| partition(index, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         results.insert(topic.name, unknown.into_iter().map(unknown_partition).collect());
     }
+    let audit = |topic: &OffsetFetchTopic| {
+        context.audit(format_args!("topic {}, group {}", topic.name, request.group_id))
+    };
+    let mut audited: BTreeMap<_, _> = topics.iter().map(|topic| (topic.name.clone(), audit(topic))).collect();
     let delete = OffsetDelete { group_id: request.group_id.as_str().into(), topics };
     let error_code = match context.call_coordinator(&request.group_id, delete).await {
         Ok(Ok(deleted)) => {
             for topic in deleted {
+                if let Some(audited) = audited.remove(&topic.name) {
+                    let is_deleted = topic.partitions.iter().any(|partition| partition.result.is_ok());
+                    audited.finish(if is_deleted {
+                        ErrorCode::NONE
+                    } else {
+                        ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC
+                    });
+                }
                 add_results(&mut results, topic);
             }
             let topic = |(name, partitions)| OffsetDeleteResponseTopic { name, partitions };
@@ -53,6 +65,7 @@ pub(super) async fn handle(
         Ok(Err(error)) => errors::from_group_error(&error),
         Err(error) => errors::from_coordinator_error(error),
     };
+    audited.into_values().for_each(|audited| audited.finish(error_code));
     OffsetDeleteResponse { error_code, ..OffsetDeleteResponse::default() }
 }
 

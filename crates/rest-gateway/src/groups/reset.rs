@@ -28,7 +28,7 @@ use http_api::{
 use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
 use runtime::{
     Permissions,
-    http::{JsonBody, NoQueryParams, PathParams, ProblemResponse},
+    http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
 };
 use tokio::time::Instant;
 
@@ -64,11 +64,15 @@ pub(crate) async fn reset(
     _: NoQueryParams,
     permissions: Permissions,
     received: Parts,
+    audit: AuditNote,
     JsonBody(request): JsonBody<ResetGroupRequest>,
 ) -> Result<Response, ProblemResponse> {
+    audit.omit_if(request.dry_run);
+    audit.add("to", serde_json::json!(request.to));
     // Checked first, so that errors do not reveal which topics exist.
     for topic in request.topics.iter().flatten() {
         permissions.require_topic(Operation::Read, &topic.topic)?;
+        audit.add("topic", &topic.topic);
     }
     if request.topics.is_some() {
         // A reset can create the group, which may be the first one in the cluster.

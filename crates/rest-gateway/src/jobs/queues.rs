@@ -17,7 +17,7 @@ use http_api::{
 };
 use runtime::{
     Permissions,
-    http::{NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse},
+    http::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse},
 };
 use tokio::time::Instant;
 
@@ -126,11 +126,13 @@ pub(crate) async fn put(
     _: NoQueryParams,
     permissions: Permissions,
     received: Parts,
+    audit: AuditNote,
     OptionalJsonBody(settings): OptionalJsonBody<PutQueueRequest>,
 ) -> Result<Response, ProblemResponse> {
     let settings = settings.unwrap_or_default();
     let changes = check(&settings)?;
     if let Some(target) = &settings.deliver_to {
+        audit.add("deliverTo", target);
         check_delivery(&context, &permissions, &queue, target).await?;
     }
     requests::ensure_topic(&context).await?;

@@ -14,7 +14,7 @@ use http_api::{
     Problem, paths,
     queues::{DELAY_MS_MAX, JOBS_MAX, RedriveRequest, RedriveResponse},
 };
-use runtime::http::{NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
+use runtime::http::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
 
 use super::{problems::check_range, requests, settle::job_ids};
 use crate::{context::Context, forward::CoordinatorRequest};
@@ -42,9 +42,11 @@ pub(crate) async fn redrive(
     PathParams(queue): PathParams<TopicName>,
     _: NoQueryParams,
     received: Parts,
+    audit: AuditNote,
     OptionalJsonBody(request): OptionalJsonBody<RedriveRequest>,
 ) -> Result<Response, ProblemResponse> {
     let request = request.unwrap_or_default();
+    audit.omit_if(request.dry_run);
     let jobs = job_ids(request.jobs.as_deref())?;
     if let Some(rate) = request.per_second {
         check_range("perSecond", rate, 1..=RATE_MAX)?;

@@ -19,7 +19,7 @@ use http_api::{
 use replica_manager::partition::{Partition, PartitionError, PartitionEvent};
 use runtime::{
     blocking,
-    http::{PathParams, ProblemResponse, QueryParams},
+    http::{AuditNote, PathParams, ProblemResponse, QueryParams},
 };
 use tokio::{
     sync::Notify,
@@ -68,8 +68,12 @@ pub(crate) async fn import(
     State(context): State<Arc<Context>>,
     PathParams((topic, partition)): PathParams<(String, PartitionId)>,
     QueryParams(query): QueryParams<ImportQuery>,
+    audit: AuditNote,
     request: Request,
 ) -> Result<Json<ImportResponse>, ProblemResponse> {
+    let start = query.start.unwrap_or_default();
+    audit.omit_if(start == Offset(0));
+    audit.add("deletes before offset", start);
     let problem = |error: PartitionError| -> ProblemResponse {
         problems::from_partition_error(&error, &topic, partition).into()
     };
@@ -101,7 +105,7 @@ pub(crate) async fn import(
         let own = Arc::clone(&replica);
         log_end = blocking::run(move || own.finish_import(finish_at)).await.map_err(problem)?;
         await_commit(&replica, log_end).await.map_err(problem)?;
-        let (own, start) = (Arc::clone(&replica), query.start.unwrap_or_default());
+        let own = Arc::clone(&replica);
         blocking::run(move || own.set_import_start(start)).await.map_err(problem)?;
     } else if query.finish_at.is_none()
         && let Some(start) = query.start

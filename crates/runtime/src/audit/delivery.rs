@@ -4,7 +4,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use common::ClusterMember;
 use http_api::audit::AuditEntry;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::recorder::{ENTRIES_MAX, lost_entries};
 use crate::{Authorizer, StopSignal};
@@ -12,6 +12,9 @@ use crate::{Authorizer, StopSignal};
 /// The time between two deliveries. Identical events within this interval are merged into one
 /// entry.
 const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The time for which changes of data are collected. It is short, because a crash loses them.
+const CHANGE_DELAY: Duration = Duration::from_millis(100);
 
 /// The maximum number of entries per request.
 const BATCH_ENTRIES: usize = 20;
@@ -36,14 +39,25 @@ pub async fn deliver<F: Future<Output = bool>>(
 ) {
     let process = process.to_string();
     let mut waiting = VecDeque::new();
+    let recorder = authorizer.audit();
+    let mut due = Instant::now() + INTERVAL;
     loop {
-        let is_last = timeout(INTERVAL, stop.requested()).await.is_ok();
-        waiting.extend(authorizer.audit().take(&process));
+        let changed = async {
+            recorder.has_changes.notified().await;
+            sleep(CHANGE_DELAY).await;
+        };
+        let is_last = stop.or(timeout_at(due, changed)).await.is_none();
+        if is_last || due <= Instant::now() {
+            due = Instant::now() + INTERVAL;
+            waiting.extend(recorder.take(&process));
+        } else {
+            waiting.extend(recorder.take_changes(&process));
+        }
         discard_excess(&mut waiting, &process);
         if is_last {
             let sent = async {
                 while !send_all(&mut waiting, &send).await {
-                    tokio::time::sleep(LAST_PAUSE).await;
+                    sleep(LAST_PAUSE).await;
                 }
             };
             let _ = timeout(LAST_TIMEOUT, sent).await;

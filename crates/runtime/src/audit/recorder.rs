@@ -9,6 +9,7 @@ use std::{
 
 use common::PrincipalName;
 use http_api::audit::{AuditActivity, AuditEntry};
+use tokio::sync::Notify;
 
 use crate::clock;
 
@@ -29,9 +30,21 @@ const OTHERS: &str = "further events";
 /// The maximum length of a detail, which can contain a client-supplied name.
 const DETAIL_CHARS_MAX: usize = 300;
 
+/// Like [`DETAILS_MAX`], for changes of data.
+const CHANGES_MAX: usize = 1_000;
+
+/// The maximum length of the detail of a change. It has room for the longest keys and job ids.
+const CHANGE_CHARS_MAX: usize = 1_000;
+
 /// The events since the last delivery.
 #[derive(Debug, Default)]
-pub struct AuditRecorder(Mutex<Events>);
+pub struct AuditRecorder {
+    events: Mutex<Events>,
+    /// Changes of data have their own space, so that failed logins cannot displace them.
+    changes: Mutex<Events>,
+    /// Notified when a change is recorded.
+    pub(super) has_changes: Notify,
+}
 
 #[derive(Debug, Default)]
 struct Events {
@@ -60,10 +73,22 @@ struct Occurrences {
 impl AuditRecorder {
     /// Records an event, or merely counts it if the buffer is full.
     pub fn record(&self, activity: AuditActivity, user: Option<&str>, address: IpAddr, detail: &str) {
-        let detail = detail.chars().filter(|char| !char.is_control()).take(DETAIL_CHARS_MAX).collect();
+        let detail = printable(detail, DETAIL_CHARS_MAX);
         let event = Event { activity, user: user.map(str::to_owned), address, detail };
         // A panic cannot leave a partial change in the map.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).add(event, clock::unix_ms());
+        self.events.lock().unwrap_or_else(PoisonError::into_inner).add(event, DETAILS_MAX, clock::unix_ms());
+    }
+
+    /// Records a change of data, and requests an early delivery.
+    pub(crate) fn record_change(&self, user: &PrincipalName, address: IpAddr, detail: &str) {
+        let event = Event {
+            activity: AuditActivity::DataChange,
+            user: Some(user.as_str().to_owned()),
+            address,
+            detail: printable(detail, CHANGE_CHARS_MAX),
+        };
+        self.changes.lock().unwrap_or_else(PoisonError::into_inner).add(event, CHANGES_MAX, clock::unix_ms());
+        self.has_changes.notify_one();
     }
 
     /// Records a refused login for a user name that does not exist.
@@ -75,12 +100,21 @@ impl AuditRecorder {
             detail: "there is no user with this name".to_owned(),
         };
         // A panic cannot leave a partial change in the map.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).add_unknown_user(event, clock::unix_ms());
+        self.events.lock().unwrap_or_else(PoisonError::into_inner).add_unknown_user(event, clock::unix_ms());
     }
 
     /// Removes and returns all entries. `process` is the name of this process.
     pub(super) fn take(&self, process: &str) -> Vec<AuditEntry> {
-        let events = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        [Self::take_from(&self.events, process), self.take_changes(process)].concat()
+    }
+
+    /// Removes and returns the changes of data.
+    pub(super) fn take_changes(&self, process: &str) -> Vec<AuditEntry> {
+        Self::take_from(&self.changes, process)
+    }
+
+    fn take_from(events: &Mutex<Events>, process: &str) -> Vec<AuditEntry> {
+        let events = std::mem::take(&mut *events.lock().unwrap_or_else(PoisonError::into_inner));
         let merged = events.merged.into_iter().map(|(event, occurrences)| AuditEntry {
             activity: event.activity,
             process: process.to_owned(),
@@ -94,6 +128,10 @@ impl AuditRecorder {
         });
         merged.chain((events.lost > 0).then(|| lost_entries(process, events.lost))).collect()
     }
+}
+
+fn printable(text: &str, chars_max: usize) -> String {
+    text.chars().filter(|char| !char.is_control()).take(chars_max).collect()
 }
 
 /// Returns an entry that stands for `count` missing events.
@@ -122,11 +160,11 @@ impl Events {
                 event.user = None;
             }
         }
-        self.add(event, now_ms);
+        self.add(event, DETAILS_MAX, now_ms);
     }
 
-    fn add(&mut self, mut event: Event, now_ms: u64) {
-        if !self.merged.contains_key(&event) && self.details_of(&event) >= DETAILS_MAX {
+    fn add(&mut self, mut event: Event, details_max: usize, now_ms: u64) {
+        if !self.merged.contains_key(&event) && self.details_of(&event) >= details_max {
             OTHERS.clone_into(&mut event.detail);
         }
         let is_full = self.merged.len() >= ENTRIES_MAX;
@@ -142,15 +180,14 @@ impl Events {
         occurrences.count = occurrences.count.saturating_add(1);
     }
 
-    /// Returns the number of events that differ from `event` only in their detail, up to the
-    /// maximum.
+    /// Returns the number of events that differ from `event` only in their detail.
     fn details_of(&self, event: &Event) -> usize {
         let first = Event { detail: String::new(), ..event.clone() };
         let is_similar = |other: &Event| {
             (other.activity, &other.user, other.address) == (event.activity, &event.user, event.address)
         };
         let similar = self.merged.range(first..).take_while(|(other, _)| is_similar(other));
-        similar.take(DETAILS_MAX).count()
+        similar.count()
     }
 }
 

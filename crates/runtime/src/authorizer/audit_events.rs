@@ -1,5 +1,5 @@
-//! Records logins and refused requests for the audit log, which exists only if permissions are
-//! checked.
+//! Records logins, refused requests and changes of data for the audit log, which exists only if
+//! permissions are checked.
 
 use std::fmt;
 
@@ -26,6 +26,27 @@ impl Authorizer {
             None => return,
         };
         self.record(AuditActivity::Login, session, &detail);
+    }
+
+    /// Whether the changes of a client are recorded. Nodes only carry out the requests of users.
+    pub fn audits(&self, session: &ClientSession) -> bool {
+        self.mode != AuthorizationMode::Off && session.node().is_none()
+    }
+
+    /// Records that a user has deleted or redirected data. `is_confirmed` is `false` if the request
+    /// has failed, but may have taken effect.
+    pub fn record_change(&self, session: &ClientSession, change: impl fmt::Display, is_confirmed: bool) {
+        if self.audits(session) {
+            let detail = format!("{}{change}", if is_confirmed { "" } else { "outcome unknown: " });
+            self.audit.record_change(session.principal().name(), session.address(), &detail);
+        }
+    }
+
+    /// Records a change that applications also make in a loop. It is merged like logins.
+    pub fn record_frequent_change(&self, session: &ClientSession, change: impl fmt::Display) {
+        if self.audits(session) {
+            self.record(AuditActivity::DataChange, session, &change.to_string());
+        }
     }
 
     /// Records an event of a client.

@@ -24,7 +24,7 @@ use http_api::{
 };
 use settings::{group_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME, services_json::AuthorizationMode};
 
-use super::ProblemResponse;
+use super::{ProblemResponse, audit::AuditedRequest};
 use crate::{
     ClientSession,
     authorizer::{Authorizer, Login, Permissions},
@@ -38,8 +38,14 @@ pub async fn authorize(State(authorizer): State<Arc<Authorizer>>, request: Reque
         Ok(permissions) => permissions,
         Err(problem) => return refuse(problem),
     };
+    let audited = AuditedRequest::begin(&authorizer, &mut parts);
     tokio::select! {
-        response = next.run(Request::from_parts(parts, body)) => response,
+        response = next.run(Request::from_parts(parts, body)) => {
+            if let Some(audited) = audited {
+                audited.finish(response.status());
+            }
+            response
+        }
         // A request may still be waiting for records when its user is deleted.
         () = permissions.login_end() => {
             let detail = "the password or token was changed, was deleted or expired during the request";

@@ -11,6 +11,7 @@
 //! - [`ProblemResponse`]: an error response.
 //! - [`livez`]: `GET /livez`. With `?watch=true`, peers detect the end of this process immediately.
 
+mod audit;
 mod authorize;
 mod body;
 mod connection;
@@ -26,6 +27,7 @@ mod refusal;
 mod request_span;
 mod route_table;
 
+pub use audit::AuditNote;
 pub use authorize::authorize;
 pub use fallback::{method_not_allowed, path_not_found};
 pub use hosts::{HostPattern, KnownHosts};

@@ -1,6 +1,7 @@
 //! Code shared by several APIs.
 
 pub(crate) mod acls;
+mod audit;
 pub(crate) mod configs;
 mod context;
 pub(crate) mod features;

@@ -14,6 +14,7 @@ use metadata_core::{
 use runtime::Permissions;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::audit::AuditedDeletions;
 use crate::{
     http::{
         api::Api,
@@ -107,6 +108,10 @@ impl KvClient {
     /// Commits and applies a command.
     pub(super) async fn change(&self, command: KvCommand) -> ApiResult<(KvOutcome, Revision)> {
         command.check().map_err(Problem::from)?;
+        let mut deletions = match &self.author {
+            Author::User(session) => AuditedDeletions::begin(&self.api.authorizer, session, &command),
+            Author::Broker(_) => None,
+        };
         let proposal = KvProposal {
             // The controller fills in the time.
             time_ms: 0,
@@ -118,6 +123,9 @@ impl KvClient {
         let changed = self.kv().change(proposal).await;
         let KvResult { result, revision } =
             changed.map_err(|error| ProblemResponse::from_propose_error(self.api.node_id, &error))?;
+        if let Some(deletions) = &mut deletions {
+            deletions.confirm(result.as_ref().ok());
+        }
         Ok((result.map_err(Problem::from)?, revision))
     }
 

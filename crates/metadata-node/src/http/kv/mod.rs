@@ -12,6 +12,7 @@
 //! are forwarded to the controller. [`client`] identifies the user, even if a broker forwarded the
 //! request.
 
+mod audit;
 mod backups;
 mod batch;
 mod changes;

@@ -1,5 +1,6 @@
 //! Permissions and logins of Kafka clients, with `security.authorization` `enforce`.
 
+mod audit;
 mod transactions;
 
 use std::collections::BTreeMap;

@@ -90,6 +90,9 @@ async fn the_audit_log_is_complete_after_a_restart() {
     for change in ["TOPIC_CREATED topic:orders", "USER_CHANGED user:alice; roles: Role:writers"] {
         wait_for_entry(&cluster, "CHANGE", "User:admin", change).await;
     }
+    cluster.admin(&["kv", "put", "app/mode", "1"]).await;
+    assert!(cluster.run(testkit::dmq(), &["kv", "delete", "app/mode"], "").await.status.success());
+    wait_for_entry(&cluster, "DATA_CHANGE", "User:admin", "DELETE key app/mode").await;
     let quotas = "QUOTAS_CHANGED cluster; user: alice";
     let entries = wait_for_entry(&cluster, "CHANGE", "User:admin", quotas).await;
     check_changes(&cluster, &entries).await;

@@ -1,0 +1,142 @@
+//! Each request that deletes or redirects data has an audit entry.
+
+use std::collections::BTreeSet;
+
+use http::Method;
+use http_api::{audited_routes::is_audited, paths, rights};
+use kafka_client::{ClusterOptions, CommittedOffset, TopicPartition};
+use kafka_wire::messages::{
+    DeleteGroupsRequest, DeleteRecordsRequest, DeleteShareGroupOffsetsRequest, OffsetDeleteRequest,
+    delete_records::{DeleteRecordsPartition, DeleteRecordsTopic},
+    delete_share_group_offsets::DeleteShareGroupOffsetsRequestTopic,
+    offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic},
+};
+use metadata_client::{HttpClient, HttpRequest, api};
+use serde_json::{Value, json};
+use settings::services_json::{AuthorizationMode, SecurityMode};
+use sim::{SimCluster, scenario, sleep_ms};
+
+use crate::support::{
+    BrokerFixture,
+    groups::set_group_config,
+    metadata::{PUSH_MS, create_topic},
+};
+
+/// Longer than the time for which a broker collects entries.
+const DELIVERY_MS: u64 = 7_000;
+
+async fn start(cluster: &SimCluster) -> BrokerFixture {
+    let mut settings = cluster.broker_settings(101, &["share.coordinator.state.topic.num.partitions=1"]);
+    settings.security.mode = SecurityMode::Optional;
+    settings.security.authorization = AuthorizationMode::Report;
+    let broker = BrokerFixture::start_with(cluster, settings).await;
+    for topic in ["orders", "later", "copy"] {
+        create_topic(cluster, topic, 1, &[101]).await;
+    }
+    sleep_ms(PUSH_MS).await;
+    broker
+}
+
+async fn entries(broker: &BrokerFixture, activity: &str) -> BTreeSet<String> {
+    sleep_ms(DELIVERY_MS).await;
+    let path = "/api/v1/topics/__audit/partitions/0/records?offset=earliest&maxRecords=1000";
+    let page: Value = broker.get(path).await.json().unwrap();
+    let entries = page["records"].as_array().unwrap().iter().map(|record| &record["value"]);
+    let selected = entries.filter(|entry| entry["activity_name"] == activity);
+    selected.map(|entry| entry["message"].as_str().unwrap().to_owned()).collect()
+}
+
+/// Returns requests with the facts that their entries add. Those with `None` have no entry.
+fn rest_requests() -> Vec<(&'static str, &'static str, Value, Option<&'static str>)> {
+    let reset = |dry_run: bool| json!({"to": "latest", "topics": [{"topic": "orders"}], "dryRun": dry_run});
+    let start = json!({"start": {"topics": ["orders"], "start": "earliest"}});
+    vec![
+        ("PUT", "queues/later", json!({"deliverTo": "orders"}), Some("; deliverTo: orders")),
+        ("PUT", "queues/mail", json!({}), Some("")),
+        ("PUT", "queues/mail/jobs/a", json!(1), None),
+        ("PATCH", "queues/mail/jobs/a", json!({"priority": 1}), Some("")),
+        ("DELETE", "queues/mail/jobs/a", Value::Null, Some("")),
+        ("PUT", "queues/mail/schedules/s", json!({"cron": "0 0 29 2 *", "body": 1}), Some("")),
+        ("DELETE", "queues/mail/schedules/s", Value::Null, Some("")),
+        ("POST", "queues/later/redrive", json!({"dryRun": true}), None),
+        ("POST", "queues/mail/redrive", json!({"dryRun": false}), Some("")),
+        ("DELETE", "queues/mail", Value::Null, Some("")),
+        ("POST", "groups/dry/offsets", reset(true), None),
+        ("POST", "groups/c/offsets", reset(false), Some(r#"; to: "latest"; topic: orders"#)),
+        ("DELETE", "groups/c", Value::Null, Some("")),
+        ("POST", "groups/g/partitions", start, Some("")),
+        ("POST", "groups/g/redrive", json!({"dryRun": false}), Some("")),
+        (
+            "POST",
+            "topics/copy/partitions/0/import?end=0&start=5",
+            Value::Null,
+            Some("; deletes before offset: 5"),
+        ),
+    ]
+}
+
+#[test]
+fn each_route_that_deletes_or_redirects_has_an_entry() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let read_only = serde_json::from_value(json!({"configs": {"read.only": "true"}})).unwrap();
+        cluster.call(api::alter_topic("copy", &read_only)).await;
+        let mut expected = BTreeSet::new();
+        let mut tested = BTreeSet::from([("POST", paths::AUDIT)]);
+        for (method, path, body, facts) in rest_requests() {
+            let url = format!("{}/api/v1/{path}", broker.url());
+            let mut request = HttpRequest::new(Method::from_bytes(method.as_bytes()).unwrap(), url);
+            request.body = (!body.is_null()).then(|| body.to_string().into());
+            let response = HttpClient::default().send(request).await.unwrap();
+            assert!(response.status.is_success(), "{method} {path}: {:?}", response.body);
+            let Some(facts) = facts else { continue };
+            let path = format!("/api/v1/{}", path.split('?').next().unwrap());
+            tested.insert((method, rights::find_request(method, &path).unwrap().0));
+            expected.insert(format!("{method} {path}{facts}"));
+        }
+        assert_eq!(broker.delete("/api/v1/queues/unknown").await.status, 404);
+        assert_eq!(entries(&broker, "DATA_CHANGE").await, expected);
+
+        let document: Value = broker.get(paths::OPENAPI).await.json().unwrap();
+        for (template, operations) in document["paths"].as_object().unwrap() {
+            for method in operations.as_object().unwrap().keys().map(|method| method.to_uppercase()) {
+                let needs_entry = method == "DELETE" || is_audited(&method, template);
+                assert_eq!(tested.contains(&(&method, template)), needs_entry, "{method} {template}");
+            }
+        }
+    });
+}
+
+#[test]
+fn kafka_requests_that_delete_or_redirect_have_entries() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let client = broker.kafka_cluster(ClusterOptions::default());
+        let offset = CommittedOffset { offset: common::Offset(0), metadata: String::new() };
+        let offsets = [(TopicPartition::new("orders", common::PartitionId(0)), offset)].into();
+        client.set_committed_offsets("c", &offsets).await.unwrap();
+        client.set_share_offsets("g", &offsets).await.unwrap();
+        let partitions = vec![OffsetDeleteRequestPartition { partition_index: 0 }];
+        let topics = vec![OffsetDeleteRequestTopic { name: "orders".into(), partitions }];
+        broker.call(0, &OffsetDeleteRequest { group_id: "c".into(), topics }).await;
+        let topics = vec![DeleteShareGroupOffsetsRequestTopic { topic_name: "orders".into() }];
+        broker.call(0, &DeleteShareGroupOffsetsRequest { group_id: "g".into(), topics }).await;
+        broker.call(2, &DeleteGroupsRequest { groups_names: vec!["g".into(), "unknown".into()] }).await;
+        let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: -1 }];
+        let topics = vec![DeleteRecordsTopic { name: "orders".into(), partitions }];
+        broker.call(2, &DeleteRecordsRequest { topics, timeout_ms: 5_000 }).await;
+        set_group_config(&broker, "errors.deadletterqueue.topic.name", "copy").await;
+
+        let expected = [
+            "AlterShareGroupOffsets partition orders-0 to offset 0, group g",
+            "DeleteGroups group g",
+            "DeleteRecords partition orders-0 before its end",
+            "DeleteShareGroupOffsets topic orders, group g",
+            "OffsetCommit requested from outside of group c",
+            "OffsetDelete topic orders, group c",
+        ];
+        assert_eq!(entries(&broker, "DATA_CHANGE").await, expected.map(str::to_owned).into());
+        let changes = entries(&broker, "CHANGE").await;
+        assert!(changes.iter().any(|it| it.ends_with("group: g; dead letters: copy")), "{changes:?}");
+    });
+}
