@@ -144,6 +144,7 @@ impl Broker {
             records: RecordGateway::new(settings.broker_id, &image, partitions, &http, tasks.shutdown()),
         });
         rest_gateway::start_delay_topics(tasks, &context);
+        rest_gateway::start_hold_collection(tasks, &context);
         rest_gateway::start_group_expiry(tasks, &context);
         let routes = rest_gateway::router(context, runtime::http::livez(tasks, livez));
         runtime::http::serve(tasks, listener, routes, http_limits(&settings), settings.known_hosts.clone());

@@ -59,6 +59,13 @@ pub fn explain(group: &GroupInfo, now_ms: u64) -> GroupExplanation {
     GroupExplanation { healthy: true, text, next: Vec::new() }
 }
 
+/// Explains that the dead letters of a share group cannot be written.
+pub fn explain_blocked(group_id: &str, reason: &str) -> GroupExplanation {
+    let text = format!("the dead letters of {} are blocked: {reason}", printable(group_id));
+    let show = format!("dmq group config {}   # errors.deadletterqueue.topic.name", shell_word(group_id));
+    GroupExplanation { healthy: false, text, next: vec![show] }
+}
+
 /// Reports groups that are behind. These are only warnings, because a slow consumer does not affect
 /// the cluster.
 pub(crate) fn problems(groups: &ObservedGroups, now_ms: u64) -> Vec<Problem> {

@@ -67,9 +67,9 @@ pub struct ImportQuery {
     pub start: Option<Offset>,
 }
 
-/// Maximum size of the batches in an import request, in bytes. This equals the default limit for
-/// produce requests.
-pub const IMPORT_BYTES_MAX: usize = 100 << 20;
+/// Maximum size of the batches in an import request, in bytes. It exceeds the largest batch that a
+/// topic accepts, because compaction can enlarge a batch when it encodes it again.
+pub const IMPORT_BYTES_MAX: usize = 120 << 20;
 
 /// The end of the log after an import.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -225,9 +225,9 @@ pub enum GroupPartitionsRequest {
     GiveBack(UnusedLease),
     /// The leader acknowledges records of its partitions. Returns an [`AckResponse`].
     Acknowledge(AckRequest),
-    /// The leader marks dead letters as finished because they were redriven or belong to other
-    /// groups.
-    FinishDeadLetters(FinishedDeadLetters),
+    /// The leader marks records as finished without a lease: dead letters that were redriven or
+    /// belong to other groups, and records that were finished before a backup.
+    Finish(FinishedRecords),
 }
 
 /// The topics that a group starts consuming.
@@ -266,14 +266,15 @@ pub struct UnusedLease {
     pub lease: String,
 }
 
-/// Dead letters that a group no longer needs.
+/// Records that a group no longer needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct FinishedDeadLetters {
-    /// The topic with the dead letters.
+pub struct FinishedRecords {
+    /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: PartitionId,
-    /// Their offsets, in ascending order.
-    pub offsets: Vec<Offset>,
+    /// The first and the last offset of each range, in ascending order.
+    #[schema(value_type = Vec<Vec<i64>>)]
+    pub ranges: Vec<[Offset; 2]>,
 }

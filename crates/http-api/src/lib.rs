@@ -28,6 +28,7 @@ pub mod headers;
 pub mod health;
 pub mod heartbeat;
 pub mod history;
+pub mod holds;
 pub mod internal_topics;
 pub mod isr;
 pub mod kv;

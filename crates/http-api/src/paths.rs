@@ -106,6 +106,10 @@ pub const STORAGE_METADATA: &str = "/api/v1/storage/metadata";
 pub const STORAGE_STATUS: &str = "/api/v1/storage/status";
 /// Broker API: the logs on the broker's disk, for metadata recovery.
 pub const STORAGE_LOGS: &str = "/api/v1/storage/logs";
+/// Broker API: the records that retention and compaction must not remove yet.
+pub const STORAGE_HOLDS: &str = "/api/v1/storage/holds";
+/// Broker API: the share groups whose dead letters the broker cannot write.
+pub const STORAGE_BLOCKED_GROUPS: &str = "/api/v1/storage/blocked-groups";
 /// Broker API: the broker's copy of the metadata, including user secrets.
 pub const STORAGE_SNAPSHOT: &str = "/api/v1/storage/snapshot";
 
@@ -147,6 +151,8 @@ pub const GROUP_ACK: &str = "/api/v1/groups/{group}/ack";
 pub const GROUP_PARTITIONS: &str = "/api/v1/groups/{group}/partitions";
 /// Broker API: the dead letters of a share group.
 pub const GROUP_DEAD: &str = "/api/v1/groups/{group}/dead";
+/// Broker API: the finished records that the offsets of a share group do not show.
+pub const GROUP_FINISHED: &str = "/api/v1/groups/{group}/finished";
 /// Broker API: send dead letters back to their topics.
 pub const GROUP_REDRIVE: &str = "/api/v1/groups/{group}/redrive";
 
@@ -387,6 +393,11 @@ pub fn group_partitions(id: &str) -> String {
 /// Returns the path of [`GROUP_DEAD`].
 pub fn group_dead(id: &str) -> String {
     format!("{GROUPS}/{}/dead", segment(id))
+}
+
+/// Returns the path of [`GROUP_FINISHED`].
+pub fn group_finished(id: &str) -> String {
+    format!("{GROUPS}/{}/finished", segment(id))
 }
 
 /// Returns the path of [`GROUP_REDRIVE`].

@@ -175,6 +175,10 @@ impl MemoryBudget {
         Self { bytes: Arc::new(Semaphore::new(max)), max, starved_requests: watch::Sender::new(0) }
     }
 
+    pub(super) fn total_bytes(&self) -> usize {
+        self.max
+    }
+
     /// Waits until `bytes` are available. A request that exceeds the budget gets the whole budget.
     pub(super) async fn acquire(&self, bytes: usize) -> MemoryPermit {
         if let Some(permit) = self.try_acquire(bytes) {

@@ -97,7 +97,8 @@ impl<'a> RequestReader<'a> {
 
     /// Grows the current frame's memory reservation to `bytes` in total.
     async fn reserve(&mut self, bytes: usize) -> Result<(), ConnectionEnd> {
-        let more = bytes.saturating_sub(self.memory.bytes());
+        // A request that is larger than the budget must not wait for its own memory.
+        let more = bytes.min(self.budget.total_bytes()).saturating_sub(self.memory.bytes());
         if more > 0 {
             let permit = self.with_timeout(self.budget.acquire(more)).await;
             let full = || {

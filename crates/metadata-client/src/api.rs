@@ -26,6 +26,7 @@ use http_api::{
     elections::{ElectLeadersRequest, ElectLeadersResponse},
     features::{FeatureLevel, SetFeatureLevelRequest},
     group_configs::{AlterGroupConfigsRequest, GroupConfigsInfo},
+    group_reading::{FinishedRecords, GroupPartitionsRequest},
     groups::{GroupInfo, GroupListEntry, GroupsQuery, ResetGroupRequest, ResetGroupResponse},
     history::MetadataDiff,
     internal_topics::CreateInternalTopicRequest,
@@ -367,6 +368,16 @@ pub fn groups_with_lag() -> Call<Vec<GroupListEntry>> {
 /// Returns a consumer group with its members and offsets.
 pub fn group(id: &str) -> Call<GroupInfo> {
     Call::read(paths::group(id))
+}
+
+/// Lists the finished records that the offsets of a share group do not show.
+pub fn finished_records(id: &str) -> Call<Vec<FinishedRecords>> {
+    Call::read(paths::group_finished(id))
+}
+
+/// Marks records as finished for a share group. Only the partition's leader accepts this call.
+pub fn finish_records(id: &str, records: FinishedRecords) -> Call<serde::de::IgnoredAny> {
+    Call::leader(Method::POST, paths::group_partitions(id)).json(&GroupPartitionsRequest::Finish(records))
 }
 
 /// Resets the offsets of a group that has no members. With `dry_run`, only previews the result.

@@ -5,6 +5,7 @@
 //! | `POST /api/v1/storage/metadata` | `push` |
 //! | `GET /api/v1/storage/status` | `status` |
 //! | `GET /api/v1/storage/logs`, `GET /api/v1/storage/snapshot` | `recovery` |
+//! | `GET /api/v1/storage/holds` | `holds` |
 //! | `POST /api/v1/audit` | `audit` |
 //! | `GET /readyz`, `GET /metrics`, `GET /openapi.json` | `health` |
 //! | `/api/v1/topics/{topic}/...`: records | `records` |
@@ -30,6 +31,7 @@ mod context;
 mod forward;
 mod groups;
 mod health;
+mod holds;
 mod jobs;
 mod kv;
 mod logs;
@@ -45,6 +47,7 @@ mod would_refuse;
 
 pub use context::Context;
 pub use groups::{ReportedGroups, start_group_expiry};
+pub use holds::start_hold_collection;
 pub use jobs::{JobGateway, start_delay_topics};
 pub use kv::KvGateway;
 pub use metrics::GatewayMetrics;

@@ -47,6 +47,7 @@ fn quota_keys(path: &str, is_read: bool) -> &'static [QuotaKey] {
         | paths::GROUP
         | paths::GROUP_OFFSETS
         | paths::GROUP_ACK
+        | paths::GROUP_FINISHED
         | paths::GROUP_REDRIVE
         | paths::QUEUES
         | paths::QUEUE

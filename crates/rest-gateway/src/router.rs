@@ -18,8 +18,8 @@ use runtime::{
 use utoipa::OpenApi;
 
 use super::{
-    audit, compaction_pause, connections, context::Context, groups, health, jobs, kv, logs, marker_hold,
-    metrics, push, quotas, records, recovery, status, would_refuse,
+    audit, compaction_pause, connections, context::Context, groups, health, holds, jobs, kv, logs,
+    marker_hold, metrics, push, quotas, records, recovery, status, would_refuse,
 };
 
 /// Default maximum size of a JSON body in bytes. Notifications from the controller are a few
@@ -53,6 +53,7 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
         .routes(routes!(push::push))
         .routes(routes!(audit::append))
         .routes(routes!(status::status))
+        .routes(routes!(holds::report))
         .routes(routes!(connections::list))
         .routes(routes!(recovery::logs))
         .routes(routes!(recovery::snapshot))
@@ -78,6 +79,8 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
         .routes(routes!(groups::partitions))
         .routes(routes!(groups::list_dead))
         .routes(routes!(groups::redrive))
+        .routes(routes!(groups::list_blocked))
+        .routes(routes!(groups::list_finished))
         .into_router(Description::openapi);
     let routes = KV_ROUTES.into_iter().fold(routes, |routes, path| routes.route(path, any(kv::forward)));
     let requests = context.gateway_metrics.requests.clone();

@@ -163,9 +163,21 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// # Errors
     /// Returns [`TierError`].
     pub async fn expire(&mut self, retention: &TierRetention, now_ms: i64) -> Result<bool, TierError> {
-        let Some(end) = self.manifest().await?.expired_end(retention, now_ms) else { return Ok(false) };
+        let Some(end) = self.expired_end(retention, now_ms).await? else { return Ok(false) };
         self.delete_before(end).await?;
         Ok(true)
+    }
+
+    /// Returns the end of the objects that [`expire`](Self::expire) would delete, if there are any.
+    ///
+    /// # Errors
+    /// Returns [`TierError`].
+    pub async fn expired_end(
+        &self,
+        retention: &TierRetention,
+        now_ms: i64,
+    ) -> Result<Option<Offset>, TierError> {
+        Ok(self.manifest().await?.expired_end(retention, now_ms))
     }
 
     /// Returns the size of all copied batches in bytes.

@@ -106,14 +106,14 @@ impl ShareGroupStates {
         }
     }
 
-    /// Returns the states on this broker that have pending dead letters. Skips states that are
-    /// being loaded.
-    pub async fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
+    /// Returns the states on this broker that have pending dead letters, with one list for each
+    /// partition of `__share_group_state`. Skips partitions that are being loaded.
+    pub async fn with_dead_letters(&self) -> Vec<Vec<(StateKey, StateSummary)>> {
         let mut found = Vec::new();
         for partition in self.host.partitions() {
             let listed = self.host.call(partition, StateRequest::ListWithDeadLetters).await;
             if let Ok(StateReply::Listed(states)) = listed {
-                found.extend(states);
+                found.push(states);
             }
         }
         found

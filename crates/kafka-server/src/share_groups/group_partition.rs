@@ -95,6 +95,11 @@ pub(super) struct State {
     /// The rejection reasons for records whose dead letters have not been written yet, by offset.
     pub(super) reasons: BTreeMap<i64, Arc<str>>,
     pub(super) fetches: WaitingFetches,
+    /// Why the last attempt to write dead letters has failed.
+    pub(super) letter_error: Option<String>,
+    /// When a read last held the records of the group.
+    pub(super) held_ms: Option<i64>,
+    pub(super) loaded_ms: i64,
     used_ms: i64,
     has_ended: bool,
 }
@@ -171,6 +176,9 @@ impl GroupPartition {
             stores: BTreeMap::new(),
             reasons: BTreeMap::new(),
             fetches: WaitingFetches::default(),
+            letter_error: None,
+            held_ms: None,
+            loaded_ms: services.now_ms(),
             used_ms: services.now_ms(),
             has_ended: false,
         };

@@ -16,6 +16,7 @@ use tokio::sync::OnceCell;
 use uuid::Uuid;
 
 use super::{
+    dead_letters,
     group_partition::{GroupPartition, RunningPartition, ShareServices},
     settings::ShareGroupSettings,
 };
@@ -179,13 +180,18 @@ impl GroupPartitions {
     /// Returns two counts: the records in progress (held by members or awaiting a dead letter), and
     /// those awaiting a dead letter.
     pub(crate) fn count_records(&self) -> (i64, i64) {
-        let loaded: Vec<_> =
-            self.lock().by_key.values().filter_map(|slot| slot.loaded.get().cloned()).collect();
-        let current = loaded.iter().filter(|partition| partition.is_current());
-        current.fold((0, 0), |(in_progress, dead), partition| {
+        self.current().iter().fold((0, 0), |(in_progress, dead), partition| {
             let state = partition.lock();
             (in_progress + state.records.count_in_progress(), dead + state.records.count_dead())
         })
+    }
+
+    /// Returns the states that requests can use.
+    pub(super) fn current(&self) -> Vec<Arc<GroupPartition>> {
+        let mut loaded: Vec<_> =
+            self.lock().by_key.values().filter_map(|slot| slot.loaded.get().cloned()).collect();
+        loaded.retain(|partition| partition.is_current());
+        loaded
     }
 
     fn lock(&self) -> MutexGuard<'_, Slots> {
@@ -256,8 +262,11 @@ impl GroupPartitions {
         let services = &self.services;
         let settings = ShareGroupSettings::of(&key.group_id, &services.config, &services.image);
         let topic = services.image.read(|state| state.topic_by_id(key.topic_id).cloned());
-        let has_dead_letters =
-            topic.is_some_and(|topic| services.config.of_topic(&topic).accepts_dead_letters);
+        let own = dead_letters::topic_name(&key.group_id, &services.config, &services.image);
+        let has_dead_letters = topic.is_some_and(|topic| {
+            own.as_deref() == Some(topic.topic_name.as_str())
+                || services.config.of_topic(&topic).accepts_dead_letters
+        });
         let reset = if has_dead_letters { OffsetReset::Earliest } else { settings.offset_reset };
         let start = first_offset(partition, reset, epoch).await;
         let start = start.map_err(|error| errors::from_partition_error(&error))?;

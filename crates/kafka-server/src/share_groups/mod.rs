@@ -28,7 +28,7 @@ mod waiting_fetches;
 pub(crate) use self::{
     acknowledgements::{PendingAcknowledgement, RequestedBatch},
     collector::ShareGroupCollector,
-    dead_letters::{DeadLetterTopics, dead_letter_configs},
+    dead_letters::DeadLetterTopics,
     group_partition::{GroupPartition, OWNER_TIMEOUT, ShareServices},
     group_partitions::GroupPartitions,
     read::AcquireOptions,

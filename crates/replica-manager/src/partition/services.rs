@@ -30,7 +30,7 @@ use crate::{
 };
 
 use super::{
-    CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, Throttles,
+    CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, Throttles,
     durability::sync_threads::SyncThreads, serve::confirmations::Confirmations,
 };
 
@@ -96,6 +96,7 @@ pub struct Services {
     pub(super) integrity: IntegrityMetrics,
     pub(super) confirmations: Confirmations,
     compaction_pauses: CompactionPauses,
+    cleanup_holds: CleanupHolds,
     log_dirs: LogDirs,
     /// Notified when a partition changes its role.
     pub(super) role_changed: Notify,
@@ -143,6 +144,7 @@ impl Services {
             integrity: IntegrityMetrics::default(),
             confirmations: Confirmations::default(),
             compaction_pauses: CompactionPauses::default(),
+            cleanup_holds: CleanupHolds::default(),
             log_dirs: LogDirs::default(),
             role_changed: Notify::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
@@ -210,6 +212,11 @@ impl Services {
     /// Returns the pauses of compaction.
     pub fn compaction_pauses(&self) -> &CompactionPauses {
         &self.compaction_pauses
+    }
+
+    /// Returns the records that retention and compaction must not remove yet.
+    pub fn cleanup_holds(&self) -> &CleanupHolds {
+        &self.cleanup_holds
     }
 
     /// Returns the data directories, and the moves of replicas between them.

@@ -27,7 +27,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 use utoipa::IntoParams;
 
-use super::{lag, requests, shared_offsets, state_text};
+use super::{blocked, lag, requests, shared_offsets, state_text};
 use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Maximum number of partitions for which the time lag is computed. Very large groups report no
@@ -134,6 +134,8 @@ async fn info(
 ) -> GroupInfo {
     let state_text = state_text::describe(&group);
     lag::fill_in(context, &mut offsets, TIME_LAG_PARTITIONS_MAX).await;
+    let is_shared = group.group_type == GroupType::Share;
+    let blocked = if is_shared { blocked::find_reason(context, group_id, &offsets).await } else { None };
     let mut info = GroupInfo {
         summary: GroupSummary {
             group_id: group_id.to_owned(),
@@ -151,7 +153,10 @@ async fn info(
         offsets,
         explanation: None,
     };
-    info.explanation = Some(explain::groups::explain(&info, clock::unix_ms()));
+    info.explanation = Some(match blocked {
+        Some(reason) => explain::groups::explain_blocked(group_id, &reason),
+        None => explain::groups::explain(&info, clock::unix_ms()),
+    });
     info
 }
 

@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, future::join_all, stream};
 use http_api::{
     ErrorCode, Problem,
     group_reading::{
-        AckRefusal, AckRequest, AckResponse, Availability, FinishedDeadLetters, PollRequest, PollResponse,
+        AckRefusal, AckRequest, AckResponse, Availability, FinishedRecords, PollRequest, PollResponse,
         PolledRecord, RecordWait, RefusedRecord, TopicPartitionOffset, UnusedLease,
     },
 };
@@ -490,18 +490,18 @@ fn requested_ranges(
     offsets.into_iter().map(|offset| OffsetRange { first: offset, last: offset }).collect()
 }
 
-/// Marks these dead letters as finished for the group.
-pub(super) async fn finish_dead_letters(
+/// Marks these records as finished for the group.
+pub(super) async fn finish_records(
     context: &Context,
     group_id: &str,
-    finished: &FinishedDeadLetters,
+    finished: &FinishedRecords,
 ) -> Result<(), Problem> {
     let topic = context.image.read(|state| state.topic(&finished.topic).cloned());
     let topic = topic.ok_or_else(|| problems::unknown_topic(&finished.topic))?;
     let (id, is_first) = (finished.partition, MissingStart::Determine);
     let shared = context.kafka.shared_partition(group_id, topic.topic_id, id, is_first).await;
     let shared = shared.map_err(|code| from_share_code(group_id, id, code))?;
-    let ranges = finished.offsets.iter().map(|offset| OffsetRange { first: *offset, last: *offset });
+    let ranges = finished.ranges.iter().map(|&[first, last]| OffsetRange { first, last });
     let ranges: Vec<OffsetRange> = ranges.collect();
     let result = shared.acknowledge(&owner(Uuid::new_v4()), &ranges, LeaseReply::Accept, None).await;
     let result = result.map_err(|code| from_share_code(group_id, id, code))?;
@@ -509,7 +509,7 @@ pub(super) async fn finish_dead_letters(
         return Ok(());
     }
     let detail = format!(
-        "a consumer of group `{group_id}` holds {} of the dead letters, or there are too many gaps between \
+        "a consumer of group `{group_id}` holds {} of the records, or there are too many gaps between \
          them",
         result.lost
     );

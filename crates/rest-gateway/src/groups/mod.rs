@@ -10,6 +10,8 @@
 //! | `POST /api/v1/groups/{group}/ack` | [`ack`]; the id of the lease is in [`lease`] |
 //! | `POST /api/v1/groups/{group}/partitions` | [`partitions`]: requests of other brokers |
 //! | `GET /api/v1/groups/{group}/dead`, `POST .../redrive` | [`dead_letters`], [`redrive`] |
+//! | `GET /api/v1/groups/{group}/finished` | [`finished`] |
+//! | `GET /api/v1/storage/blocked-groups` | [`blocked`] |
 //! | `GET /metrics` | [`metrics`] |
 //!
 //! Every broker accepts every request. Requests about a group are [forwarded](crate::forward) once
@@ -17,9 +19,11 @@
 //! first poll [starts](start) the group. [`unused_groups`] deletes idle groups.
 
 mod ack;
+mod blocked;
 mod dead_letters;
 mod delete;
 mod describe;
+mod finished;
 mod lag;
 mod leader;
 mod lease;
@@ -38,9 +42,11 @@ mod unused_groups;
 mod wait_queue;
 
 pub(super) use ack::{__path_ack, ack};
+pub(super) use blocked::{__path_list_blocked, list_blocked};
 pub(super) use dead_letters::{__path_list_dead, list_dead};
 pub(super) use delete::{__path_delete, delete};
 pub(super) use describe::{__path_describe, describe};
+pub(super) use finished::{__path_list_finished, list_finished};
 pub(super) use lag::fetch_page;
 pub(super) use list::{__path_list, list};
 pub(super) use metrics::{GroupMetrics, encode_family};

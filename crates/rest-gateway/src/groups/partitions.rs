@@ -147,9 +147,9 @@ impl GroupSender {
             GroupPartitionsRequest::Acknowledge(request) => {
                 Ok(to_json(&leader::acknowledge(context, permissions, group_id, request).await?))
             }
-            GroupPartitionsRequest::FinishDeadLetters(finished) => {
+            GroupPartitionsRequest::Finish(finished) => {
                 permissions.require_topic(Operation::Read, &finished.topic)?;
-                leader::finish_dead_letters(context, group_id, finished).await?;
+                leader::finish_records(context, group_id, finished).await?;
                 Ok(Bytes::from_static(b"{}"))
             }
         }

@@ -13,13 +13,13 @@ use futures_util::{StreamExt as _, stream};
 use http_api::{
     ErrorCode, Problem,
     dead_letters::{DEAD_LETTERS_MAX, RedriveRequest, RedriveResponse, RedrivenLetter},
-    group_reading::{FinishedDeadLetters, GroupPartitionsRequest},
+    group_reading::{FinishedRecords, GroupPartitionsRequest},
     paths,
     records::{NewRecord, ReadRecord, RequestedFormat},
 };
 use runtime::{
     Permissions,
-    http::{JsonBody, NoQueryParams, PathParams, ProblemResponse},
+    http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
 };
 use tokio::sync::MutexGuard;
 use uuid::Uuid;
@@ -67,8 +67,10 @@ pub(crate) async fn redrive(
     _: NoQueryParams,
     permissions: Permissions,
     headers: HeaderMap,
+    audit: AuditNote,
     JsonBody(request): JsonBody<RedriveRequest>,
 ) -> Result<Json<RedriveResponse>, ProblemResponse> {
+    audit.omit_if(request.dry_run);
     check_support(&context)?;
     let sender = GroupSender { context, group_id, headers, permissions };
     let queue = DeadLetterQueue::find(&sender.context, &sender.group_id, &sender.permissions)?;
@@ -232,8 +234,9 @@ async fn finish(
         let leader = leader.ok_or_else(|| {
             Problem::new(ErrorCode::LeaderUnreachable, format!("{topic}-{partition} has no leader"))
         })?;
-        let finished = FinishedDeadLetters { topic, partition, offsets };
-        let request = GroupPartitionsRequest::FinishDeadLetters(finished);
+        let ranges = offsets.into_iter().map(|offset| [offset, offset]).collect();
+        let finished = FinishedRecords { topic, partition, ranges };
+        let request = GroupPartitionsRequest::Finish(finished);
         sender.send(leader, &request, LEADER_TIMEOUT).await?;
     }
     Ok(())

@@ -82,7 +82,7 @@ pub(super) async fn next_offsets(
 }
 
 /// Omits the progress that is kept for a deleted topic whose name is in use again.
-fn partitions(context: &Context, topics: &[SharedTopic]) -> Vec<(String, TopicId, i32)> {
+pub(super) fn partitions(context: &Context, topics: &[SharedTopic]) -> Vec<(String, TopicId, i32)> {
     let mut partitions = Vec::new();
     for topic in topics.iter().filter(|it| !context.image.is_name_reused(it.name.as_str(), it.topic_id)) {
         let ids = topic.partitions.iter();

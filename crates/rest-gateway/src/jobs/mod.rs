@@ -22,6 +22,7 @@ mod delay_headers;
 mod delay_topics;
 mod enqueue;
 mod gateway;
+mod holds;
 mod inspect;
 mod metrics;
 mod problems;
@@ -43,6 +44,7 @@ use runtime::{
 
 pub use delay_topics::start_delay_topics;
 pub use gateway::JobGateway;
+pub(super) use holds::add_holds;
 pub(super) use metrics::JobMetrics;
 pub(super) use problems::unknown_queue;
 

@@ -60,8 +60,8 @@ settings! {
          until then. 0 deletes them at once.";
     "errors.deadletterqueue.group.enable" ERRORS_DEADLETTERQUEUE_GROUP_ENABLE: bool =
         ValueKind::Boolean, "false",
-        "Allow share groups to write their dead letters to the topic (KIP-1191). Unless the topic sets \
-         `max.message.bytes`, its records can have any size.";
+        "Allow share groups to write their dead letters to the topic (KIP-1191). It is never \
+         compacted, and has no limits for retention and size unless it sets them itself.";
     "file.delete.delay.ms" FILE_DELETE_DELAY_MS: i64 = long(0), "0",
         "Time until the files of a deleted segment are removed from disk, in ms (60000 in Kafka). \
          Applies to segments deleted by age, by size or by DeleteRecords.";
@@ -91,7 +91,7 @@ settings! {
     "max.compaction.lag.ms" MAX_COMPACTION_LAG_MS: i64 = long(1), LONG_MAX,
         "Maximum time that a record can remain ineligible for compaction, in ms.";
     "max.message.bytes" MAX_MESSAGE_BYTES: u32 = int(0, i32::MAX), "1048588",
-        "Maximum size of a record batch, in bytes.";
+        "Maximum size of a record batch, in bytes. Batches above 100 MiB are always refused.";
     "message.timestamp.after.max.ms" MESSAGE_TIMESTAMP_AFTER_MAX_MS: i64 = long(0), "3600000",
         "Maximum time by which a record's timestamp may be ahead of the broker's clock, in ms (KIP-937).";
     "message.timestamp.before.max.ms" MESSAGE_TIMESTAMP_BEFORE_MAX_MS: i64 = long(0), LONG_MAX,

@@ -34,6 +34,22 @@ use crate::{Configs, Setting};
 /// The setting that makes a topic reject produced records.
 pub const READ_ONLY: &str = declarations::READ_ONLY.setting.name;
 
+/// The size of the largest batch that a topic accepts, in bytes, regardless of `max.message.bytes`.
+/// Followers, backups and mirrors have fixed limits, and must be able to copy each batch.
+pub const BATCH_BYTES_MAX: u32 = 100 << 20;
+
+/// The setting that allows share groups to write dead letters to a topic.
+pub const ACCEPTS_DEAD_LETTERS: &str = declarations::ERRORS_DEADLETTERQUEUE_GROUP_ENABLE.setting.name;
+
+/// The values that replace the defaults of the cluster in a topic for dead letters. Dead letters
+/// stay until an administrator deletes them, and come from topics with other size limits.
+pub const DEAD_LETTER_DEFAULTS: [(&str, &str); 4] = [
+    ("cleanup.policy", "delete"),
+    ("max.message.bytes", "2147483647"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+];
+
 /// The settings of tiered storage. Their defaults disable it.
 pub const TIER_SETTINGS: [&str; 7] = [
     "local.retention.bytes",

@@ -242,7 +242,7 @@ fn every_accepted_notation_is_parsed() {
 
 /// The dead letters of large records contained only their headers.
 #[test]
-fn topics_for_dead_letters_accept_records_of_any_size() {
+fn topics_for_dead_letters_accept_the_largest_batches() {
     let max_bytes = |settings: serde_json::Value| {
         let topic = serde_json::json!({
             "topicName": "dlq.mailer", "topicId": "00000000-0000-0000-0000-000000000000",
@@ -253,7 +253,8 @@ fn topics_for_dead_letters_accept_records_of_any_size() {
     };
     let accepts = "errors.deadletterqueue.group.enable";
     assert_eq!(max_bytes(serde_json::json!({})), 2_000);
-    assert_eq!(max_bytes(serde_json::json!({accepts: "true"})), 2_147_483_647);
+    assert_eq!(max_bytes(serde_json::json!({accepts: "true"})), 100 << 20);
+    assert_eq!(max_bytes(serde_json::json!({"max.message.bytes": "190000000"})), 100 << 20);
     assert_eq!(max_bytes(serde_json::json!({accepts: "true", "max.message.bytes": "100"})), 100);
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use common::{BrokerId, MinInsyncReplicas, PartitionId, Topic};
 
-use super::declarations::*;
+use super::{BATCH_BYTES_MAX, DEAD_LETTER_DEFAULTS, declarations::*};
 use crate::{Configs, SettingKey, SettingValue};
 
 /// The effective settings of a topic: its own values, and the defaults where it has none.
@@ -47,7 +47,7 @@ pub struct TopicConfig {
     pub local_retention_ms: Option<i64>,
     /// `max.compaction.lag.ms`.
     pub max_compaction_lag_ms: i64,
-    /// `max.message.bytes`.
+    /// `max.message.bytes`, at most [`BATCH_BYTES_MAX`].
     pub max_message_bytes: u32,
     /// `message.timestamp.after.max.ms`.
     pub message_timestamp_after_max_ms: i64,
@@ -172,17 +172,19 @@ impl TopicConfig {
     /// Returns the effective settings of `topic`. `defaults` are the values that it inherits from
     /// [broker settings](crate::broker_config::topic_defaults).
     pub fn of(topic: &Topic, defaults: &Configs) -> Self {
-        let mut config = if defaults.is_empty() {
+        let has_dead_letters = ConfigReader(&topic.configs).get(ERRORS_DEADLETTERQUEUE_GROUP_ENABLE);
+        let mut config = if defaults.is_empty() && !has_dead_letters {
             Self::new(&topic.configs)
         } else {
             let mut configs = defaults.clone();
+            if has_dead_letters {
+                configs.extend(DEAD_LETTER_DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            }
             configs.extend(topic.configs.iter().map(|(name, value)| (name.clone(), value.clone())));
             Self::new(&configs)
         };
-        // Lift the size limit, because dead letters come from topics whose limit may be higher.
-        if config.accepts_dead_letters && !topic.configs.contains_key(MAX_MESSAGE_BYTES.name()) {
-            config.max_message_bytes = i32::MAX.unsigned_abs();
-        }
+        // Dead letters with the same key must not replace each other, and some have no key.
+        config.cleanup_policy.compact &= !has_dead_letters;
         // Coordinators need the whole log of an internal topic on the local disk.
         config.remote_storage_enable &= !topic.topic_name.is_internal();
         config
@@ -218,7 +220,7 @@ impl TopicConfig {
             local_retention_bytes: local_bytes.into_iter().chain(retention_bytes).min(),
             local_retention_ms: local_ms.into_iter().chain(retention_ms).min(),
             max_compaction_lag_ms: reader.get(MAX_COMPACTION_LAG_MS),
-            max_message_bytes: reader.get(MAX_MESSAGE_BYTES),
+            max_message_bytes: reader.get(MAX_MESSAGE_BYTES).min(BATCH_BYTES_MAX),
             message_timestamp_after_max_ms: reader.get(MESSAGE_TIMESTAMP_AFTER_MAX_MS),
             message_timestamp_before_max_ms: reader.get(MESSAGE_TIMESTAMP_BEFORE_MAX_MS),
             message_timestamp_type: match reader.get(MESSAGE_TIMESTAMP_TYPE) {

@@ -153,6 +153,29 @@ impl SharePartition {
         acquired
     }
 
+    /// Finishes the records before `end` that were never delivered, because retention is waiting to
+    /// delete them. Otherwise, a slow group would always hold some expired record.
+    pub fn skip_expired(&mut self, end: Offset, config: &ShareConfig) {
+        if end.0 <= self.start {
+            return;
+        }
+        self.include(Offset(end.0 - 1), config);
+        let last = end.0.min(self.end) - 1;
+        if last < self.start {
+            return;
+        }
+        self.runs.change(self.start, last, |run| {
+            let is_new = run.is_available() && run.deliveries == 0;
+            (
+                run.deliveries,
+                if is_new { Status::Settled(DeliveryState::Archived) } else { run.status.clone() },
+            )
+        });
+        let start = self.start;
+        self.advance_start();
+        self.has_unsaved_start |= self.start > start;
+    }
+
     /// Extends the window to an offset. Returns whether the window contains it.
     pub(super) fn include(&mut self, last: Offset, config: &ShareConfig) -> bool {
         if last.0 < self.end {

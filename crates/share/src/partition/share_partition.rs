@@ -70,6 +70,15 @@ impl SharePartition {
         self.runs.next_deadline().map(|(deadline_ms, _)| deadline_ms)
     }
 
+    /// Returns the time at which the last lock expires.
+    pub fn last_deadline(&self) -> Option<i64> {
+        let deadlines = self.runs.iter().filter_map(|(_, run)| match &run.status {
+            Status::Acquired(lock) => Some(lock.deadline_ms),
+            Status::Deciding(_) | Status::Settled(_) => None,
+        });
+        deadlines.max()
+    }
+
     /// Releases the records whose locks have expired.
     pub fn tick(&mut self, config: &ShareConfig, now_ms: i64) {
         while let Some((deadline_ms, first)) = self.runs.next_deadline()

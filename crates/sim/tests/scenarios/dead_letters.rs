@@ -37,7 +37,7 @@ async fn poll(broker: &BrokerFixture) -> Value {
 }
 
 /// Waits until the group has this number of dead letters, and returns them.
-async fn dead_letters(broker: &BrokerFixture, count: usize) -> Vec<Value> {
+pub(crate) async fn dead_letters(broker: &BrokerFixture, count: usize) -> Vec<Value> {
     let mut letters = Vec::new();
     eventually("the dead letters are written", async || {
         let response: Value = broker.get("/api/v1/groups/g/dead").await.json().unwrap();
@@ -297,13 +297,14 @@ fn other_clients_of_the_topic_neither_block_nor_hide_dead_letters() {
         broker
             .call(9, &MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() })
             .await;
-        let configs = find_topic(cluster, "dlq.g").await.unwrap().configs;
-        let limits = ["cleanup.policy", "retention.bytes", "retention.ms"].map(|name| configs[name].as_str());
-        assert_eq!(limits, ["delete", "-1", "-1"], "no default of the cluster applies");
+        assert!(find_topic(cluster, "dlq.g").await.unwrap().configs.is_empty(), "no group uses it yet");
 
         let polled = poll(&broker).await;
         produce_undecodable(&broker, "dlq.g").await;
         post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
         dead_letters(&broker, 3).await;
+        let configs = find_topic(cluster, "dlq.g").await.unwrap().configs;
+        let limits = ["cleanup.policy", "retention.bytes", "retention.ms"].map(|name| configs[name].as_str());
+        assert_eq!(limits, ["delete", "-1", "-1"], "no default of the cluster applies");
     });
 }

@@ -29,3 +29,4 @@ mod throttle;
 mod tombstones;
 mod transactions;
 mod undo;
+mod waiting_records;

@@ -2,10 +2,12 @@
 //! before they are archived.
 //!
 //! - [`topics`]: a group's dead letter topic, which the broker can create.
+//! - [`holds`]: keeps records in the log while they can become dead letters.
 //! - [`letter`]: the content of a dead letter.
 //! - [`writer`]: writes the dead letters of a partition until all of them are committed.
 //! - [`recovery`]: lets the next leader continue, even if no consumer fetches.
 
+mod holds;
 mod letter;
 mod recovery;
 mod topics;
@@ -13,4 +15,4 @@ mod writer;
 
 pub use letter::DeadLetterOrigin;
 pub use recovery::start_dead_letter_recovery;
-pub(crate) use topics::{DeadLetterTopics, dead_letter_configs, topic_name};
+pub(crate) use topics::{DeadLetterTopics, topic_name};

@@ -1,13 +1,16 @@
 //! Dead letter topics. A group can name its own. Otherwise, the broker derives the name from a
 //! prefix and the group id.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{BrokerProof, Topic, topic_name::TOPIC_NAME_LENGTH_MAX};
-use http_api::{CreateTopicRequest, ErrorCode};
+use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode};
 use metadata_client::{CallError, MetadataClient, api};
-use settings::{broker_config, group_config};
+use settings::{
+    broker_config, group_config,
+    topic_config::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_DEFAULTS},
+};
 use sha2::{Digest as _, Sha256};
 use tokio::{sync::Mutex, time::timeout};
 
@@ -17,16 +20,6 @@ const CREATE_WAIT: Duration = Duration::from_secs(5);
 /// Precedes the hash in the name of a topic. Ids that contain it get a hash, too, so that no group
 /// can choose an id that maps to another group's topic.
 const HASH_SEPARATOR: &str = "--";
-
-/// The settings of topics that brokers create. Dead letters stay until an administrator deletes
-/// them, and are slightly larger than their records.
-const CONFIGS: [(&str, &str); 5] = [
-    ("errors.deadletterqueue.group.enable", "true"),
-    ("cleanup.policy", "delete"),
-    ("max.message.bytes", "2147483647"),
-    ("retention.bytes", "-1"),
-    ("retention.ms", "-1"),
-];
 
 /// Finds and creates topics for dead letters.
 #[derive(Debug)]
@@ -58,13 +51,11 @@ pub(crate) fn topic_name(group_id: &str, config: &LiveConfig, image: &SharedImag
     is_automatic.then(|| automatic_name(&prefix, group_id))
 }
 
-/// Returns the settings with which brokers create a topic for dead letters, or `None` if they would
-/// not create one with this name.
-pub(crate) fn dead_letter_configs(name: &str, config: &LiveConfig) -> Option<BTreeMap<String, String>> {
-    let prefix = config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
-    let may_create = config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
-    let configs = CONFIGS.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-    (may_create && name.starts_with(&prefix)).then(|| configs.collect())
+/// Returns the settings that brokers give to a topic for dead letters. The defaults are stored too,
+/// so that the dead letters stay if the topic stops accepting further ones.
+fn required_configs() -> impl Iterator<Item = (String, String)> {
+    let configs = DEAD_LETTER_DEFAULTS.into_iter().chain([(ACCEPTS_DEAD_LETTERS, "true")]);
+    configs.map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
 /// Returns the topic name for a group that has not configured one. Each group has its own, because
@@ -97,8 +88,8 @@ impl DeadLetterTopics {
         Self { config, image, metadata, proof, configured_brokers, creating: Mutex::default() }
     }
 
-    /// Returns a group's dead letter topic, and creates it if necessary. Returns `None` if the
-    /// group has none.
+    /// Returns a group's dead letter topic, and creates it or completes its settings if necessary.
+    /// Returns `None` if the group has none.
     ///
     /// # Errors
     /// Returns the reason why no dead letter can be written. It may be temporary.
@@ -111,8 +102,34 @@ impl DeadLetterTopics {
         if self.config.of_topic(&topic).accepts_dead_letters {
             return Ok(Some(topic));
         }
-        let [(setting, value), ..] = CONFIGS;
-        Err(format!("topic `{name}` does not accept dead letters; set `{setting}={value}`"))
+        // An empty prefix would match the topics of all applications.
+        let is_reserved = self.automatic_prefix().is_some_and(|it| !it.is_empty() && name.starts_with(&it));
+        if !is_reserved || topic.configs.contains_key(ACCEPTS_DEAD_LETTERS) {
+            return Err(format!(
+                "topic `{name}` does not accept dead letters; set `{ACCEPTS_DEAD_LETTERS}=true`"
+            ));
+        }
+        self.adopt(&topic).await.map(Some)
+    }
+
+    /// Returns the prefix of the topics that brokers may create.
+    fn automatic_prefix(&self) -> Option<String> {
+        let may_create = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
+        may_create.then(|| self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX))
+    }
+
+    /// Adds the missing settings to a topic that a client or an operator has created.
+    async fn adopt(&self, topic: &Topic) -> Result<Arc<Topic>, String> {
+        let name = topic.topic_name.as_str();
+        let missing = required_configs().filter(|(setting, _)| !topic.configs.contains_key(setting));
+        let configs = missing.map(|(setting, value)| (setting, Some(value))).collect();
+        let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
+        let changed = self.metadata.call(&api::alter_topic(name, &request).sent_by(self.proof)).await;
+        changed.map_err(|error| format!("cannot set `{ACCEPTS_DEAD_LETTERS}` of topic `{name}`: {error}"))?;
+        let known = self.image.wait_for(|state| {
+            state.topic(name).filter(|topic| topic.configs.contains_key(ACCEPTS_DEAD_LETTERS)).cloned()
+        });
+        timeout(CREATE_WAIT, known).await.map_err(|_| format!("topic `{name}` is being changed"))
     }
 
     fn find(&self, name: &str) -> Option<Arc<Topic>> {
@@ -121,11 +138,11 @@ impl DeadLetterTopics {
 
     async fn create(&self, name: &str) -> Result<Arc<Topic>, String> {
         let prefix = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
-        let Some(configs) = dead_letter_configs(name, &self.config) else {
+        if !self.automatic_prefix().is_some_and(|prefix| name.starts_with(&prefix)) {
             return Err(format!(
                 "topic `{name}` does not exist; create it, or use a name that starts with `{prefix}`"
             ));
-        };
+        }
         let _creating = self.creating.lock().await;
         if let Some(topic) = self.find(name) {
             return Ok(topic);
@@ -136,7 +153,7 @@ impl DeadLetterTopics {
             topic_name: name.to_owned(),
             num_partitions: Some(self.config.get(broker_config::NUM_PARTITIONS).into()),
             replication_factor: Some(replicas.min(replicas_max).into()),
-            configs,
+            configs: required_configs().collect(),
             assignments: None,
         };
         match self.metadata.call(&api::create_topic(&request).sent_by(self.proof)).await {

@@ -16,7 +16,10 @@ use kafka_wire::{
 use replica::Isolation;
 use replica_manager::partition::{DecompressionJob, PartitionError, Reader};
 use runtime::blocking;
-use settings::broker_config;
+use settings::{
+    broker_config,
+    topic_config::{BATCH_BYTES_MAX, is_read_only},
+};
 use share::{DeadRecord, OffsetRange};
 
 use super::{
@@ -65,7 +68,9 @@ impl GroupPartition {
                 self.has_dead_records.notified().await;
                 continue;
             }
-            match self.write_some(dead).await {
+            let written = self.write_some(dead).await;
+            self.lock().letter_error = written.clone().err();
+            match written {
                 Ok(()) => failures = 0,
                 Err(reason) => {
                     failures += 1;
@@ -144,6 +149,13 @@ impl GroupPartition {
         match self.send(topic, batches, origin.clone()).await? {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),
             code @ (ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE) if is_copied => {
+                let bytes_max = self.services.config.of_topic(topic).max_message_bytes;
+                if code == ErrorCode::MESSAGE_TOO_LARGE && bytes_max < BATCH_BYTES_MAX {
+                    let name = &topic.topic_name;
+                    return Err(format!(
+                        "a dead letter is larger than {bytes_max} bytes; raise `max.message.bytes` of topic `{name}`"
+                    ));
+                }
                 let origin = origin.without_copy(&code.to_string());
                 match self.send(topic, Vec::new(), origin).await? {
                     ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),
@@ -250,5 +262,8 @@ impl GroupPartition {
 }
 
 fn refused(topic: &Topic, code: ErrorCode) -> String {
+    if is_read_only(&topic.configs) {
+        return format!("topic `{}` is read-only; reset its `read.only`", topic.topic_name);
+    }
     format!("topic `{}` refused a dead letter: {code}", topic.topic_name)
 }

@@ -92,7 +92,8 @@ impl Partition {
             return None;
         }
         let Running { log, replica, .. } = state.running().ok()?;
-        let planned = log.plan_compaction(&settings, now.wall.confirmed_ms(), replica.high_watermark());
+        let end = self.services.cleanup_holds().limit_compaction(self.name(), replica.high_watermark());
+        let planned = log.plan_compaction(&settings, now.wall.confirmed_ms(), end);
         drop(state);
         if let Err(LogError::Damaged(damage)) = &planned {
             self.report_damage(damage);
@@ -143,6 +144,7 @@ impl Partition {
         let partition = self.name();
         tracing::info!(
             event = "partition.compacted", %partition, read_bytes, kept_bytes,
+            keeps_tombstones = on_others == Offset(0),
             "compacted the log",
         );
     }

@@ -5,6 +5,7 @@
 //!   timestamps are wrong.
 //! - [`compaction`] keeps the newest record of each key.
 //! - [`compaction_pauses`] delays it during backups.
+//! - [`holds`] delays both for records that share groups and delay topics still need.
 //! - [`scrub`] searches for bit rot. [`repair`] fetches damaged records from another replica, and
 //!   [`rebuild`] fetches a whole compacted log again.
 //! - [`full_or_failed_disk`] reopens logs after their disk failed or filled up.
@@ -18,6 +19,7 @@ mod after_panic;
 pub(super) mod compaction;
 pub(super) mod compaction_pauses;
 pub(super) mod full_or_failed_disk;
+pub(super) mod holds;
 pub(super) mod metrics;
 mod older_copy;
 pub(super) mod open_transactions;

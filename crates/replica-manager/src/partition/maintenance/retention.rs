@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use commit_log::{LogError, LogStartJob};
+use common::Offset;
 use replica::Replica;
 use settings::broker_config;
 
@@ -38,6 +39,15 @@ impl Partition {
                 let range = log.log_start()..log.log_end();
                 let end = tier.deletable_end(&range, leader.high_watermark(), |offset| log.epoch_at(offset));
                 let start = tier.log_start(range.start).min(end);
+                // With tiered storage, clients can still read the records that are deleted here.
+                let end = if tier.is_used() {
+                    end
+                } else {
+                    let expired = total.map(|total| log.expired_end(&total, now.wall.confirmed_ms(), end));
+                    // After an error, the plan below fails in the same way.
+                    let expired = expired.map_or(Offset(0), |expired| expired.unwrap_or(end));
+                    self.services.cleanup_holds().limit_retention(self.name(), expired)
+                };
                 match total.as_ref().or(retention.as_ref()) {
                     // Records that are deleted in object storage are deleted here, too. This
                     // also applies to topics without retention, such as read-only ones.

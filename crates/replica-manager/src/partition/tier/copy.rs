@@ -191,6 +191,19 @@ impl TieredStorage {
     }
 }
 
+/// Whether no share group and no queue needs a record of the expired objects.
+async fn may_expire(
+    writer: &TierWriter<LeaderLog, ControllerPointers>,
+    plan: &TierPlan,
+) -> Result<bool, TierError> {
+    if plan.tier.copied().is_none() {
+        return Ok(false);
+    }
+    let end = writer.expired_end(&plan.retention, plan.now_ms).await?.unwrap_or_default();
+    let partition = &writer.pointers.partition;
+    Ok(partition.services.cleanup_holds().limit_retention(partition.name(), end) == end)
+}
+
 /// Performs any pending deletion, or else copies the next records.
 async fn step(
     writer: &mut TierWriter<LeaderLog, ControllerPointers>,
@@ -205,7 +218,7 @@ async fn step(
         writer.clear(plan.log).await?;
         return Ok(false);
     }
-    if writer.expire(&plan.retention, plan.now_ms).await? {
+    if may_expire(writer, &plan).await? && writer.expire(&plan.retention, plan.now_ms).await? {
         return Ok(true);
     }
     if !plan.tier.copies {

@@ -88,6 +88,7 @@ impl Partition {
         let is_overdue =
             !has_disk || expired_end(local)? > copied_end || expired_end(Some(lag))? > copied_end;
         let expired = if tier.copied().is_none() { Some(expired_end(total)?) } else { None };
+        let expired = expired.map(|end| self.services.cleanup_holds().limit_retention(self.name(), end));
         // If the local log is not contiguous with the copied records, their end can be outside its
         // range.
         let waiting_from = copied_end.clamp(range.start, range.end);

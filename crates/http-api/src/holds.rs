@@ -1,0 +1,47 @@
+//! `GET /api/v1/storage/holds`: the records that retention and compaction must not remove yet.
+
+use common::{LeaderEpoch, Offset, PartitionId, TopicId};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The holds of the share groups and queues whose state one broker has.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HoldReport {
+    /// The holds. A partition can have several.
+    pub holds: Vec<CleanupHold>,
+    /// Number of partitions of `__jobs` and `__share_group_state` that the report covers.
+    pub state_partitions: usize,
+}
+
+/// Keeps the records of a partition from an offset on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CleanupHold {
+    /// The topic.
+    pub topic_id: TopicId,
+    /// The partition.
+    pub partition: PartitionId,
+    /// The first offset that is needed.
+    pub offset: Offset,
+    /// Why the records are needed.
+    pub reason: HoldReason,
+}
+
+/// Why records are needed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum HoldReason {
+    /// A consumer of a share group can still reject them.
+    #[serde(rename_all = "camelCase")]
+    Leased {
+        /// The epoch of the leader that has delivered them.
+        leader_epoch: LeaderEpoch,
+        /// Time until the last lease ends, in ms.
+        remaining_ms: u64,
+    },
+    /// Their dead letters are not written yet.
+    DeadLetter,
+    /// The queue of their delay topic has not read them yet.
+    Delayed,
+}

@@ -1,0 +1,141 @@
+//! Collects the holds of all brokers, so that retention and compaction on this one keep the records
+//! that share groups and delay topics still need.
+//!
+//! A broker that fails takes its reports with it. Its holds therefore stay until another broker has
+//! loaded the state, or until its leases have ended.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use axum::{Json, extract::State};
+use common::{
+    BrokerId, BrokerStatus, LeaderEpoch, PartitionId, TopicId,
+    topic_name::{JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC},
+};
+use http_api::{
+    holds::{CleanupHold, HoldReason, HoldReport},
+    paths,
+};
+use runtime::{TaskKind, Tasks, http::NoQueryParams};
+use settings::broker_config::{LOG_CLEANER_BACKOFF_MS, LOG_RETENTION_CHECK_INTERVAL_MS};
+use tokio::time::{Instant, sleep};
+
+use crate::{context::Context, jobs};
+
+/// The bounds of the time between two collections. Within them, it follows that of the cleanup.
+const INTERVAL_MIN: Duration = Duration::from_millis(250);
+const INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+/// How long the cleanup of a topic waits for its first complete collection. A partition of `__jobs`
+/// that stays offline must not fill the disks.
+const INCOMPLETE_MAX: Duration = Duration::from_secs(3_600);
+
+/// List the records that retention and compaction must keep
+///
+/// The response covers the share groups and delay topics whose state is on this broker.
+#[utoipa::path(
+    get,
+    path = paths::STORAGE_HOLDS,
+    tag = "storage",
+    operation_id = "listHolds",
+    responses((status = 200, body = HoldReport)),
+)]
+pub(super) async fn report(State(context): State<Arc<Context>>, _: NoQueryParams) -> Json<HoldReport> {
+    Json(local_report(&context).await)
+}
+
+async fn local_report(context: &Context) -> HoldReport {
+    let mut report = context.kafka.share_holds().await;
+    jobs::add_holds(context, &mut report).await;
+    report
+}
+
+/// Starts the task that collects holds. Call this before the broker has metadata.
+pub fn start_hold_collection(tasks: &Tasks, context: &Arc<Context>) {
+    context.partitions.services().cleanup_holds().begin_collection();
+    let collector =
+        HoldCollector { context: Arc::clone(context), known: Vec::new(), complete_at: Instant::now() };
+    tasks.spawn(TaskKind::Background, "partition.holds", move |stop| async move {
+        let _ = stop.or(collector.run()).await;
+    });
+}
+
+struct HoldCollector {
+    context: Arc<Context>,
+    /// The holds, each with the time of its report.
+    known: Vec<(CleanupHold, Instant)>,
+    /// When the reports last covered all states.
+    complete_at: Instant,
+}
+
+impl HoldCollector {
+    async fn run(mut self) {
+        let config = self.context.partitions.services().config().clone();
+        loop {
+            self.collect().await;
+            let interval =
+                config.get(LOG_CLEANER_BACKOFF_MS).min(config.get(LOG_RETENTION_CHECK_INTERVAL_MS));
+            sleep((interval / 2).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
+        }
+    }
+
+    async fn collect(&mut self) {
+        let context = Arc::clone(&self.context);
+        let holds = context.partitions.services().cleanup_holds();
+        holds.begin_collection();
+        let metadata = context.image.read(Clone::clone);
+        let topics = [JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC].map(|name| metadata.topic(name));
+        let expected: usize = topics.iter().flatten().map(|topic| topic.partitions.len()).sum();
+        let mut reports: BTreeMap<BrokerId, HoldReport> = BTreeMap::new();
+        if expected > 0 {
+            reports.insert(context.broker_id, local_report(&context).await);
+            let online = metadata.brokers().filter(|broker| broker.status != BrokerStatus::Offline);
+            let online: Vec<BrokerId> = online.map(|broker| broker.broker_id).collect();
+            reports.extend(context.records.ask_all::<HoldReport>(online, paths::STORAGE_HOLDS).await.0);
+        }
+        let covered = reports.values().map(|report| report.state_partitions).fold(0, usize::saturating_add);
+        let is_complete = covered == expected;
+        if is_complete {
+            self.complete_at = Instant::now();
+        }
+        self.merge(&reports, is_complete);
+        let is_usable = is_complete || self.complete_at.elapsed() > INCOMPLETE_MAX;
+        holds.finish_collection(self.known.iter().map(|(hold, _)| *hold), is_usable.then_some(metadata));
+    }
+
+    /// Adds the reported holds, and removes the earlier ones that have ended.
+    fn merge(&mut self, reports: &BTreeMap<BrokerId, HoldReport>, is_complete: bool) {
+        let reported = || reports.values().flat_map(|report| &report.holds);
+        let identity = |hold: &CleanupHold| (hold.topic_id, hold.partition, hold.reason);
+        let renewed: BTreeSet<_> = reported().map(identity).collect();
+        let context = &self.context;
+        self.known.retain(|(hold, reported_at)| match hold.reason {
+            HoldReason::Leased { leader_epoch, remaining_ms } => {
+                let leader = leader_in(context, hold.topic_id, hold.partition, leader_epoch);
+                !leader.is_some_and(|leader| reports.contains_key(&leader))
+                    && reported_at.elapsed() < Duration::from_millis(remaining_ms)
+            }
+            HoldReason::DeadLetter | HoldReason::Delayed => {
+                !is_complete && !renewed.contains(&identity(hold))
+            }
+        });
+        let now = Instant::now();
+        self.known.extend(reported().map(|hold| (*hold, now)));
+    }
+}
+
+/// Returns the leader of a partition if `epoch` is still the current one.
+fn leader_in(
+    context: &Context,
+    topic: TopicId,
+    partition: PartitionId,
+    epoch: LeaderEpoch,
+) -> Option<BrokerId> {
+    context.image.read(|state| {
+        let partition = state.topic_by_id(topic)?.partitions.get(usize::try_from(partition.0).ok()?)?;
+        partition.leader.filter(|_| partition.leader_epoch == epoch)
+    })
+}

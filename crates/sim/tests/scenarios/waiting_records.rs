@@ -1,0 +1,186 @@
+//! Retention and compaction keep the records that share groups and delay topics still need.
+
+use http_api::{AlterTopicRequest, broker_configs::AlterBrokerConfigsRequest};
+use metadata_client::api;
+use serde_json::{Value, json};
+use sim::{SimCluster, eventually, scenario, sleep_ms};
+
+use crate::{
+    dead_letters::dead_letters,
+    support::{
+        BrokerFixture,
+        groups::{post_to_group, set_group_config},
+        metadata::{PUSH_MS, create_topic},
+    },
+};
+
+const SETTINGS: &[&str] = &[
+    "log.retention.check.interval.ms=1000",
+    "log.cleaner.backoff.ms=1000",
+    "log.cleaner.min.cleanable.ratio=0",
+    "offsets.topic.num.partitions=1",
+    "share.coordinator.state.topic.num.partitions=1",
+];
+
+/// Long enough for several rounds of retention and compaction.
+const ROUNDS_MS: u64 = 6_000;
+
+const CLEANUPS: [(&str, &str); 2] = [("retention.ms", "1"), ("cleanup.policy", "compact")];
+
+async fn configure(cluster: &SimCluster, topic: &str, (name, value): (&str, &str)) {
+    let configs = [(name.to_owned(), Some(value.to_owned()))].into();
+    cluster.call(api::alter_topic(topic, &AlterTopicRequest { configs, ..Default::default() })).await;
+    sleep_ms(PUSH_MS).await;
+}
+
+/// Creates a topic in which each write has its own segment.
+async fn create(cluster: &SimCluster, topic: &str, replicas: &[i32]) {
+    create_topic(cluster, topic, 1, replicas).await;
+    configure(cluster, topic, ("segment.ms", "1")).await;
+}
+
+/// Writes records with the same key to `orders`. Their values count from 0.
+async fn write(broker: &BrokerFixture, count: usize) {
+    for value in 0..count {
+        let records = json!({"records": [{"key": "k", "value": format!("v{value}")}]});
+        assert!(broker.post("/api/v1/topics/orders/records", &records).await.status.is_success());
+        sleep_ms(10).await;
+    }
+}
+
+async fn lease(broker: &BrokerFixture, records: usize) -> Value {
+    let poll = json!({"topics": ["orders"], "maxWaitMs": 20_000, "leaseMs": 300_000, "maxRecords": records});
+    post_to_group(broker, "poll", poll).await
+}
+
+async fn reject(broker: &BrokerFixture, polled: &Value) {
+    post_to_group(broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+}
+
+async fn wait_for_cleanup(broker: &BrokerFixture) {
+    eventually("the first record is removed", async || {
+        let page = broker.get("/api/v1/topics/orders/partitions/0/records?offset=earliest").await;
+        page.status == 200 && page.json::<Value>().unwrap()["records"][0]["offset"] != 0
+    })
+    .await;
+}
+
+async fn wait_for_explanation(broker: &BrokerFixture, text: &str) {
+    eventually(text, async || {
+        let group: Value = broker.get("/api/v1/groups/g").await.json().unwrap();
+        group["explanation"]["text"].as_str().is_some_and(|found| found.contains(text))
+    })
+    .await;
+}
+
+async fn check_lease_across_failover(cluster: &SimCluster, cleanup: (&str, &str)) {
+    cluster.start_brokers(&[102, 103], SETTINGS).await;
+    let broker = BrokerFixture::start(cluster, SETTINGS).await;
+    create(cluster, "orders", &[102, 103, 101]).await;
+    write(&broker, 3).await;
+    let polled = lease(&broker, 1).await;
+    sleep_ms(ROUNDS_MS).await;
+    configure(cluster, "orders", cleanup).await;
+    sleep_ms(ROUNDS_MS).await;
+    cluster.crash(102).await;
+    sleep_ms(2 * ROUNDS_MS).await;
+    reject(&broker, &polled).await;
+    assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+}
+
+#[test]
+fn retention_keeps_a_leased_record_across_a_failover() {
+    scenario(async |cluster| check_lease_across_failover(cluster, CLEANUPS[0]).await);
+}
+
+#[test]
+fn compaction_keeps_a_leased_record_across_a_failover() {
+    scenario(async |cluster| check_lease_across_failover(cluster, CLEANUPS[1]).await);
+}
+
+#[test]
+fn a_blocked_dead_letter_is_explained_and_keeps_its_record_across_a_restart() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        create(cluster, "failed", &[101]).await;
+        configure(cluster, "failed", ("max.message.bytes", "100")).await;
+        set_group_config(&broker, "errors.deadletterqueue.topic.name", "failed").await;
+        write(&broker, 3).await;
+        reject(&broker, &lease(&broker, 1).await).await;
+        wait_for_explanation(&broker, "topic `failed` does not accept dead letters").await;
+        configure(cluster, "orders", ("cleanup.policy", "compact,delete")).await;
+        configure(cluster, "orders", ("retention.ms", "1")).await;
+        cluster.restart(101).await;
+        sleep_ms(ROUNDS_MS).await;
+        configure(cluster, "failed", ("errors.deadletterqueue.group.enable", "true")).await;
+        wait_for_explanation(&broker, "raise `max.message.bytes` of topic `failed`").await;
+        configure(cluster, "failed", ("max.message.bytes", "1000")).await;
+        assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+        wait_for_cleanup(&broker).await;
+    });
+}
+
+#[test]
+fn neither_defaults_nor_compaction_remove_dead_letters() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[SETTINGS, &["log.retention.bytes=1"]].concat()).await;
+        create(cluster, "orders", &[101]).await;
+        configure(cluster, "orders", ("retention.bytes", "-1")).await;
+        create(cluster, "dlq.g", &[101]).await;
+        configure(cluster, "dlq.g", ("errors.deadletterqueue.group.enable", "true")).await;
+        configure(cluster, "dlq.g", ("cleanup.policy", "compact,delete")).await;
+        write(&broker, 3).await;
+        for count in 1..=3 {
+            reject(&broker, &lease(&broker, 1).await).await;
+            sleep_ms(ROUNDS_MS).await;
+            dead_letters(&broker, count).await;
+        }
+    });
+}
+
+#[test]
+fn a_slow_group_does_not_stop_retention() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        write(&broker, 3).await;
+        let polled = lease(&broker, 1).await;
+        configure(cluster, "orders", ("retention.bytes", "1")).await;
+        sleep_ms(61_000).await;
+        assert_eq!(lease(&broker, 1).await["records"][0]["offset"], 2, "offset 1 has expired");
+        reject(&broker, &polled).await;
+        assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+        wait_for_cleanup(&broker).await;
+    });
+}
+
+#[test]
+fn a_delay_topic_keeps_the_records_for_which_its_queue_has_no_memory() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        let set_memory = async |bytes: &str| {
+            let configs = [("group.coordinator.memory.max.bytes".to_owned(), Some(bytes.to_owned()))].into();
+            cluster.call(api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await;
+        };
+        set_memory("1048576").await;
+        create(cluster, "orders", &[101]).await;
+        create(cluster, "due", &[101]).await;
+        let queue = "/api/v1/queues/orders";
+        let paused = br#"{"deliverTo": "due", "paused": true}"#;
+        assert_eq!(broker.put(queue, paused.to_vec()).await.status, 200);
+        let records = json!({"records": vec![json!({"key": "k", "value": "x".repeat(3_000)}); 100]});
+        for _ in 0..6 {
+            assert!(broker.post("/api/v1/topics/orders/records", &records).await.status.is_success());
+            sleep_ms(500).await;
+        }
+        configure(cluster, "orders", ("cleanup.policy", "compact,delete")).await;
+        configure(cluster, "orders", ("retention.ms", "1")).await;
+        sleep_ms(ROUNDS_MS).await;
+        wait_for_cleanup(&broker).await;
+        let ready = async || broker.get(queue).await.json::<Value>().unwrap()["ready"].as_u64().unwrap();
+        assert!(ready().await < 600, "the queue is full");
+        set_memory("100000000").await;
+        eventually("the queue has all records", async || ready().await == 600).await;
+    });
+}
