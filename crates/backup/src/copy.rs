@@ -6,6 +6,7 @@ use bytes::Bytes;
 use commit_log::tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction};
 use common::{LeaderEpoch, Offset, PartitionId};
 use futures_util::future::try_join;
+use http_api::backups::IMPORT_BYTES_MAX;
 use kafka_client::{
     Cluster, ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, OffsetSpec, StartAt,
     TopicPartition,
@@ -59,34 +60,44 @@ pub(crate) struct CopiedPartition {
 impl PartitionCopy<'_> {
     /// Copies the records that are not in an earlier backup.
     pub(crate) async fn run(self) -> Result<CopiedPartition, BackupError> {
+        let mut objects = self.reusable_objects().await?;
+        loop {
+            if let Some(copied) = self.copy_after(std::mem::take(&mut objects)).await? {
+                return Ok(copied);
+            }
+        }
+    }
+
+    /// Copies the records that follow `objects`. Returns `None` if they cannot be continued, which
+    /// never happens without objects.
+    async fn copy_after(&self, objects: Vec<ObjectRef>) -> Result<Option<CopiedPartition>, BackupError> {
         let (start, end) = self.range;
-        let objects = self.reusable_objects().await?;
         let mut copied_since_ms = match self.previous {
             Some(previous) if !objects.is_empty() => previous.copied_since_ms,
             _ => self.now_ms,
         };
-        let mut writer = match LogWriter::new(&self, objects).await {
+        let mut writer = match LogWriter::new(self, objects).await {
             // Copy the partition from scratch; the log still has the damaged objects' records.
             Err(error) if error.is_damage() => {
                 copied_since_ms = self.now_ms;
-                LogWriter::new(&self, Vec::new()).await?
+                LogWriter::new(self, Vec::new()).await?
             }
             writer => writer?,
         };
         let missing = match self.copy_records(&mut writer).await {
-            Ok(missing) => missing,
-            Err(error) => {
+            Ok(missing) if !writer.may_revive_keys() => missing,
+            result => {
                 if let Some(current) = writer.current.take() {
                     current.writer.abort().await;
                 }
-                return Err(error);
+                return result.map(|_| None);
             }
         };
         let has_gaps = writer.has_gaps;
         let (objects, new_bytes) = writer.finish().await?;
         let partition = self.partition.partition;
         let backup = PartitionBackup { partition, start, end, copied_since_ms, objects, missing };
-        Ok(CopiedPartition { backup, new_bytes, has_gaps })
+        Ok(Some(CopiedPartition { backup, new_bytes, has_gaps }))
     }
 
     /// Adds the records that `writer` does not have yet. Returns the ranges that could not be read.
@@ -100,7 +111,7 @@ impl PartitionCopy<'_> {
             let mut consumer = Consumer::new(self.cluster.clone(), options);
             consumer.assign([(self.partition.clone(), StartAt::Offset(position))]).await?;
             let mut read_ahead = None;
-            while position < end {
+            while position < end && !writer.may_revive_keys() {
                 let fetched = match read_ahead.take() {
                     Some(fetched) => fetched,
                     None => timeout(STALL_TIMEOUT, consumer.next()).await,
@@ -184,6 +195,8 @@ struct LogWriter<'a> {
     new_bytes: u64,
     /// Whether the fetched records have offset gaps.
     has_gaps: bool,
+    /// Whether the first records come from an earlier backup.
+    is_continued: bool,
 }
 
 struct CurrentObject {
@@ -197,6 +210,7 @@ impl<'a> LogWriter<'a> {
     async fn new(copy: &PartitionCopy<'a>, mut objects: Vec<ObjectRef>) -> Result<Self, BackupError> {
         let (TopicPartition { topic, partition }, id) = (&copy.partition, copy.topic_id);
         let topic_directory = if id.is_nil() { topic.clone() } else { id.to_string() };
+        let is_continued = !objects.is_empty();
         let last = objects.pop_if(|last| last.bytes < SMALL_BYTES && last.end_offset < copy.range.1);
         let mut writer = Self {
             storage: copy.storage,
@@ -207,6 +221,7 @@ impl<'a> LogWriter<'a> {
             open: Vec::new(),
             new_bytes: 0,
             has_gaps: false,
+            is_continued,
         };
         if let Some(before) = writer.finished.last() {
             writer.open = read_footer(copy.storage, before).await?.open;
@@ -219,6 +234,12 @@ impl<'a> LogWriter<'a> {
             writer.push(object.slice_ref(batches)).await?;
         }
         Ok(writer)
+    }
+
+    /// Whether a record that no backup has copied is gone. It may have been the tombstone of a key
+    /// in the earlier objects. The settings cannot rule this out, because they may have changed.
+    fn may_revive_keys(&self) -> bool {
+        self.is_continued && self.has_gaps
     }
 
     /// The offset after the last record.
@@ -239,6 +260,12 @@ impl<'a> LogWriter<'a> {
             let header = batch.header();
             if header.base_offset >= end {
                 break;
+            }
+            if batch.bytes().len() > IMPORT_BYTES_MAX {
+                return Err(BackupError::BatchTooLarge {
+                    offset: header.base_offset,
+                    bytes: batch.bytes().len(),
+                });
             }
             selected.end += batch.bytes().len();
             if header.next_offset() > position {

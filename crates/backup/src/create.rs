@@ -68,6 +68,10 @@ pub struct GroupOffset {
     /// Whether the group is a share group, in which case `offset` is its first unfinished offset.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share: bool,
+    /// The first and last offsets of records that a share group has finished. A line that has them
+    /// does not set the group's offset.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub finished: Vec<[Offset; 2]>,
 }
 
 /// Creates a backup, copying only the records that are not in earlier backups of the cluster. If a
@@ -325,8 +329,8 @@ async fn previous(storage: &ObjectStorage, cut: &Cut) -> Result<BTreeMap<String,
 
 /// Whether the objects from the previous backup can be reused.
 ///
-/// A compacted topic is recopied in full after `delete.retention.ms`. Otherwise, old records of
-/// deleted keys would reappear, because their tombstones no longer exist.
+/// A compacted topic is recopied in full after `delete.retention.ms`. Otherwise, its backups would
+/// keep all values that were ever replaced or deleted.
 fn can_continue(last: &PartitionBackup, topic: &CutTopic, now_ms: u64) -> bool {
     let age_ms = i64::try_from(now_ms.saturating_sub(last.copied_since_ms)).unwrap_or(i64::MAX);
     !topic.config.cleanup_policy.compact || age_ms < topic.config.delete_retention_ms
@@ -365,8 +369,10 @@ async fn describe(
             offset: committed.offset,
             metadata: committed.metadata,
             share,
+            finished: Vec::new(),
         })
     });
+    let offsets = cut.finished.into_iter().chain(offsets);
     let groups = StoredFile::write(storage, names::backup_file(id, names::GROUPS), offsets, None).await?;
     let keys = match cut.keys {
         Some(keys) => keys::write(storage, id, keys, key).await?,
@@ -462,6 +468,7 @@ mod tests {
             keys: None,
             groups: BTreeMap::new(),
             share_groups: BTreeMap::new(),
+            finished: Vec::new(),
             topics: topics.iter().map(topic).collect(),
         }
     }

@@ -21,7 +21,7 @@ use common::{
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use http_api::{
-    BrokerInfo, TopicInfo,
+    BrokerInfo, ErrorCode, TopicInfo,
     backups::{HOLD_MS_MAX, HoldMarkersRequest},
     kv::KeyList,
 };
@@ -29,8 +29,9 @@ use kafka_client::{
     Address, Cluster, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, IsolationLevel, Leader,
     OffsetSpec, TopicConfigs, TopicPartition, cluster::Metadata,
 };
-use metadata_client::{CallError, HttpClient, MetadataClient, api};
+use metadata_client::{Call, CallError, HttpClient, MetadataClient, api};
 use metadata_core::Record;
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use settings::{Configs, TopicConfig, broker_config, topic_config};
 use tokio::time::{Instant, sleep};
@@ -38,7 +39,9 @@ use uuid::Uuid;
 
 use crate::{
     BackupError,
+    create::GroupOffset,
     defaults::{BrokerDefaults, RECORD_SETTINGS},
+    import::is_temporary,
 };
 
 /// How many times to try to read all offsets while the markers are held back.
@@ -87,6 +90,25 @@ pub struct Controllers {
     pub http: HttpClient,
 }
 
+impl Controllers {
+    /// Sends a read to one broker after another, until one of them can process it.
+    pub(crate) async fn call_any_broker<T: DeserializeOwned>(
+        &self,
+        call: &Call<T>,
+    ) -> Result<T, BackupError> {
+        let mut failure = BackupError::Request("no broker is online; start one".to_owned());
+        let mut brokers = self.metadata.call(&api::brokers()).await?;
+        brokers.retain(|broker| broker.status != common::BrokerStatus::Offline);
+        for broker in brokers {
+            match call.send_within(&self.http, &broker.url(), 2 * LEADER_TIMEOUT).await {
+                Err(error) if is_temporary(&error) => failure = error.into(),
+                result => return Ok(result?),
+            }
+        }
+        Err(failure)
+    }
+}
+
 /// The state of a cluster at one point in time.
 #[derive(Debug)]
 pub(crate) struct Cut {
@@ -100,6 +122,8 @@ pub(crate) struct Cut {
     pub(crate) keys: Option<KeyList>,
     pub(crate) groups: BTreeMap<String, CommittedOffsets>,
     pub(crate) share_groups: BTreeMap<String, CommittedOffsets>,
+    /// The progress of share groups beyond their offsets.
+    pub(crate) finished: Vec<GroupOffset>,
     pub(crate) topics: Vec<CutTopic>,
 }
 
@@ -158,6 +182,7 @@ impl Source {
         };
         // Share groups can be read before the hold, since acknowledgements are never transactional.
         let share_groups = self.share_groups().await?;
+        let finished = self.finished_records(share_groups.keys().cloned().collect()).await?;
         let (groups, ends, has_whole_transactions) = self.read_offsets(&partitions).await?;
         let starts = self.offsets(&partitions, OffsetSpec::Earliest).await;
         let mut configs = self.configs(metadata.as_deref(), topics.iter().map(|topic| &*topic.name)).await?;
@@ -192,6 +217,7 @@ impl Source {
             keys,
             groups,
             share_groups,
+            finished,
             topics,
         })
     }
@@ -306,6 +332,30 @@ impl Source {
             Ok::<_, BackupError>((id, offsets))
         });
         read.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await
+    }
+
+    /// Returns the redriven dead letters of share groups, and the records that they have finished
+    /// out of order.
+    async fn finished_records(&self, groups: Vec<String>) -> Result<Vec<GroupOffset>, BackupError> {
+        let Some(controllers) = &self.controllers else { return Ok(Vec::new()) };
+        let read = stream::iter(groups).map(async |group| {
+            let finished = match controllers.call_any_broker(&api::finished_records(&group)).await {
+                // The group was deleted in the meantime.
+                Err(BackupError::Call(error)) if error.code() == Some(ErrorCode::UnknownGroup) => Vec::new(),
+                finished => finished?,
+            };
+            let lines = finished.into_iter().map(|records| GroupOffset {
+                group: group.clone(),
+                topic: records.topic,
+                partition: records.partition,
+                offset: Offset(0),
+                metadata: String::new(),
+                share: true,
+                finished: records.ranges,
+            });
+            Ok(lines.collect::<Vec<_>>())
+        });
+        read.buffered(CONCURRENT_REQUESTS).try_concat().await
     }
 
     async fn offsets(&self, partitions: &[TopicPartition], spec: OffsetSpec) -> Ends {

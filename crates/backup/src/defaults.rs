@@ -112,15 +112,15 @@ impl BrokerDefaults {
     /// `source` has the defaults that were set in the topic's original cluster. The topic keeps
     /// them. It keeps a built-in default only if a broker here is stricter.
     pub fn protect(&self, configs: &mut Configs, source: &Configs) {
-        // Such a topic does not inherit the size limit.
-        let has_any_size = TopicConfig::new(configs).accepts_dead_letters;
+        let has_dead_letters = TopicConfig::new(configs).accepts_dead_letters;
         for name in RECORD_SETTINGS {
             let original = value_of(source, name);
             let is_changed = self.brokers.iter().any(|broker| {
                 let value = value_of(&broker.effective, name);
                 if source.contains_key(name) { value != original } else { is_stricter(name, value, original) }
             });
-            let is_inherited = name != MAX_MESSAGE_BYTES || !has_any_size;
+            let is_inherited =
+                !has_dead_letters || topic_config::DEAD_LETTER_DEFAULTS.iter().all(|(own, _)| *own != name);
             if is_changed && is_inherited {
                 configs.entry(name.to_owned()).or_insert_with(|| original.to_owned());
             }
@@ -166,6 +166,20 @@ async fn describe(cluster: &Cluster, broker: BrokerId) -> Result<InheritedValues
         effective: broker_config::topic_defaults(&[&effective]),
         per_broker: broker_config::topic_defaults(&[&per_broker]),
     })
+}
+
+/// Returns the defaults that have applied to a protected topic. Brokers ignore their own defaults
+/// for it if those are stricter than the cluster-wide ones.
+pub(crate) fn of_protected_topic(cluster_wide: &Configs, of_brokers: &Configs) -> Configs {
+    let mut applied = of_brokers.clone();
+    applied.retain(|name, value| !is_stricter(name, value, value_of(cluster_wide, name)));
+    if let Some(policy) = of_brokers.get(CLEANUP_POLICY) {
+        let in_both =
+            |it: &&str| policy.contains(*it) && value_of(cluster_wide, CLEANUP_POLICY).contains(*it);
+        let policies: Vec<&str> = ["compact", "delete"].into_iter().filter(in_both).collect();
+        applied.insert(CLEANUP_POLICY.to_owned(), policies.join(","));
+    }
+    cluster_wide.clone().into_iter().chain(applied).collect()
 }
 
 fn built_in(name: &str) -> &'static str {

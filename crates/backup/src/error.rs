@@ -1,6 +1,8 @@
 //! Errors of backups.
 
 use commit_log::tier::{FooterError, ObjectError};
+use common::Offset;
+use http_api::backups::IMPORT_BYTES_MAX;
 use kafka_client::{ClusterError, ConsumeError};
 use metadata_client::CallError;
 use object_storage::StorageError;
@@ -27,6 +29,14 @@ pub enum BackupError {
         partition: String,
         /// The error.
         source: ObjectError,
+    },
+    /// Another product has stored a batch that no broker could import.
+    #[error("the batch at offset {offset} has {bytes} bytes; at most {IMPORT_BYTES_MAX} can be restored")]
+    BatchTooLarge {
+        /// The first offset of the batch.
+        offset: Offset,
+        /// The size of the batch.
+        bytes: usize,
     },
     /// An object of the backup is damaged.
     #[error("object `{object}`: {source}")]
@@ -56,7 +66,7 @@ impl BackupError {
             Self::Cluster(error) | Self::Consume(ConsumeError::Cluster(error)) => {
                 !matches!(error, ClusterError::NoBroker { .. })
             }
-            Self::Consume(_) | Self::Records { .. } => true,
+            Self::Consume(_) | Self::Records { .. } | Self::BatchTooLarge { .. } => true,
             _ => false,
         }
     }

@@ -75,6 +75,7 @@ fn group_offset() -> GroupOffset {
         offset: Offset(5),
         metadata: "note".to_owned(),
         share: true,
+        finished: Vec::new(),
     }
 }
 

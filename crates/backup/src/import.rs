@@ -19,10 +19,10 @@ use crate::{BackupError, copy::name_of, cut::Controllers};
 const REQUEST_BYTES: usize = 8 << 20;
 
 /// How long to retry while a partition has no leader.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The back-off between attempts. Brokers learn of a new topic or leader epoch within milliseconds.
-const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(200));
+pub(crate) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(200));
 
 /// The request timeout. The broker may wait up to 20 s for its followers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -163,7 +163,7 @@ pub async fn wait_until_writable(
 }
 
 /// Whether the same request may succeed later. Retrying is safe because duplicates are skipped.
-fn is_temporary(error: &CallError) -> bool {
+pub(crate) fn is_temporary(error: &CallError) -> bool {
     match error {
         CallError::Problem(problem) => {
             problem.status >= 500

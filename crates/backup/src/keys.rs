@@ -8,7 +8,7 @@ use http_api::kv::{
     BatchCondition, BatchOperation, BatchRequest, KeyInfo, KeyList, MIRROR_KEYS, PutOperation,
 };
 use metadata_client::api;
-use metadata_core::kv::limits::{BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX};
+use metadata_core::kv::limits::{BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, RESTORE_KEYS};
 use object_storage::ObjectStorage;
 use serde_json::value::to_raw_value;
 
@@ -17,7 +17,7 @@ use crate::{
     cut::Controllers,
     manifest::{Manifest, StoredFile, StoredKeys},
     names,
-    restore::{RestoreOptions, RestoredBackup, marks::RESTORE_KEYS},
+    restore::{RestoreOptions, RestoredBackup},
 };
 
 /// An upper bound on the revisions that a quorum commits per millisecond.

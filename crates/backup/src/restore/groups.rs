@@ -2,28 +2,44 @@
 
 use std::collections::BTreeMap;
 
-use kafka_client::{Cluster, CommittedOffset, CommittedOffsets, TopicPartition};
+use common::Offset;
+use http_api::group_reading::FinishedRecords;
+use kafka_client::{Cluster, ClusterError, CommittedOffset, CommittedOffsets, TopicPartition};
+use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
+use tokio::time::{Instant, sleep};
 
 use super::{RestoredBackup, plan::RestorePlan};
-use crate::{BackupError, create::GroupOffset, manifest::Manifest};
+use crate::{
+    BackupError,
+    create::GroupOffset,
+    cut::Controllers,
+    import::{BACK_OFF, LEADER_TIMEOUT, is_temporary},
+    manifest::Manifest,
+};
 
 /// Sets all groups' committed offsets in the restored topics. Groups that have members are left
 /// unchanged.
 pub(super) async fn restore(
     cluster: &Cluster,
+    controllers: &Controllers,
     storage: &ObjectStorage,
     manifest: &Manifest,
     plan: &RestorePlan,
     restored: &mut RestoredBackup,
 ) -> Result<(), BackupError> {
     let offsets = manifest.groups.read::<GroupOffset>(storage, None).await?;
+    let (offsets, mut finished): (Vec<_>, Vec<_>) =
+        offsets.into_iter().partition(|line| line.finished.is_empty());
     for ((group, is_share_group), offsets) in positions(plan, offsets) {
         let written = if is_share_group {
             cluster.set_share_offsets(&group, &offsets).await
         } else {
-            cluster.set_committed_offsets(&group, &offsets).await
+            commit(cluster, &group, offsets, restored).await
         };
+        if written.is_err() {
+            finished.retain(|line| line.group != group);
+        }
         match written {
             Ok(()) => restored.groups.push(group),
             Err(error) if error.is_group_in_use() => restored.skipped_groups.push(group),
@@ -33,14 +49,73 @@ pub(super) async fn restore(
             Err(error) => restored.failures.push(format!("committed offsets of group `{group}`: {error}")),
         }
     }
+    for line in finished {
+        let Some(records) = finished_records(plan, &line) else { continue };
+        let group = &line.group;
+        match finish(controllers, group, records).await {
+            Ok(()) => {}
+            Err(CallError::Problem(problem)) => restored.skipped_metadata.push(format!(
+                "group `{group}` can receive finished records of topic `{}` again: {problem}",
+                line.topic
+            )),
+            Err(error) => return Err(error.into()),
+        }
+    }
     Ok(())
+}
+
+/// Commits offsets. Their metadata is omitted if the original cluster had a higher limit for it.
+async fn commit(
+    cluster: &Cluster,
+    group: &str,
+    mut offsets: CommittedOffsets,
+    restored: &mut RestoredBackup,
+) -> Result<(), ClusterError> {
+    match cluster.set_committed_offsets(group, &offsets).await {
+        Err(ClusterError::Refused { code: kafka_client::ErrorCode::OFFSET_METADATA_TOO_LARGE, .. }) => {}
+        result => return result,
+    }
+    let reason = "it exceeds `offset.metadata.max.bytes`";
+    restored.skipped_metadata.push(format!("the metadata of the offsets of group `{group}`: {reason}"));
+    for committed in offsets.values_mut() {
+        committed.metadata.clear();
+    }
+    cluster.set_committed_offsets(group, &offsets).await
+}
+
+/// Returns the restored records that a line marks as finished, under the new name of their topic.
+fn finished_records(plan: &RestorePlan, line: &GroupOffset) -> Option<FinishedRecords> {
+    let topic = plan.topics.iter().find(|planned| planned.original_name == line.topic)?;
+    let end = topic.partitions.iter().find(|backup| backup.partition == line.partition)?.end;
+    let restored = line.finished.iter().filter(|[first, _]| *first < end);
+    let ranges = restored.map(|&[first, last]| [first, last.min(Offset(end.0.saturating_sub(1)))]);
+    Some(FinishedRecords { topic: topic.name.clone(), partition: line.partition, ranges: ranges.collect() })
+}
+
+/// Marks records as finished. Retries while their leader changes or loads the state of the group.
+async fn finish(controllers: &Controllers, group: &str, records: FinishedRecords) -> Result<(), CallError> {
+    let find_leader = api::partition_leader(&records.topic, records.partition);
+    let call = api::finish_records(group, records);
+    let deadline = Instant::now() + LEADER_TIMEOUT;
+    let mut failures = 0;
+    loop {
+        let sent = async {
+            let leader = controllers.metadata.call(&find_leader).await?;
+            call.send(&controllers.http, &leader.url).await
+        };
+        match sent.await {
+            Err(error) if is_temporary(&error) && Instant::now() < deadline => failures += 1,
+            result => return result.map(drop),
+        }
+        sleep(BACK_OFF.pause(failures)).await;
+    }
 }
 
 /// Returns the committed offsets under the restored topics' new names, clamped to the range of
 /// restored records. The map is keyed by group id and by whether the group is a share group.
 fn positions(plan: &RestorePlan, offsets: Vec<GroupOffset>) -> BTreeMap<(String, bool), CommittedOffsets> {
     let mut groups: BTreeMap<(String, bool), CommittedOffsets> = BTreeMap::new();
-    for GroupOffset { group, topic, partition, offset, metadata, share } in offsets {
+    for GroupOffset { group, topic, partition, offset, metadata, share, .. } in offsets {
         let planned = plan.topics.iter().find(|planned| planned.original_name == topic);
         let found = planned.and_then(|planned| {
             let backup = planned.partitions.iter().find(|backup| backup.partition == partition)?;
@@ -87,6 +162,7 @@ mod tests {
             offset: Offset(offset),
             metadata: String::new(),
             share: false,
+            finished: Vec::new(),
         };
         let offsets = vec![
             offset("a", "orders", 0, 15),

@@ -13,14 +13,12 @@ use http_api::{
     query::Consistency,
 };
 use metadata_client::api;
+use metadata_core::kv::limits::RESTORE_KEYS;
 use serde::{Deserialize, Serialize};
 use serde_json::value::to_raw_value;
 
 use super::plan::PlannedTopic;
 use crate::{BackupError, cut::Controllers};
-
-/// The key prefix for marks, which is followed by the topic name.
-pub(crate) const RESTORE_KEYS: &str = "_restores/";
 
 /// The origin of a topic that is being restored.
 #[derive(Debug, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use object_storage::ObjectStorage;
 use serde::de::DeserializeOwned;
 use settings::broker_config;
 
-use super::{RestoreOptions, RestoredBackup, permissions};
+use super::{RestoreOptions, RestoredBackup, fit, permissions};
 use crate::{BackupError, cut::Controllers, manifest::Manifest};
 
 /// Restores the metadata. Fails if the topics would be unsafe without a refused change.
@@ -69,9 +69,14 @@ impl<'a> MetadataTarget<'a> {
 
     async fn restore(&mut self, record: Record) -> Result<(), BackupError> {
         match record {
-            Record::BrokerConfigs { broker_id: None, configs } => {
+            Record::BrokerConfigs { broker_id: None, mut configs } => {
                 let current = self.controllers.metadata.call(&api::broker_configs(None)).await?.configs;
-                let configs = missing_settings(configs, &current, &mut self.restored.skipped_metadata);
+                let skipped = &mut self.restored.skipped_metadata;
+                let brokers = self.controllers.metadata.call(&api::brokers()).await?;
+                let changes =
+                    fit::settings(&mut configs, "log.remote.storage.enable", &brokers, brokers.len());
+                skipped.extend(changes.into_iter().map(|change| format!("broker setting {change}")));
+                let configs = missing_settings(configs, &current, skipped);
                 if !configs.is_empty() {
                     let call = api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs });
                     // Without the retention settings, brokers could delete restored records.

@@ -1,6 +1,7 @@
 //! Restores topics, group offsets and metadata.
 //!
 //! - [`plan`]: finds conflicts before the first write.
+//! - `fit`: adapts the plan to a cluster that differs from the original one.
 //! - `topic`: creates a read-only topic and imports its records.
 //! - `marks`: identifies the topics of unfinished restores.
 //! - `reader`: reads the records from the objects.
@@ -11,9 +12,10 @@
 //! - `denials`: finds the DENY ACLs of topics that are restored without the other ACLs.
 
 mod denials;
+mod fit;
 mod groups;
 mod jobs;
-pub(crate) mod marks;
+mod marks;
 mod metadata;
 mod permissions;
 pub mod plan;
@@ -106,7 +108,7 @@ pub fn restore<'a>(
             restored.topics += 1;
             restored.bytes = restored.bytes.saturating_add(topic.bytes);
         }
-        groups::restore(&target.cluster, storage, manifest, plan, &mut restored).await?;
+        groups::restore(&target.cluster, controllers, storage, manifest, plan, &mut restored).await?;
         if !options.read_only {
             // All topics stay read-only until this point, so that `resume` can recognize the ones
             // whose records or committed offsets are still incomplete.

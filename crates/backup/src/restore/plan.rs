@@ -7,13 +7,13 @@ use common::topic_name::JOBS_TOPIC;
 use http_api::TopicInfo;
 use metadata_client::api;
 use object_storage::ObjectStorage;
-use settings::{broker_config, topic_config};
+use settings::{TopicConfig, broker_config, topic_config};
 
-use super::{RestoreOptions, denials, marks::TopicOwners};
+use super::{RestoreOptions, denials, fit, marks::TopicOwners};
 use crate::{
     BackupError,
     cut::Source,
-    defaults::BrokerDefaults,
+    defaults::{BrokerDefaults, of_protected_topic},
     manifest::{Manifest, PartitionBackup, TopicBackup},
 };
 
@@ -80,6 +80,7 @@ impl RestorePlan {
         let known = target.cluster.refresh_all().await?;
         let defaults = BrokerDefaults::read(&target.cluster, &known).await?;
         plan.keep_retention(manifest, defaults, current, restores_settings);
+        Box::pin(fit::plan(controllers, manifest, options, &existing, &mut plan)).await?;
         Box::pin(denials::plan(controllers, storage, manifest, options, &mut plan)).await?;
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =
@@ -180,9 +181,11 @@ impl RestorePlan {
         let mut cluster_wide = if restores_settings { source.clone() } else { BTreeMap::new() };
         cluster_wide.extend(current);
         defaults.apply_cluster_wide(&cluster_wide);
+        let protected = of_protected_topic(&source, &manifest.broker_defaults);
         source.extend(manifest.broker_defaults.clone());
         for topic in self.topics.iter_mut().filter(|topic| topic.name != JOBS_TOPIC) {
-            defaults.protect(&mut topic.configs, &source);
+            let is_protected = TopicConfig::new(&topic.configs).deletion_protection;
+            defaults.protect(&mut topic.configs, if is_protected { &protected } else { &source });
         }
         for broker in &defaults.unavailable {
             let risk = "if its default retention is shorter, it deletes restored records";

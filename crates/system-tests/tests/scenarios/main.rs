@@ -93,6 +93,7 @@ mod quotas;
 mod records;
 mod replication;
 mod rest;
+mod restores;
 mod s3;
 mod scripts;
 mod share_consumers;

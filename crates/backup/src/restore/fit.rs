@@ -1,0 +1,90 @@
+//! Adapts a restore to a cluster that is smaller than the original one, has no object storage, or
+//! already has queues.
+
+use common::{BrokerStatus, topic_name::JOBS_TOPIC};
+use http_api::{BrokerInfo, TopicInfo};
+use metadata_client::api;
+use settings::{Configs, TopicConfig, topic_config};
+
+use super::{
+    RestoreOptions,
+    plan::{PlannedTopic, RestorePlan},
+};
+use crate::{BackupError, cut::Controllers, manifest::Manifest};
+
+const MIN_INSYNC: &str = "min.insync.replicas";
+
+/// Changes the settings that this cluster cannot meet, and adds warnings and conflicts.
+pub(super) async fn plan(
+    controllers: &Controllers,
+    manifest: &Manifest,
+    options: &RestoreOptions,
+    existing: &[TopicInfo],
+    plan: &mut RestorePlan,
+) -> Result<(), BackupError> {
+    let brokers = controllers.metadata.call(&api::brokers()).await?;
+    for topic in &mut plan.topics {
+        let mut notes =
+            settings(&mut topic.configs, "remote.storage.enable", &brokers, topic.replication_factor);
+        if has_expired(topic, manifest, options) {
+            let advice = "add `--config retention.ms=-1` to keep them";
+            notes.push(format!("the backup is older than `retention.ms`, so its records expire; {advice}"));
+        }
+        plan.warnings.extend(notes.into_iter().map(|note| format!("topic `{}`: {note}", topic.name)));
+    }
+    // A read-only `__jobs` is being restored, and gets the positions in the restored topics.
+    let has_queues = existing
+        .iter()
+        .any(|topic| topic.topic_name.as_str() == JOBS_TOPIC && !topic_config::is_read_only(&topic.configs));
+    if !has_queues {
+        return Ok(());
+    }
+    for queue in controllers.call_any_broker(&api::queues::list()).await? {
+        let is_created = plan.topics.iter().any(|topic| !topic.exists && topic.name == queue.name);
+        if let Some(target) = queue.deliver_to.filter(|_| is_created) {
+            let name = queue.name;
+            plan.conflicts.push(format!(
+                "queue `{name}` would deliver all records of the restored topic `{name}` to `{target}` \
+                 again; it still has the waiting ones, so create an empty topic, or use another name \
+                 with --as"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Changes the settings that would be refused, or would prevent all writes to `replicas` replicas.
+/// `tiering` is the name of the setting that enables tiered storage. Describes the changes.
+pub(super) fn settings(
+    configs: &mut Configs,
+    tiering: &str,
+    brokers: &[BrokerInfo],
+    replicas: usize,
+) -> Vec<String> {
+    let mut changes = Vec::new();
+    let is_tiered = configs.get(tiering).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let local =
+        brokers.iter().find(|broker| broker.status != BrokerStatus::Offline && !broker.remote_storage);
+    if let Some(BrokerInfo { broker_id, .. }) = local.filter(|_| is_tiered) {
+        configs.remove(tiering);
+        changes.push(format!(
+            "`{tiering}` is omitted, because broker {broker_id} has no `remote.storage.url`; all records \
+             stay on local disks"
+        ));
+    }
+    let replicas = replicas.max(1);
+    if topic_config::min_insync_replicas(configs).needed(replicas) > replicas {
+        configs.insert(MIN_INSYNC.to_owned(), replicas.to_string());
+        changes.push(format!("`{MIN_INSYNC}` is lowered to {replicas}, the number of replicas"));
+    }
+    changes
+}
+
+/// Whether retention deletes the restored records as soon as the topic is writable.
+fn has_expired(topic: &PlannedTopic, manifest: &Manifest, options: &RestoreOptions) -> bool {
+    let layers = [&manifest.retention_defaults, &manifest.broker_defaults, &topic.configs];
+    let config = TopicConfig::new(&layers.into_iter().flat_map(Configs::clone).collect());
+    let age_ms = options.now_ms.saturating_sub(manifest.created_ms);
+    let is_cleaned = config.cleanup_policy.delete && !config.read_only && !options.read_only;
+    is_cleaned && topic.bytes > 0 && config.retention_ms.is_some_and(|ms| ms.unsigned_abs() < age_ms)
+}
