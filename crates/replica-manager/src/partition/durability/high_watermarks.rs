@@ -60,13 +60,18 @@ impl HighWatermarks {
     /// Returns the current high watermarks. For logs that are not open yet, these are the stored
     /// ones.
     pub(in crate::partition) fn current(&self, partitions: &Partitions) -> HighWatermarkMap {
+        let partitions = partitions.all();
+        // A broker that waits for its quorum has logs, but no partitions yet.
+        if partitions.is_empty() {
+            return self.written.clone();
+        }
         let high_watermark = |partition: Arc<Partition>| {
             let name = partition.name();
             let key = (name.topic_id, name.partition);
             let high_watermark = partition.high_watermark().or_else(|| self.written.get(&key).copied())?;
             Some((key, high_watermark))
         };
-        partitions.all().into_iter().filter_map(high_watermark).collect()
+        partitions.into_iter().filter_map(high_watermark).collect()
     }
 
     /// Writes the high watermarks if they changed. Blocks.
