@@ -12,6 +12,7 @@ use cluster_link::{
     image::{MetadataImage, SharedImage},
     key_file,
     metrics::LinkMetrics,
+    quorum_file,
     state_machine::LinkEnd,
 };
 use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryStamp, Endpoint, IncarnationId};
@@ -19,7 +20,10 @@ use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::command::FEATURE_LEVEL_MAX;
-use replica_manager::{data_dir::DataDirError, data_dirs::DataDirs};
+use replica_manager::{
+    data_dir::{DataDir, DataDirError},
+    data_dirs::DataDirs,
+};
 use rest_gateway::{Context, GatewayMetrics, JobGateway, KvGateway, RecordGateway, ReportedGroups};
 use runtime::{StartError, TaskKind, Tasks, http::HttpLimits, metrics::Metrics};
 use tokio::sync::watch;
@@ -107,6 +111,8 @@ impl Broker {
     pub async fn start(settings: Settings, tasks: &Tasks) -> Result<Self, StartError> {
         let data_dirs = open_data_dirs(&settings, tasks).await?;
         let data_dir = data_dirs.first();
+        let quorum_id = quorum_file::load(&data_dirs.available());
+        let quorum_id = quorum_id.map_err(|error| StartError::Refused(error.to_string()))?;
         let stamps = DirectoryStamps::add(data_dir.path(), DirectoryStamp(Uuid::new_v4()));
         let listener = runtime::http::bind(&settings.listen_host, settings.listen_port).await?;
         let (port, http) = (advertised_port(&settings, &listener), http_client(&settings));
@@ -116,6 +122,9 @@ impl Broker {
         let (config, key) = (settings.link(), key_file::load(data_dir.path()));
         let livez = livez(settings.broker_id, incarnation_id, key.public_key());
         let link = ControllerLink::new(config, seed(incarnation_id), key, link_metrics.clone());
+        if let Some(quorum_id) = quorum_id {
+            link.bind_to_quorum(quorum_id, &http);
+        }
         let mut data_plane =
             DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, &link).await?;
         let (partitions, kafka_ports) = (&data_plane.partitions, data_plane.kafka_ports());
@@ -159,16 +168,13 @@ impl Broker {
             config,
             registration,
             stamps,
+            data_dirs: data_dirs.available().into(),
             image,
             metrics: link_metrics,
         };
         let ended = start_link(task, tasks);
         let url = Endpoint::new(&settings.advertised_host, port).url();
-        tracing::info!(
-            event = "broker.started", broker_id = %settings.broker_id, %url, %incarnation_id,
-            data_dir = %data_dir.path().display(), %directory_id,
-            "broker {} is listening at {url}", settings.broker_id,
-        );
+        log_start(&url, incarnation_id, data_dir);
         let shutdown_timeout = settings.shutdown_timeout;
         Ok(Self { link, url, kafka_ports, shutdown_timeout, ended, _data_dirs: data_dirs })
     }
@@ -203,6 +209,15 @@ impl Broker {
             (_, Err(failed)) => Err(StartError::Failed(failed.to_string())),
         }
     }
+}
+
+fn log_start(url: &str, incarnation_id: IncarnationId, data_dir: &DataDir) {
+    let identity = data_dir.identity();
+    tracing::info!(
+        event = "broker.started", broker_id = %identity.broker_id, %url, %incarnation_id,
+        data_dir = %data_dir.path().display(), directory_id = %identity.directory_id,
+        "broker {} is listening at {url}", identity.broker_id,
+    );
 }
 
 /// Returns the metrics of all parts.

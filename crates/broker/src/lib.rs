@@ -25,5 +25,6 @@ pub mod options;
 pub mod settings;
 
 pub use broker::{Broker, run};
+pub use cluster_link::quorum_file;
 pub use options::Options;
 pub use settings::Settings;

@@ -79,6 +79,7 @@ impl Changes {
             Event::AclsChanged { .. }
             | Event::UserChanged { .. }
             | Event::DecoyKeyCreated { .. }
+            | Event::QuorumIdAssigned { .. }
             | Event::QuotasChanged { .. } => self.access = true,
             Event::ProducerIdsAllocated { .. } | Event::FeatureLevelChanged { .. } => {}
         }

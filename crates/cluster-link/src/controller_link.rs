@@ -2,13 +2,18 @@
 //! requests to send. This module sends them, waits for timers and applies metadata.
 
 use std::{
+    path::PathBuf,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use common::{
-    Audience, BrokerId, BrokerKey, BrokerProof, DirectoryStamp, MetadataVersion, limits::DIRECTORY_STAMPS_MAX,
+    Audience, BrokerId, BrokerKey, BrokerProof, DirectoryStamp, MetadataVersion, QuorumId,
+    limits::DIRECTORY_STAMPS_MAX,
 };
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http_api::{
@@ -30,6 +35,7 @@ use crate::{
     directory_stamps::DirectoryStamps,
     image::{ImageError, SharedImage},
     metrics::{LinkMetrics, PullKind},
+    quorum_file,
     state_machine::{
         Action, Job, JobId, JobResult, LinkConfig, LinkEnd, LinkStateMachine, LinkStatus, PullFailure,
         PulledMetadata, Time,
@@ -61,6 +67,8 @@ struct Shared {
     new_stamp: Mutex<Option<DirectoryStamp>>,
     /// The last such stamp that the controllers have stored.
     registered_stamp: watch::Sender<Option<DirectoryStamp>>,
+    quorum_id: OnceLock<QuorumId>,
+    is_quorum_id_stored: AtomicBool,
 }
 
 impl ControllerLink {
@@ -76,6 +84,8 @@ impl ControllerLink {
             metrics,
             new_stamp: Mutex::default(),
             registered_stamp: watch::Sender::new(None),
+            quorum_id: OnceLock::new(),
+            is_quorum_id_stored: AtomicBool::new(false),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -123,6 +133,17 @@ impl ControllerLink {
         }
     }
 
+    /// Binds this broker, and all requests that it sends with `http`, to a quorum. Only the first
+    /// call has an effect.
+    pub fn bind_to_quorum(&self, quorum_id: QuorumId, http: &HttpClient) {
+        http.bind_to_quorum(*self.shared.quorum_id.get_or_init(|| quorum_id));
+    }
+
+    /// Returns the quorum to which this broker's data belongs. `None` if it has never joined one.
+    pub fn quorum_id(&self) -> Option<QuorumId> {
+        self.shared.quorum_id.get().copied()
+    }
+
     /// Returns the status of the link.
     pub fn status(&self) -> LinkStatus {
         self.machine().status()
@@ -168,6 +189,8 @@ pub struct ControllerLinkTask {
     pub registration: RegisterBrokerRequest,
     /// The directory stamps in the registration.
     pub stamps: DirectoryStamps,
+    /// The available data directories, which store the id of the quorum.
+    pub data_dirs: Arc<[PathBuf]>,
     /// The image to which pulled metadata is applied.
     pub image: SharedImage,
     /// The metrics of the link.
@@ -293,12 +316,27 @@ impl ControllerLinkTask {
             ClusterMetadata::Deltas(_) => PullKind::Delta,
         };
         self.apply(metadata).await?;
+        self.store_quorum_id().await;
         let version = self.image.version();
         let (led_partitions, is_outdated) = self.image.read(|state| {
             (state.leader_partitions(self.config.broker_id), self.is_registration_outdated(state))
         });
         tracing::debug!(event = "metadata.pulled", ?kind, %version, "applied metadata");
         Ok((kind, PulledMetadata { version, led_partitions, is_registration_outdated: is_outdated }))
+    }
+
+    /// Binds the data directories to the quorum of the metadata. After a failure, the next pull
+    /// tries again.
+    async fn store_quorum_id(&self) {
+        let is_stored = &self.link.shared.is_quorum_id_stored;
+        if !is_stored.load(Ordering::Relaxed)
+            && let Some(quorum_id) = self.link.quorum_id().or_else(|| self.image.read(State::quorum_id))
+        {
+            self.link.bind_to_quorum(quorum_id, &self.http);
+            let data_dirs = Arc::clone(&self.data_dirs);
+            let stored = blocking::run(move || quorum_file::store(&data_dirs, quorum_id)).await;
+            is_stored.store(stored, Ordering::Relaxed);
+        }
     }
 
     /// Whether this process registered before the feature level was raised. Its registration then

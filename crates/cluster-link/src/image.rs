@@ -238,6 +238,9 @@ fn is_chain(deltas: &DeltaSet) -> bool {
 /// created.
 fn build(image: ClusterImage) -> State {
     let mut state = State::new(image.cluster_id);
+    if let Some(quorum_id) = image.quorum_id {
+        state.evolve(image.version, &Event::QuorumIdAssigned { quorum_id });
+    }
     for broker in image.brokers {
         state.evolve(image.version, &Event::BrokerRegistered { broker: broker.into() });
     }

@@ -4,6 +4,7 @@
 //! - [`controller_link`] runs the link. [`state_machine`] decides what it does next.
 //! - [`image`] is the broker's copy of the cluster metadata. [`changes`] notifies subscribers.
 //! - [`key_file`] and [`directory_stamps`] identify the broker and its disk when it registers.
+//! - [`quorum_file`] binds the data directories to one quorum.
 //! - [`broker_config`] provides this broker's settings, under their Kafka names.
 //! - [`producer_ids`] allocates ids for idempotent producers.
 //! - [`wall_clock`] compares the wall clock with the clocks of the controllers.
@@ -17,6 +18,7 @@ pub mod image;
 pub mod key_file;
 pub mod metrics;
 pub mod producer_ids;
+pub mod quorum_file;
 pub mod state_machine;
 mod trusted_time;
 pub mod wall_clock;

@@ -115,6 +115,11 @@ uuid_id!(
     /// remember the last one, so they recognize an older copy of the directory.
     DirectoryStamp
 );
+uuid_id!(
+    /// The random id of a metadata quorum. It distinguishes quorums with the same cluster id, and
+    /// stays the same when members are replaced or the metadata is recovered.
+    QuorumId
+);
 
 impl From<u64> for NodeId {
     fn from(id: u64) -> Self {

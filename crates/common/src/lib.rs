@@ -52,7 +52,7 @@ pub use fault_point::FaultPoint;
 pub use fnv1a::Fnv1a;
 pub use ids::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, DirectoryStamp, IncarnationId, LeaderEpoch,
-    MetadataVersion, NodeId, PartitionEpoch, PartitionId, Revision, SessionId, Term, TopicId,
+    MetadataVersion, NodeId, PartitionEpoch, PartitionId, QuorumId, Revision, SessionId, Term, TopicId,
 };
 pub use listener::{Listener, ListenerName, SecurityProtocol};
 pub use model::{Broker, BrokerStatus, MinInsyncReplicas, Partition, Reassignment, TierPointer, Topic};

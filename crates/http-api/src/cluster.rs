@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use access::{AclBinding, User, users::DecoyKey};
-use common::{ClusterId, MetadataVersion, NodeId, PrincipalName};
+use common::{ClusterId, MetadataVersion, NodeId, PrincipalName, QuorumId};
 use metadata_core::{AccessControl, DeletedTopic, Event};
 use serde::{Deserialize, Serialize};
 use settings::Configs;
@@ -20,6 +20,9 @@ use crate::{
 pub struct ClusterImage {
     /// Id of the cluster.
     pub cluster_id: ClusterId,
+    /// Random id of the quorum. Absent until a broker with a data directory registers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quorum_id: Option<QuorumId>,
     /// Version of this image, which is also the response's ETag.
     pub version: MetadataVersion,
     /// Always `true`: this is a full image. The response to `?since=` is a full image if the

@@ -10,6 +10,9 @@ pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// The cluster that a request is for. Nodes and brokers send it with every request. A member of
 /// another cluster rejects the request with `WRONG_CLUSTER`.
 pub const CLUSTER_ID: &str = "x-cluster-id";
+/// The quorum to which a broker's data belongs. A metadata node that does not have this id rejects
+/// the request with `NOT_READY`.
+pub const QUORUM_ID: &str = "x-quorum-id";
 /// Id of the broker that forwarded a request to the partition leader. A request is forwarded only
 /// once.
 pub const FORWARDED_BY: &str = "x-forwarded-by-broker";

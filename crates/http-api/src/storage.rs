@@ -3,7 +3,7 @@
 
 use common::{
     BrokerEpoch, BrokerId, BrokerStatus, IncarnationId, LeaderEpoch, MetadataVersion, NodeId, PartitionId,
-    Term, TopicId, TopicName,
+    QuorumId, Term, TopicId, TopicName,
 };
 use metadata_core::StoredLog;
 use serde::{Deserialize, Serialize};
@@ -154,6 +154,8 @@ pub struct TierStatus {
 pub struct StoredLogList {
     /// Id of the broker.
     pub broker_id: BrokerId,
+    /// Id of the quorum to which the logs belong. `null` if the broker has never joined one.
+    pub quorum_id: Option<QuorumId>,
     /// Version of the broker's metadata. 0 if it has received none since it started.
     pub metadata_version: MetadataVersion,
     /// Highest metadata version that a controller has reported since the broker started.

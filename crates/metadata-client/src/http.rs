@@ -1,6 +1,9 @@
 //! [`HttpClient`]: sends a single HTTP request, with a timeout and a maximum response size.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use ::http::{
     HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri,
@@ -9,7 +12,7 @@ use ::http::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::{Bytes, BytesMut};
-use common::{ClusterId, endpoint::plain_host};
+use common::{ClusterId, QuorumId, endpoint::plain_host};
 use futures_util::future::BoxFuture;
 use http_api::headers;
 use http_body_util::BodyExt as _;
@@ -223,6 +226,7 @@ impl HttpError {
 pub struct HttpClient {
     inner: ConnectionPool,
     options: HttpOptions,
+    quorum_id: Arc<OnceLock<String>>,
 }
 
 impl HttpClient {
@@ -233,7 +237,13 @@ impl HttpClient {
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .build(connector);
-        Self { inner, options }
+        Self { inner, options, quorum_id: Arc::default() }
+    }
+
+    /// Sends the id of a quorum with all further requests of this client and its clones, so that
+    /// the nodes of other quorums reject them. Only the first call has an effect.
+    pub fn bind_to_quorum(&self, quorum_id: QuorumId) {
+        self.quorum_id.get_or_init(|| quorum_id.to_string());
     }
 
     /// Returns the limits of this client.
@@ -285,6 +295,7 @@ impl HttpClient {
         *prepared.uri_mut() = parse_url(&url)?;
         let defaults = [
             (HeaderName::from_static(headers::CLUSTER_ID), self.options.cluster_id.as_ref().map(|id| &id.0)),
+            (HeaderName::from_static(headers::QUORUM_ID), self.quorum_id.get()),
             (USER_AGENT, self.options.agent.as_ref()),
         ];
         for (name, value) in defaults {

@@ -122,6 +122,7 @@ fn estimated_bytes(event: &Event) -> usize {
             | Event::BrokerRemoved { .. }
             | Event::ProducerIdsAllocated { .. }
             | Event::DecoyKeyCreated { .. }
+            | Event::QuorumIdAssigned { .. }
             | Event::FeatureLevelChanged { .. } => 0,
         }
 }

@@ -18,7 +18,7 @@ use access::{
 };
 use common::{
     BrokerEpoch, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, IncarnationId, LeaderEpoch,
-    Listener, PartitionEpoch, PartitionId, PrincipalName, TierPointer, TopicId, TopicName,
+    Listener, PartitionEpoch, PartitionId, PrincipalName, QuorumId, TierPointer, TopicId, TopicName,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -364,6 +364,11 @@ pub enum Command {
         /// The quotas to change. `None` removes a quota.
         limits: BTreeMap<QuotaKey, Option<QuotaValue>>,
     },
+    /// Gives the quorum its id. Has no effect if it already has one.
+    AssignQuorumId {
+        /// A random id.
+        quorum_id: QuorumId,
+    },
     /// Raises the feature level when all nodes support it.
     SetFeatureLevel {
         /// The new level.
@@ -429,6 +434,7 @@ impl Command {
             Self::RestoreTopic { .. }
             | Self::PurgeTopics { .. }
             | Self::AlterBrokerConfigs { .. }
+            | Self::AssignQuorumId { .. }
             | Self::AlterGroupConfigs { .. }
             | Self::ExpectBroker { .. }
             | Self::FenceBrokers { .. }

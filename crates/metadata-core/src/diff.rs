@@ -113,7 +113,10 @@ fn key_of(record: &Record) -> serde_json::Result<Option<RecordKey>> {
         Record::Quotas { entity, .. } => (cluster(), "quotas", Some(serde_json::to_string(entity)?)),
         Record::User { name, .. } => (format!("user:{}", name.user()), "", None),
         Record::Topic { topic } => (format!("topic:{}", topic.topic_name), "", None),
-        Record::DecoyKey { .. } | Record::DeletedTopic { .. } | Record::Request { .. } => return Ok(None),
+        Record::DecoyKey { .. }
+        | Record::Quorum { .. }
+        | Record::DeletedTopic { .. }
+        | Record::Request { .. } => return Ok(None),
     };
     Ok(Some(RecordKey { subject, path, member }))
 }
@@ -131,6 +134,7 @@ fn value_of(record: &Record) -> serde_json::Result<Value> {
         Record::Acl { acl } => serde_json::to_value(acl)?,
         Record::Quotas { .. }
         | Record::DecoyKey { .. }
+        | Record::Quorum { .. }
         | Record::DeletedTopic { .. }
         | Record::Request { .. } => {
             let mut value = serde_json::to_value(record)?;

@@ -13,7 +13,8 @@ use access::{
     users::DecoyKey,
 };
 use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, PrincipalName, Topic, TopicId, TopicName,
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, PrincipalName, QuorumId, Topic, TopicId,
+    TopicName,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -161,6 +162,12 @@ pub enum Event {
         broker_id: BrokerId,
         /// The first id that is still free, which starts the next block (KAFKA-15552).
         next_producer_id: i64,
+    },
+    /// The quorum got its id, before the first broker with a data directory registered.
+    #[serde(rename_all = "camelCase")]
+    QuorumIdAssigned {
+        /// The id.
+        quorum_id: QuorumId,
     },
     /// The feature level was raised.
     #[serde(rename_all = "camelCase")]

@@ -85,8 +85,11 @@ impl State {
                 Some(PreviousValue::NextProducerId(before))
             }
             Event::FeatureLevelChanged { level } => {
-                let before = std::mem::replace(&mut self.features.level, *level);
-                Some(PreviousValue::FeatureLevel(before))
+                Some(PreviousValue::FeatureLevel(std::mem::replace(&mut self.features.level, *level)))
+            }
+            Event::QuorumIdAssigned { quorum_id } => {
+                self.quorum_id = Some(*quorum_id);
+                None
             }
         }
     }

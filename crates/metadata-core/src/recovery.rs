@@ -389,4 +389,17 @@ mod tests {
         assert_eq!(copied.digest(), state.digest());
         assert!(State::from_copy(records.into_iter().skip(1)).is_err());
     }
+
+    #[test]
+    fn the_first_quorum_id_survives_snapshots_and_a_recovery() {
+        let [first, second] = [1, 2].map(|id| common::QuorumId(Uuid::from_u128(id)));
+        let mut state = State::new(ClusterId("test".to_owned()));
+        for (index, quorum_id) in [(MetadataVersion(1), first), (MetadataVersion(2), second)] {
+            let (_, events) = state.decide(index, &Command::AssignQuorumId { quorum_id }).unwrap();
+            events.iter().for_each(|event| state.evolve(index, event));
+        }
+        let state = State::from_records(state.records().map(Ok::<_, Infallible>)).unwrap();
+        let recovered = State::from_copy(state.records()).unwrap().recover(MetadataVersion(2), 0, &[]);
+        assert_eq!(recovered.unwrap().state.quorum_id(), Some(first));
+    }
 }

@@ -38,7 +38,9 @@ impl PreviousValue {
             Event::QuotasChanged { .. } => read(json, Self::Quotas),
             Event::ProducerIdsAllocated { .. } => read(json, Self::NextProducerId),
             Event::FeatureLevelChanged { .. } => read(json, Self::FeatureLevel),
-            Event::AclsChanged { .. } | Event::DecoyKeyCreated { .. } => Ok(Self::Nothing),
+            Event::AclsChanged { .. } | Event::DecoyKeyCreated { .. } | Event::QuorumIdAssigned { .. } => {
+                Ok(Self::Nothing)
+            }
         }
     }
 }
@@ -98,13 +100,13 @@ impl State {
                 }
             }
             (Event::UserChanged { name, .. }, before) => {
-                let before = if let PreviousValue::User(user) = before {
-                    Arc::unwrap_or_clone(user)
-                } else {
-                    User::default()
+                let before = match before {
+                    PreviousValue::User(user) => Arc::unwrap_or_clone(user),
+                    _ => User::default(),
                 };
                 self.access.users.set(name, before);
             }
+            (Event::QuorumIdAssigned { .. }, _) => self.quorum_id = None,
             (Event::DecoyKeyCreated { .. }, _) => self.access.users.set_decoy_key(DecoyKey::default()),
             (Event::QuotasChanged { entity, .. }, PreviousValue::Quotas(before)) => {
                 self.access.quotas.set(entity, before);

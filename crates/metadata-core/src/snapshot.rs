@@ -8,7 +8,7 @@ use access::{
     quota::{QuotaEntity, QuotaLimits},
     users::DecoyKey,
 };
-use common::{Broker, BrokerId, ClusterId, MetadataVersion, PrincipalName, Topic};
+use common::{Broker, BrokerId, ClusterId, MetadataVersion, PrincipalName, QuorumId, Topic};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -61,6 +61,11 @@ pub enum Record {
         requests: usize,
         /// The digest of the state.
         digest: u64,
+    },
+    /// The id of the quorum.
+    Quorum {
+        /// The id.
+        quorum_id: QuorumId,
     },
     /// A broker.
     Broker {
@@ -196,8 +201,8 @@ pub enum SnapshotError<E> {
 }
 
 impl State {
-    /// Returns the state as records: a header, then brokers, settings, ACLs, users, quotas, topics,
-    /// deleted topics and remembered requests.
+    /// Returns the state as records: a header, then the quorum id, brokers, settings, ACLs, users,
+    /// quotas, topics, deleted topics and remembered requests.
     ///
     /// Large values are shared rather than copied. To write a snapshot in the background, clone the
     /// state first.
@@ -243,6 +248,7 @@ impl State {
         });
         let settings = cluster_wide.into_iter().chain(single_brokers).chain(groups);
         std::iter::once(header)
+            .chain(self.quorum_id.map(|quorum_id| Record::Quorum { quorum_id }))
             .chain(brokers)
             .chain(settings)
             .chain(self.access_records())
@@ -333,6 +339,7 @@ impl State {
                     expected: "a record other than a second header",
                 });
             }
+            Record::Quorum { quorum_id } => self.quorum_id = Some(quorum_id),
             Record::Broker { broker } => {
                 self.brokers.insert(broker);
             }

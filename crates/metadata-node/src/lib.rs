@@ -24,6 +24,6 @@ pub mod store;
 
 #[cfg(any(test, feature = "simulation"))]
 pub use node::simulation;
-pub use node::{create_quorum, read_database, reset_term, run};
+pub use node::{create_quorum, read_database, read_quorum_id, reset_term, run};
 pub use options::Options;
 pub use raft::{recovery::StoredMetadata, term_reset::TermChange};

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use common::{ClusterId, ClusterMember, IncarnationId, NodeId, NodeName};
+use common::{ClusterId, ClusterMember, IncarnationId, NodeId, NodeName, QuorumId};
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use metadata_core::{State, command::FEATURE_LEVEL_MAX, kv::KeyValueStore};
@@ -246,6 +246,21 @@ pub fn read_database(
         let database = database.map_err(|error| invalid(error.to_string()))?.expose().to_owned();
         store::check_encryption(&database, config.security.mode)?;
         Ok(recovery::read(database, config.cluster_id, id).await?)
+    })
+}
+
+/// Reads the quorum id in the database of a stopped node. `None` if no broker has registered, or if
+/// the node has never used this database.
+pub fn read_quorum_id(
+    database: String,
+    cluster_id: ClusterId,
+    id: NodeId,
+) -> BoxFuture<'static, Result<Option<QuorumId>, StartError>> {
+    Box::pin(async move {
+        match recovery::read(database, cluster_id, id).await {
+            Err(recovery::RecoveryError::Open(store::OpenError::Missing { .. })) => Ok(None),
+            stored => Ok(stored?.state.quorum_id()),
+        }
     })
 }
 

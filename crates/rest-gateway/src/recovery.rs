@@ -41,6 +41,7 @@ pub(super) async fn logs(
     let link = context.link.status();
     Ok(Json(StoredLogList {
         broker_id: context.broker_id,
+        quorum_id: context.link.quorum_id(),
         metadata_version: context.image.version(),
         known_version: link.known_version,
         controller_term: link.term,

@@ -78,7 +78,7 @@ pub(crate) struct Simulation<'a> {
     pub(crate) clients: Host,
     history: History,
     pub(crate) synced: SyncedRecords,
-    invariants: Invariants,
+    pub(crate) invariants: Invariants,
     pub(crate) events: EventLog,
     /// Determines the order of the hosts in each step.
     order: Rng,

@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::Args;
-use common::{BrokerId, Endpoint, MetadataVersion, NodeId};
+use common::{BrokerId, Endpoint, MetadataVersion, NodeId, QuorumId};
 use futures_util::future::join_all;
 use http_api::storage::StoredLogList;
 use itertools::Itertools as _;
@@ -100,6 +100,8 @@ struct Survivors {
     last_node: Option<NodeId>,
     /// Logs that cannot be read.
     unreadable: Vec<String>,
+    /// The quorums to which the logs belong, each with one of its brokers.
+    quorums: BTreeMap<QuorumId, BrokerId>,
 }
 
 impl RecoverArgs {
@@ -125,6 +127,7 @@ impl RecoverArgs {
             say!("the keys of `dmq kv` are not recovered: only a --database has them");
         }
         survivors.ask_others(&http, &state).await;
+        survivors.check_quorum(&origin, &state)?;
         if let Some(last) = survivors.last_node.filter(|last| *last >= self.id) {
             let (id, next) = (self.id, NodeId(last.0 + 1));
             let advice = format!("give the nodes new ids in services.json, beginning with {next}");
@@ -202,6 +205,21 @@ impl RecoverArgs {
 }
 
 impl Survivors {
+    /// Refuses copies of another quorum than that of the brokers, or of the chosen copy. The other
+    /// copies matter too, because they provide the keys.
+    fn check_quorum(&self, origin: &str, chosen: &State) -> Result<(), Failure> {
+        let brokers = self.quorums.iter().map(|(id, broker)| (format!("broker {broker}"), *id));
+        let copies = self.copies.iter().filter_map(|(name, state)| Some((name.clone(), state.quorum_id()?)));
+        let Some((other, id)) = brokers.chain(copies).find(|(_, id)| chosen.quorum_id() != Some(*id)) else {
+            return Ok(());
+        };
+        let message = format!(
+            "{other} belongs to quorum {id}, but the metadata of {origin} does not; use only the \
+             brokers, databases and backups of one cluster"
+        );
+        Err(Failure::new(Exit::Refused, message))
+    }
+
     /// Requests the logs of the brokers at these URLs.
     async fn ask(&mut self, http: &HttpClient, urls: Vec<String>) {
         let new: Vec<String> = urls.into_iter().filter(|url| self.asked.insert(url.clone())).collect();
@@ -227,6 +245,7 @@ impl Survivors {
     fn add(&mut self, url: String, found: StoredLogList) {
         let StoredLogList { broker_id, metadata_version, known_version, logs, unreadable, .. } = found;
         self.version = self.version.max(known_version).max(metadata_version);
+        self.quorums.extend(found.quorum_id.map(|id| (id, broker_id)));
         self.term = self.term.max(found.controller_term.0);
         self.last_node = self.last_node.max(found.controller_id);
         self.unreadable.extend(unreadable.into_iter().map(|log| format!("broker {broker_id}: {log}")));

@@ -140,6 +140,7 @@ impl Controller {
     fn image(&self) -> ClusterImage {
         ClusterImage {
             cluster_id: cluster(),
+            quorum_id: None,
             version: self.state.version(),
             full: true,
             controller_leader_id: None,

@@ -328,6 +328,7 @@ fn readable_node(nodes: &[NodeView]) -> Option<String> {
 pub(super) fn empty_image() -> ClusterImage {
     ClusterImage {
         cluster_id: ClusterId(String::new()),
+        quorum_id: None,
         version: Default::default(),
         full: true,
         controller_leader_id: None,

@@ -89,6 +89,8 @@ impl State {
             Command::AlterAcls { added, removed } => access::alter_acls(self, added, removed),
             Command::AlterUser { name, change } => access::alter_user(self, name, change),
             Command::AlterQuotas { entity, limits } => access::alter_quotas(self, entity, limits),
+            Command::AssignQuorumId { .. } if self.quorum_id.is_some() => done(Vec::new()),
+            &Command::AssignQuorumId { quorum_id } => done(vec![Event::QuorumIdAssigned { quorum_id }]),
             Command::SetFeatureLevel { level, level_max } => features::set_level(self, *level, *level_max),
         }
     }

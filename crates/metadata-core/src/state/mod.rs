@@ -16,7 +16,7 @@ mod queries;
 mod requests;
 mod topics;
 
-use common::{ClusterId, MetadataVersion};
+use common::{ClusterId, MetadataVersion, QuorumId};
 
 pub use self::{
     access::AccessControl,
@@ -39,6 +39,7 @@ pub(crate) use self::{
 #[derive(Debug, Clone)]
 pub struct State {
     pub(crate) cluster_id: ClusterId,
+    pub(crate) quorum_id: Option<QuorumId>,
     /// The Raft index of the last command that produced an event.
     pub(crate) version: MetadataVersion,
     pub(crate) features: Features,
@@ -60,6 +61,7 @@ impl State {
     pub fn new(cluster_id: ClusterId) -> Self {
         Self {
             cluster_id,
+            quorum_id: None,
             version: MetadataVersion::default(),
             features: Features::default(),
             producer_ids: ProducerIds::default(),

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use common::{Broker, BrokerId, ClusterId, MetadataVersion, PartitionId, Topic, TopicId, TopicName};
+use common::{
+    Broker, BrokerId, ClusterId, MetadataVersion, PartitionId, QuorumId, Topic, TopicId, TopicName,
+};
 
 use super::{AccessControl, BrokerConfigs, DeletedTopics, GroupConfigs, State};
 use crate::{
@@ -16,6 +18,11 @@ impl State {
     /// The cluster id.
     pub fn cluster_id(&self) -> &ClusterId {
         &self.cluster_id
+    }
+
+    /// The id of the quorum. `None` until a broker with a data directory registers.
+    pub fn quorum_id(&self) -> Option<QuorumId> {
+        self.quorum_id
     }
 
     /// The Raft index of the last command that produced an event.
@@ -189,7 +196,8 @@ impl State {
         let group_configs = (!self.group_configs.is_empty()).then(|| self.group_configs.digest());
         let access = (!self.access.is_unused()).then(|| self.access.digest());
         let deleted_topics = (!self.deleted_topics.is_empty()).then(|| self.deleted_topics.digest());
-        [broker_configs, group_configs, access, deleted_topics]
+        let quorum = self.quorum_id.map(|id| Digest::new(0).bytes(id.0.as_bytes()).finish());
+        [broker_configs, group_configs, access, deleted_topics, quorum]
             .into_iter()
             .flatten()
             .fold(digest, Digest::word)

@@ -13,7 +13,7 @@ use access::{
 use common::{
     Broker, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, ClusterId, DirectoryId, DirectoryStamp,
     IncarnationId, LeaderEpoch, Listener, MetadataVersion, Offset, Partition, PartitionEpoch, PartitionId,
-    PrincipalName, Reassignment, TierPointer, Topic, TopicId, TopicName,
+    PrincipalName, QuorumId, Reassignment, TierPointer, Topic, TopicId, TopicName,
 };
 use metadata_core::{
     Command, CommandOutcome, DeletedTopic, Event, PreviousValue, Record, Rejection,
@@ -40,7 +40,7 @@ macro_rules! variants {
 
 variants!(COMMANDS, command_name, Command:
     CreateTopic AlterTopic AlterBrokerConfigs AlterGroupConfigs DeleteTopic RestoreTopic PurgeTopics RaiseLeaderEpochs
-    PublishTier
+    PublishTier AssignQuorumId
     RegisterBroker ExpectBroker
     FenceBrokers UnfenceBroker DrainBroker RemoveBroker AlterIsr ElectPreferredLeaders ElectUncleanLeaders
     ReassignPartitions AllocateProducerIds SetFeatureLevel AlterAcls AlterUser AlterQuotas);
@@ -48,7 +48,7 @@ variants!(EVENTS, event_name, Event:
     TopicCreated TopicConfigsChanged PartitionsAdded PartitionsChanged TopicDeleted TopicPurged
     BrokerRegistered
     BrokerStatusChanged BrokerConfigsChanged BrokerRemoved ProducerIdsAllocated FeatureLevelChanged
-    GroupConfigsChanged AclsChanged DecoyKeyCreated UserChanged QuotasChanged);
+    GroupConfigsChanged AclsChanged DecoyKeyCreated QuorumIdAssigned UserChanged QuotasChanged);
 variants!(OUTCOMES, outcome_name, CommandOutcome:
     Topic TopicDeleted Broker Done IsrChanges Elections Reassignments ProducerIds);
 variants!(REJECTIONS, rejection_name, Rejection:
@@ -59,7 +59,7 @@ variants!(REJECTIONS, rejection_name, Rejection:
     NoReassignmentInProgress InvalidFeatureLevel IdempotencyKeyReused LimitExceeded InvalidAcl
     InvalidCredential UnknownCredential TokenAlreadyExists InvalidQuota);
 variants!(RECORDS, record_name, Record: Header Broker BrokerConfigs GroupConfigs Acl DecoyKey User Quotas Topic
-    DeletedTopic Request);
+    DeletedTopic Request Quorum);
 variants!(PREVIOUS_VALUES, previous_value_name, PreviousValue:
     Nothing Topic DeletedTopic Configs NumPartitions Partitions Broker Status NextProducerId FeatureLevel User Quotas);
 
@@ -319,6 +319,8 @@ fn user() -> User {
     User { credentials: vec![credential()], tokens, ..User::default() }
 }
 
+const QUORUM_ID: QuorumId = QuorumId(Uuid::from_u128(9));
+
 fn decoy_key() -> DecoyKey {
     DecoyKey { key: SecretBytes::new(&[4; 32]) }
 }
@@ -388,7 +390,7 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
     let assignments = Some(vec![ids(&[101, 102, 103]), ids(&[102, 103, 101])]);
     let settings =
         [("cleanup.policy".to_owned(), Some("compact".to_owned())), ("retention.ms".to_owned(), None)];
-    let mut commands = vec![
+    let commands = vec![
         ("", created(configs, assignments, true)),
         ("minimal", created([].into(), None, false)),
         ("", altered(Some(6), settings.into(), None)),
@@ -426,11 +428,11 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
             },
         ),
         ("", Command::AllocateProducerIds { broker_id, broker_epoch, first_of_cluster: None }),
+        ("", Command::AssignQuorumId { quorum_id: QUORUM_ID }),
         ("", Command::SetFeatureLevel { level: 1, level_max: 2 }),
         ("", Command::RaiseLeaderEpochs { topic_name: name(), leader_epoch: LeaderEpoch(7) }),
     ];
-    commands.extend(access_commands().into_iter().chain(tier_commands()));
-    commands
+    commands.into_iter().chain(access_commands()).chain(tier_commands()).collect()
 }
 
 fn deletion(restorable_until_ms: Option<u64>) -> Event {
@@ -492,6 +494,7 @@ pub(crate) fn events() -> Vec<Sample<Event>> {
         ("", Event::QuotasChanged { entity: quota_entity(), limits: quotas() }),
         ("restorable", deletion(Some(1_760_086_400_000))),
         ("", Event::TopicPurged { topic_name: deleted.0, topic_id: deleted.1 }),
+        ("", Event::QuorumIdAssigned { quorum_id: QUORUM_ID }),
     ]
 }
 
@@ -604,6 +607,7 @@ pub(crate) fn records() -> Vec<Sample<Record>> {
         ("cluster", Record::BrokerConfigs { broker_id: None, configs: broker_configs() }),
         ("", Record::GroupConfigs { group_id: "billing".to_owned(), configs: group_configs() }),
         ("", Record::Acl { acl: acl() }),
+        ("", Record::Quorum { quorum_id: QUORUM_ID }),
         ("", Record::DecoyKey { secret: decoy_key() }),
         ("", Record::User { name: user_name(), user: user() }),
         ("", Record::Quotas { entity: quota_entity(), limits: quotas() }),

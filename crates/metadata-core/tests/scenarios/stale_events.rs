@@ -43,6 +43,7 @@ fn events_about_unknown_objects_have_no_effect() {
                 | Event::GroupConfigsChanged { .. }
                 | Event::AclsChanged { .. }
                 | Event::DecoyKeyCreated { .. }
+                | Event::QuorumIdAssigned { .. }
                 | Event::UserChanged { .. }
                 | Event::QuotasChanged { .. }
                 | Event::ProducerIdsAllocated { .. }

@@ -554,6 +554,7 @@ fn print_event(event: &Event, results: &mut String) {
             let passwords = user.credentials.len();
             writeln!(results, "{name} has {passwords} passwords and the tokens {tokens:?}{roles}").unwrap();
         }
+        Event::QuorumIdAssigned { quorum_id } => writeln!(results, "quorum id {quorum_id}").unwrap(),
         Event::DecoyKeyCreated { .. } => writeln!(results, "secret for unknown users created").unwrap(),
         Event::QuotasChanged { limits, .. } => writeln!(results, "quotas are {limits:?}").unwrap(),
         Event::BrokerRemoved { broker_id } => writeln!(results, "broker {broker_id} removed").unwrap(),

@@ -5,7 +5,7 @@ use std::{slice, sync::Arc};
 use access::{ResourceType, binding::CLUSTER_NAME};
 use axum::{Json, extract::State, http::StatusCode};
 use common::{
-    Broker, BrokerId, Term,
+    Broker, BrokerId, QuorumId, Term,
     endpoint::{InvalidHost, check_host, plain_host},
 };
 use http_api::{
@@ -17,6 +17,7 @@ use metadata_core::{
     command::{BROKER_KEYS_LEVEL, DIRECTORY_STAMPS_LEVEL, LISTENERS_LEVEL, TIERED_STORAGE_LEVEL},
 };
 use runtime::{Permissions, http::JsonBody};
+use uuid::Uuid;
 
 use super::{
     api::Api,
@@ -73,6 +74,8 @@ pub(super) async fn register(
         }
         (key, _) => key?,
     };
+    let proposer = proposer.for_broker(request.broker_id);
+    assign_quorum_id(&api, &proposer, &request).await?;
     let (term, controller_info) = (proposer.term(), proposer.controller_info()?);
     let directory_stamps =
         if level >= DIRECTORY_STAMPS_LEVEL { request.directory_stamps } else { Vec::new() };
@@ -92,7 +95,7 @@ pub(super) async fn register(
         directory_stamps,
         previous_is_gone,
     };
-    let (outcome, metadata_version) = proposer.for_broker(request.broker_id).propose(command).await?;
+    let (outcome, metadata_version) = proposer.propose(command).await?;
     let CommandOutcome::Broker { broker } = outcome else {
         return Err(unexpected_outcome(&outcome));
     };
@@ -113,6 +116,15 @@ pub(super) async fn register(
         controller_info,
     };
     Ok((StatusCode::CREATED, Json(answer)))
+}
+
+/// Gives the quorum an id before the first broker stores data for it.
+async fn assign_quorum_id(api: &Api, proposer: &Proposer, request: &RegisterBrokerRequest) -> ApiResult<()> {
+    if request.directory_id.is_some() && api.consensus.read(Metadata::quorum_id).is_none() {
+        let command = Command::AssignQuorumId { quorum_id: QuorumId(Uuid::new_v4()) };
+        proposer.clone().without_idempotency_key().propose(command).await?;
+    }
+    Ok(())
 }
 
 /// Returns the canonical form of the host that a broker advertises. Other errors are found when the

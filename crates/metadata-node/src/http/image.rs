@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::body::Bytes;
-use common::{ClusterId, MetadataVersion, NodeId};
+use common::{ClusterId, MetadataVersion, NodeId, QuorumId};
 use http_api::{
     AccessImage, BrokerInfo, ControllerInfo, RaftMember, broker_configs::AllBrokerConfigs, topics::TopicRef,
 };
@@ -28,6 +28,8 @@ const PARTITIONS_INLINE_MAX: usize = 500;
 #[serde(rename_all = "camelCase")]
 struct ImageRef<'a> {
     cluster_id: &'a ClusterId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quorum_id: Option<QuorumId>,
     version: MetadataVersion,
     full: bool,
     controller_leader_id: Option<NodeId>,
@@ -130,6 +132,7 @@ fn image_json(
 ) -> Bytes {
     let image = ImageRef {
         cluster_id: state.cluster_id(),
+        quorum_id: state.quorum_id(),
         version: state.version(),
         full: true,
         controller_leader_id: controller.as_ref().map(|info| info.controller_id),

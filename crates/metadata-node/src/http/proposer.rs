@@ -50,6 +50,7 @@ impl FromRequestParts<Arc<Api>> for RequireLeader {
 }
 
 /// Proposes commands for a request. Requires this node to be the leader.
+#[derive(Clone)]
 pub(crate) struct Proposer {
     api: Arc<Api>,
     hint: LeaderHint,

@@ -213,6 +213,7 @@ impl PendingProjection {
             | Event::AclsChanged { .. }
             | Event::UserChanged { .. }
             | Event::DecoyKeyCreated { .. }
+            | Event::QuorumIdAssigned { .. }
             | Event::TopicPurged { .. }
             | Event::QuotasChanged { .. }
             | Event::ProducerIdsAllocated { .. }
@@ -367,6 +368,7 @@ fn kind_and_subject(event: &Event) -> (&'static str, String) {
         Event::QuotasChanged { .. } => ("QUOTAS_CHANGED", "cluster".to_owned()),
         Event::BrokerRemoved { broker_id } => ("BROKER_REMOVED", broker(broker_id)),
         Event::ProducerIdsAllocated { broker_id, .. } => ("PRODUCER_IDS_ALLOCATED", broker(broker_id)),
+        Event::QuorumIdAssigned { .. } => ("QUORUM_ID_ASSIGNED", "cluster".to_owned()),
         Event::FeatureLevelChanged { .. } => ("FEATURE_LEVEL_CHANGED", "cluster".to_owned()),
     }
 }

@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use super::eventually;
 use crate::{
     cluster::{self, CLIENTS, KAFKA_PORT, address},
+    invariants::Invariants,
     machine::Machine,
     plan::Plan,
     servers::{BrokerServer, Server, broker::load_settings},
@@ -180,6 +181,19 @@ impl SimCluster {
             machine(simulation, server).crash(now_ms, FOREVER_MS);
         })
         .await;
+    }
+
+    /// Kills the only metadata node, and starts it with an empty database or its own one again.
+    pub async fn restart_with_database(&self, node: u16, is_empty: bool) {
+        self.crash(node).await;
+        self.fault(format!("{node} gets another database"), move |simulation| {
+            // The terms and indexes of two quorums are unrelated.
+            simulation.invariants = Invariants::new(simulation.plan.steady_brokers());
+            let server = &mut machine(simulation, node).server;
+            if is_empty { server.replace_database() } else { server.return_database() }
+        })
+        .await;
+        self.start(node).await;
     }
 
     /// Pauses the process of a server, as SIGSTOP does. Does not wait until it resumes.

@@ -18,6 +18,7 @@ mod kafka;
 mod lifecycle;
 mod own_client;
 mod permissions;
+mod quorum_identity;
 mod quotas;
 mod replaced_leader;
 mod rest;

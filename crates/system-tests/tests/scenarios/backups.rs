@@ -593,6 +593,16 @@ async fn the_metadata_is_recovered_from_a_broker() {
     let services = cluster.local().services_file();
     let nodes = replace_nodes(&services);
     let (first, second) = (&nodes[0], &nodes[1]);
+    let mut namesake = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        spec.nodes = 1;
+        spec.brokers = 1;
+    })
+    .await;
+    let foreign = tempfile::tempdir().unwrap();
+    let foreign = foreign.path().to_str().unwrap();
+    run(&Shell::new(&mut namesake), &["backup", "create", foreign]).await;
+    let refused = shell.run(&["metadata", "recover", "--id", first, "--backup", foreign]).await;
+    assert!(refused.exit == 3 && refused.stderr.contains("belongs to quorum"), "{}", refused.stderr);
     run(&shell, &["metadata", "recover", "--id", first, "--dry-run"]).await;
     let recovered = run(&shell, &["metadata", "recover", "--id", first]).await;
     assert!(!recovered.stderr.contains("outdated"), "{}", recovered.stderr);

@@ -229,6 +229,7 @@ async fn cluster(State((_, quorum)): NodeState, Query(query): Query<ClusterQuery
     let metadata = &state.metadata;
     Json(ClusterMetadata::Full(Box::new(ClusterImage {
         cluster_id: metadata.cluster_id().clone(),
+        quorum_id: None,
         version,
         full: true,
         controller_leader_id: None,

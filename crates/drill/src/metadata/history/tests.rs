@@ -33,6 +33,7 @@ fn image(topics: Vec<TopicInfo>) -> ClusterImage {
         access: http_api::AccessImage::default(),
         feature_level: 1,
         cluster_id: ClusterId("c".into()),
+        quorum_id: None,
         version: MetadataVersion(1),
         full: true,
         controller_leader_id: None,
