@@ -1,12 +1,12 @@
 //! The cluster that `dmq up` starts without a `services.json`, and the processes of earlier runs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use common::{BrokerId, ClusterId};
+use common::BrokerId;
 use local_cluster::process::{broker_name, node_name};
 use settings::services_json::{BrokerEntry, ClusterConfig, MetadataNodeEntry};
 
-use super::{CLUSTER_DIRECTORY, SERVICES_FILE, UpCommand, ports};
+use super::{UpCommand, earlier_options::LastRun, ports};
 use crate::{
     exit::{Exit, Failure},
     output::say,
@@ -26,10 +26,10 @@ pub(super) const PORT_OFFSET_MAX: u16 = 13_000;
 ///
 /// # Errors
 /// Returns an error if `--brokers` is smaller than the number of brokers that have data.
-pub(super) fn built_in_cluster(args: &UpCommand, base: &Path) -> Result<ClusterConfig, Failure> {
+pub(super) fn built_in_cluster(args: &UpCommand, last: Option<&LastRun>) -> Result<ClusterConfig, Failure> {
     let mut config = ClusterConfig::local(args.nodes.unwrap_or(SIZE), args.brokers.unwrap_or(SIZE));
-    let last = LastRun::load(base, &config.cluster_id);
-    let last_offset = last.as_ref().map(|last| port_offset(&last.config.brokers));
+    let last = last.filter(|last| last.config.cluster_id == config.cluster_id);
+    let last_offset = last.map(|last| port_offset(&last.config.brokers));
     set_port_offset(&mut config, args.port_offset.or(last_offset).unwrap_or_default());
     let Some(last) = last else { return Ok(config) };
     let nodes = last.nodes();
@@ -51,8 +51,8 @@ pub(super) fn built_in_cluster(args: &UpCommand, base: &Path) -> Result<ClusterC
 
 /// Adds the brokers from the last run that are missing from the services file. Otherwise, their
 /// partitions would lose replicas.
-pub(super) fn add_earlier_brokers(config: &mut ClusterConfig, file: &Path, base: &Path) {
-    let Some(last) = LastRun::load(base, &config.cluster_id) else { return };
+pub(super) fn add_earlier_brokers(config: &mut ClusterConfig, file: &Path, last: Option<&LastRun>) {
+    let Some(last) = last.filter(|last| last.config.cluster_id == config.cluster_id) else { return };
     for broker in last.brokers() {
         if config.broker(broker.id).is_some() {
             continue;
@@ -144,21 +144,7 @@ fn free_ports(others: &[BrokerEntry], id: BrokerId, offset: u16) -> Option<Broke
     brokers.find(|broker| !is_used(broker.port) && !broker.kafka_port.is_some_and(is_used))
 }
 
-/// The processes that `dmq up` ran in this directory before.
-struct LastRun {
-    config: ClusterConfig,
-    /// The directory with their data.
-    directory: PathBuf,
-}
-
 impl LastRun {
-    /// Reads the configuration of the last run. `None` if there is none for this cluster.
-    fn load(base: &Path, cluster_id: &ClusterId) -> Option<Self> {
-        let directory = base.join(CLUSTER_DIRECTORY);
-        let config = runtime::services_json::load(&directory.join(SERVICES_FILE)).ok()?;
-        (config.cluster_id == *cluster_id).then_some(Self { config, directory })
-    }
-
     /// The metadata nodes that have data on disk or in Postgres, including their ports.
     fn nodes(&self) -> Vec<MetadataNodeEntry> {
         let nodes = self.config.metadata_nodes.iter();
@@ -188,6 +174,7 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
+    use crate::commands::up::{CLUSTER_DIRECTORY, SERVICES_FILE};
 
     #[derive(clap::Parser)]
     struct Up {
@@ -197,7 +184,11 @@ mod tests {
 
     fn built_in(options: &str, base: &Path) -> Result<ClusterConfig, Failure> {
         let args = ["up"].into_iter().chain(options.split_whitespace());
-        built_in_cluster(&Up::parse_from(args).args, base)
+        built_in_cluster(&Up::parse_from(args).args, last_run(base).as_ref())
+    }
+
+    fn last_run(base: &Path) -> Option<LastRun> {
+        LastRun::load(&base.join(CLUSTER_DIRECTORY)).unwrap()
     }
 
     fn broker_ids(config: &ClusterConfig) -> Vec<i32> {
@@ -235,7 +226,7 @@ mod tests {
         assert!(refused.message.contains("dmq broker drain 104\n"), "{}", refused.message);
 
         let mut services = ClusterConfig::local(3, 3);
-        add_earlier_brokers(&mut services, Path::new("services.json"), base);
+        add_earlier_brokers(&mut services, Path::new("services.json"), last_run(base).as_ref());
         assert_eq!(broker_ids(&services), [101, 102, 103, 104]);
     }
 

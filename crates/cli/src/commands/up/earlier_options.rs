@@ -1,10 +1,12 @@
 //! The options of the last run that the data in a directory depends on.
 //!
-//! Without `--postgres`, an empty quorum would take over the brokers. Without `--secure`, any
+//! Without `--postgres`, the brokers would wait for their quorum forever. Without `--secure`, any
 //! client could read the protected records.
 
 use std::path::{Path, PathBuf};
 
+use broker::quorum_file;
+use common::QuorumId;
 use settings::services_json::{AuthorizationMode, ClusterConfig, SecurityMode};
 
 use super::SERVICES_FILE;
@@ -13,8 +15,8 @@ use crate::{
     output::say,
 };
 
-/// An empty file that exists once the cluster has been ready. After a first start that failed, the
-/// user can still choose another database.
+/// An empty file that exists once the cluster has been ready, even without brokers. After a first
+/// start that failed, the user can still choose another database.
 const STARTED_FILE: &str = "started";
 
 /// Binds the cluster in `directory` to its databases.
@@ -25,14 +27,28 @@ pub(super) fn record_start(directory: &Path) {
     }
 }
 
+/// Returns the quorum to which the data of the brokers belongs. `None` if they have not joined one.
+pub(super) fn quorum_of_brokers(config: &ClusterConfig) -> Result<Option<QuorumId>, Failure> {
+    let dirs = config.brokers.iter().flat_map(|broker| broker.data_dirs()).map(PathBuf::from);
+    let dirs: Vec<PathBuf> = dirs.filter(|dir| dir.is_dir()).collect();
+    quorum_file::load(&dirs).map_err(|error| Failure::new(Exit::Refused, error.to_string()))
+}
+
+/// Whether a broker has a replica. Without a quorum id, that broker would join any quorum.
+fn has_replicas(config: &ClusterConfig) -> bool {
+    let dirs = config.brokers.iter().flat_map(|broker| broker.data_dirs());
+    let mut entries = dirs.flat_map(std::fs::read_dir).flatten().flatten();
+    entries.any(|entry| entry.path().join("partition.metadata").exists())
+}
+
 /// The configuration with which the brokers in a directory have last run.
-pub(super) struct EarlierOptions {
-    config: ClusterConfig,
-    directory: PathBuf,
+pub(super) struct LastRun {
+    pub(super) config: ClusterConfig,
+    pub(super) directory: PathBuf,
     pub(super) has_started: bool,
 }
 
-impl EarlierOptions {
+impl LastRun {
     /// Returns `None` if no cluster has run in `directory`.
     ///
     /// # Errors
@@ -49,11 +65,10 @@ impl EarlierOptions {
                 format!("cannot read the options of the last run: {error}\n     {advice}"),
             )
         })?;
-        Ok(Some(Self {
-            config,
-            directory: directory.to_owned(),
-            has_started: directory.join(STARTED_FILE).exists(),
-        }))
+        let has_started = directory.join(STARTED_FILE).exists()
+            || quorum_of_brokers(&config)?.is_some()
+            || has_replicas(&config);
+        Ok(Some(Self { config, directory: directory.to_owned(), has_started }))
     }
 
     pub(super) fn was_secure(&self) -> bool {

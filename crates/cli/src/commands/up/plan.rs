@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use common::QuorumId;
 use local_cluster::{LaunchOptions, OutputLine, certificates::ADMIN};
 use runtime::services_json::{UP_DIRECTORY, UP_SERVICES_FILE};
 use settings::services_json::{AuthorizationMode, ClusterConfig, DatabaseUrl, SecurityMode, join_paths};
@@ -16,7 +17,7 @@ use super::{
     UpCommand,
     built_in::{add_earlier_brokers, built_in_cluster, find_port_offset},
     databases::{Databases, DatabasesError},
-    earlier_options::EarlierOptions,
+    earlier_options::{LastRun, quorum_of_brokers},
     ports, secure,
 };
 use crate::{
@@ -43,7 +44,7 @@ pub(super) struct ClusterPlan {
     /// The files of an ephemeral cluster. They are removed at the end, except after an error.
     temporary: Option<TempDir>,
     databases: Option<Databases>,
-    earlier: Option<EarlierOptions>,
+    earlier: Option<LastRun>,
     /// Whether `--secure` was given now or in an earlier run.
     is_secure: bool,
     secrets: Vec<(String, String)>,
@@ -65,17 +66,17 @@ impl ClusterPlan {
             (None, None) => absolute(Path::new("."))?,
         };
         check_path(&base)?;
+        let directory = base.join(CLUSTER_DIRECTORY);
+        let earlier = LastRun::load(&directory)?;
         let mut config = match &services {
             Some(file) => {
                 let mut config = runtime::services_json::load(file).map_err(Failure::usage)?;
-                add_earlier_brokers(&mut config, file, &base);
+                add_earlier_brokers(&mut config, file, earlier.as_ref());
                 config
             }
-            None => built_in_cluster(args, &base)?,
+            None => built_in_cluster(args, earlier.as_ref())?,
         };
-        let directory = base.join(CLUSTER_DIRECTORY);
-        let earlier = EarlierOptions::load(&directory)?;
-        let was_secure = earlier.as_ref().is_some_and(EarlierOptions::was_secure);
+        let was_secure = earlier.as_ref().is_some_and(LastRun::was_secure);
         let stays_secure = was_secure && config.security.mode == SecurityMode::Off && !args.no_secure;
         if stays_secure && !args.secure {
             say!("This cluster has run with --secure, and stays secure. To change that, add --no-secure.");
@@ -103,10 +104,7 @@ impl ClusterPlan {
                 secrets.push((name, value));
             }
             // Report a missing variable here rather than in a node's log.
-            let value_of = |name: &str| {
-                let own = secrets.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
-                own.or_else(|| std::env::var(name).ok())
-            };
+            let value_of = |name: &str| variable(&secrets, name);
             let invalid =
                 |error: String| Failure::usage(format!("cannot start metadata node {}: {error}", node.id));
             let database = node.database.expand(value_of).map_err(|error| invalid(error.to_string()))?;
@@ -167,9 +165,10 @@ impl ClusterPlan {
         }
     }
 
-    /// Creates the missing databases of `--postgres`.
+    /// Refuses the databases of another quorum, and creates the missing ones of `--postgres`.
     pub(super) async fn prepare_databases(&mut self) -> Result<(), Failure> {
-        let Some(databases) = &self.databases else { return Ok(()) };
+        let quorum_id = quorum_of_brokers(&self.config)?;
+        let Some(databases) = &self.databases else { return self.check_quorum(quorum_id).await };
         let has_quorum = databases.have_quorum().await.map_err(failure_of)?;
         match self.earlier.as_ref().filter(|earlier| earlier.has_used_postgres()) {
             Some(earlier) if earlier.has_started && !has_quorum => {
@@ -177,7 +176,7 @@ impl ClusterPlan {
                 return Err(earlier.refusal(location, "use the same --postgres URL as before"));
             }
             // The quorum would conclude that all brokers have lost their disks.
-            None if has_quorum => {
+            None if has_quorum && quorum_id.is_none() => {
                 let message = format!(
                     "the databases {} belong to a cluster in another directory; use its --data-dir, set \
                      another `clusterId` in services.json, or drop them if that cluster is gone",
@@ -187,10 +186,39 @@ impl ClusterPlan {
             }
             _ => {}
         }
+        match quorum_id {
+            Some(quorum_id) if !has_quorum => return Err(self.other_quorum(quorum_id)),
+            _ => self.check_quorum(quorum_id).await?,
+        }
         for name in databases.create_missing().await.map_err(failure_of)? {
             say!("Created the database {name}");
         }
         Ok(())
+    }
+
+    /// Refuses databases that the brokers would refuse, before a new quorum is created in them.
+    async fn check_quorum(&self, expected: Option<QuorumId>) -> Result<(), Failure> {
+        let Some(expected) = expected else { return Ok(()) };
+        for node in &self.config.metadata_nodes {
+            let database = node.database.expand(|name| variable(&self.secrets, name));
+            let database = database.map_err(Failure::usage)?.expose().to_owned();
+            match metadata_node::read_quorum_id(database, self.config.cluster_id.clone(), node.id).await {
+                Ok(found) if found != Some(expected) => {}
+                // A node reports why it cannot use its database, and the brokers check the others.
+                _ => return Ok(()),
+            }
+        }
+        Err(self.other_quorum(expected))
+    }
+
+    fn other_quorum(&self, expected: QuorumId) -> Failure {
+        let message = format!(
+            "the brokers in {} belong to quorum {expected}, which is not in the databases of the metadata \
+             nodes\n     use the same databases (--postgres) as before, use `dmq metadata recover` if they \
+             are lost, or start a new cluster with another --data-dir",
+            self.directory.display()
+        );
+        Failure::new(Exit::Refused, message)
     }
 
     /// Enables TLS for this process if the cluster is encrypted. With `--secure`, creates
@@ -247,6 +275,12 @@ fn find_services_file(args: &UpCommand, connection: &ConnectionArgs) -> Result<O
         None if !has_size && Path::new(DEFAULT_FILE).exists() => Ok(Some(PathBuf::from(DEFAULT_FILE))),
         None => Ok(None),
     }
+}
+
+/// Returns the value that an environment variable has for the metadata nodes.
+fn variable(secrets: &[(String, String)], name: &str) -> Option<String> {
+    let own = secrets.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
+    own.or_else(|| std::env::var(name).ok())
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {

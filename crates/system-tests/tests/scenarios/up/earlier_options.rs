@@ -19,6 +19,10 @@ async fn a_cluster_demands_its_postgres_server() {
     let directory = TestDirectory::new();
     directory.start_with(&postgres).await.interrupt().await;
     assert_refused(&directory, &[], "keeps its metadata in Postgres; add --postgres").await;
+    std::fs::remove_file(directory.path().join("data/started")).unwrap();
+    assert_refused(&directory, &[], "keeps its metadata in Postgres; add --postgres").await;
+    std::fs::remove_file(directory.path().join("data/services.running.json")).unwrap();
+    assert_refused(&directory, &[], "which is not in the databases").await;
     directory.start_with(&postgres).await.interrupt().await;
     assert_refused(&TestDirectory::new(), &postgres, "a cluster in another directory").await;
 
