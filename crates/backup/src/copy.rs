@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use commit_log::tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction};
+use commit_log::tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction, TRAILER_BYTES, Trailer};
 use common::{LeaderEpoch, Offset, PartitionId};
 use futures_util::future::try_join;
 use http_api::backups::IMPORT_BYTES_MAX;
@@ -227,11 +227,7 @@ impl<'a> LogWriter<'a> {
             writer.open = read_footer(copy.storage, before).await?.open;
         }
         if let Some(last) = last {
-            let object = copy.storage.get(&last.name).await?;
-            let damaged = |source| BackupError::Damaged { object: last.name.clone(), source };
-            let (footer, batches) = LogObjectFooter::split(&object).map_err(damaged)?;
-            footer.check(batches).map_err(damaged)?;
-            writer.push(object.slice_ref(batches)).await?;
+            writer.push(last.read_batches(copy.storage).await?).await?;
         }
         Ok(writer)
     }
@@ -309,6 +305,8 @@ impl<'a> LogWriter<'a> {
         writer.write(&encoded).await?;
         writer.finish().await?;
         let bytes = footer.data_bytes + encoded.len() as u64;
+        let trailer = Trailer::parse(&encoded, bytes);
+        let trailer = trailer.map_err(|source| BackupError::Damaged { object: name.clone(), source })?;
         self.new_bytes += bytes;
         self.finished.push(ObjectRef {
             name,
@@ -316,6 +314,7 @@ impl<'a> LogWriter<'a> {
             first_offset: footer.first_offset,
             end_offset: footer.end_offset,
             leader_epoch: footer.epochs.last().map_or(LeaderEpoch(0), |last| last.leader_epoch),
+            footer_crc32c: Some(trailer.crc32c),
         });
         self.open = footer.open;
         Ok(())
@@ -336,14 +335,15 @@ pub(crate) async fn read_footer(
     storage: &ObjectStorage,
     object: &ObjectRef,
 ) -> Result<LogObjectFooter, BackupError> {
-    use commit_log::tier::{TRAILER_BYTES, Trailer};
     let damaged = |source| BackupError::Damaged { object: object.name.clone(), source };
     let end = object.bytes.saturating_sub(TRAILER_BYTES as u64);
     let trailer = storage.get_range(&object.name, end..object.bytes).await?;
     let trailer = Trailer::parse(&trailer, object.bytes).map_err(damaged)?;
     let start = end.saturating_sub(trailer.footer_bytes.into());
     let footer = storage.get_range(&object.name, start..end).await?;
-    LogObjectFooter::parse(&footer, trailer).map_err(damaged)
+    let footer = LogObjectFooter::parse(&footer, trailer).map_err(damaged)?;
+    object.check_footer(&footer, trailer).map_err(damaged)?;
+    Ok(footer)
 }
 
 #[cfg(test)]
@@ -400,6 +400,25 @@ mod tests {
         all
     }
 
+    #[tokio::test]
+    async fn another_object_with_the_same_size_and_offsets_is_refused() {
+        let storage = ObjectStorage::from(testkit::simulated_storage());
+        let objects = add(&storage, &[], 0..1).await.unwrap();
+        let other = |byte| {
+            let mut batch = BatchBuilder::default().leader_epoch(LeaderEpoch(1));
+            let batch = batch.record(0, None, Some(&[byte; 5])).build(Offset(0)).unwrap();
+            let mut builder = LogObjectBuilder::new(Offset(0), &[]);
+            builder.push(&Batch::split_first(&batch).unwrap().0).unwrap();
+            [batch, builder.finish().encode()].concat()
+        };
+        let other = (0..u8::MAX).map(other).find(|other| other.len() as u64 == objects[0].bytes).unwrap();
+        storage.delete(&objects[0].name).await.unwrap();
+        storage.put(&objects[0].name, other.into()).await.unwrap();
+        assert!(objects[0].read_batches(&storage).await.unwrap_err().is_damage());
+        assert!(read_footer(&storage, &objects[0]).await.unwrap_err().is_damage());
+        assert!(add(&storage, &objects, 1..2).await.unwrap_err().is_damage());
+    }
+
     #[test]
     fn missing_records_do_not_cause_another_copy_of_the_others() {
         let object = |first, end| ObjectRef {
@@ -408,6 +427,7 @@ mod tests {
             first_offset: Offset(first),
             end_offset: Offset(end),
             leader_epoch: LeaderEpoch(0),
+            footer_crc32c: None,
         };
         let previous = PartitionBackup {
             partition: PartitionId(0),

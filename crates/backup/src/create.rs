@@ -411,6 +411,7 @@ mod tests {
             first_offset: Offset(0),
             end_offset: Offset(end),
             leader_epoch: LeaderEpoch(0),
+            footer_crc32c: None,
         };
         PartitionBackup {
             partition: PartitionId(0),

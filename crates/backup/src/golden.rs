@@ -35,6 +35,7 @@ fn manifest(files: [StoredFile; 3], object_bytes: u64) -> Manifest {
         first_offset: Offset(5),
         end_offset: Offset(6),
         leader_epoch: LeaderEpoch(3),
+        footer_crc32c: None,
     };
     let partition = PartitionBackup {
         partition: PartitionId(0),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use commit_log::tier::{FooterError, LogObjectFooter, Trailer};
 use common::{LeaderEpoch, Offset, PartitionId, Revision};
 use metadata_core::Record;
 use object_storage::ObjectStorage;
@@ -132,6 +133,32 @@ pub struct ObjectRef {
     pub end_offset: Offset,
     /// The highest leader epoch of the records.
     pub leader_epoch: LeaderEpoch,
+    /// The CRC-32C of the footer, which has the checksums of all batches. Without it, only the size
+    /// and the offsets identify the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub footer_crc32c: Option<u32>,
+}
+
+impl ObjectRef {
+    /// Reads the whole object and verifies it. Returns its batches.
+    pub(crate) async fn read_batches(&self, storage: &ObjectStorage) -> Result<Bytes, BackupError> {
+        let bytes = storage.get(&self.name).await?;
+        let verify = || {
+            let (footer, batches) = LogObjectFooter::split(&bytes)?;
+            self.check_footer(&footer, Trailer::parse(&bytes, self.bytes)?)?;
+            footer.check(batches).map(|()| bytes.slice_ref(batches))
+        };
+        verify().map_err(|source| BackupError::Damaged { object: self.name.clone(), source })
+    }
+
+    /// Checks that a valid footer is the one that was written under this name.
+    pub(crate) fn check_footer(&self, footer: &LogObjectFooter, trailer: Trailer) -> Result<(), FooterError> {
+        let has_offsets = footer.first_offset == self.first_offset && footer.end_offset == self.end_offset;
+        if has_offsets && self.footer_crc32c.is_none_or(|expected| expected == trailer.crc32c) {
+            return Ok(());
+        }
+        Err(FooterError::Mismatch("its records differ from the manifest".to_owned()))
+    }
 }
 
 /// A range of offsets that is missing from a backup.
@@ -240,7 +267,13 @@ impl Manifest {
     pub async fn read(storage: &ObjectStorage, id: &str) -> Result<Self, BackupError> {
         let name = manifest_name(id);
         let json = storage.get(&name).await?;
-        Self::parse(&json).map_err(|reason| BackupError::File { file: name, reason })
+        let reason = match Self::parse(&json) {
+            // An operator may keep a copy under a name that is not an id.
+            Ok(manifest) if manifest.id == id || names::started_ms(id).is_none() => return Ok(manifest),
+            Ok(other) => format!("it is the manifest of backup `{}`; restore the original file", other.id),
+            Err(reason) => reason,
+        };
+        Err(BackupError::File { file: name, reason })
     }
 
     /// Parses a manifest.

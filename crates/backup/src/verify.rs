@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use commit_log::tier::LogObjectFooter;
 use futures_util::{StreamExt as _, stream};
 use http_api::kv::KeyInfo;
 use object_storage::ObjectStorage;
@@ -52,8 +51,8 @@ pub fn verify<'a>(
             verified.damage = compare_sizes(storage, manifest).await?;
             return Ok(verified);
         }
-        let checks =
-            stream::iter(objects.into_values()).map(async |object| check_object(storage, object).await);
+        let checks = stream::iter(objects.into_values())
+            .map(async |object| object.read_batches(storage).await.map(drop));
         let mut checks = checks.buffer_unordered(CONCURRENT_READS);
         while let Some(checked) = checks.next().await {
             verified.damage.extend(damage_of(checked)?);
@@ -89,18 +88,6 @@ async fn check_keys(
         Some(file) => file.read::<KeyInfo>(storage, key).await.map(drop),
         None => Ok(()),
     }
-}
-
-async fn check_object(storage: &ObjectStorage, object: &ObjectRef) -> Result<(), BackupError> {
-    let bytes = storage.get(&object.name).await?;
-    let damaged = |source| BackupError::Damaged { object: object.name.clone(), source };
-    let (footer, batches) = LogObjectFooter::split(&bytes).map_err(damaged)?;
-    footer.check(batches).map_err(damaged)?;
-    if (footer.first_offset, footer.end_offset) != (object.first_offset, object.end_offset) {
-        let reason = "its offsets differ from the manifest".to_owned();
-        return Err(BackupError::File { file: object.name.clone(), reason });
-    }
-    Ok(())
 }
 
 /// Separates damage from errors that prevent the verification.

@@ -42,6 +42,7 @@ async fn store_with(storage: &ObjectStorage, day: u64, objects: &[u8], partial: 
         first_offset: Offset(0),
         end_offset: Offset(1),
         leader_epoch: LeaderEpoch(0),
+        footer_crc32c: None,
     };
     let partition = PartitionBackup {
         partition: PartitionId(0),

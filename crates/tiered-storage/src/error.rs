@@ -17,6 +17,12 @@ pub enum TierError {
         /// A description of the damage.
         reason: String,
     },
+    /// The store is not the one to which this cluster has copied its records.
+    #[error(
+        "the store at `remote.storage.url` has neither this cluster's identity `{0}` nor its objects; \
+         give all brokers the same address, and mount the same directory on all machines"
+    )]
+    WrongStore(String),
     /// No object contains the offset.
     #[error("no object contains offset {0}")]
     NoObject(Offset),
@@ -33,6 +39,11 @@ pub enum TierError {
 }
 
 impl TierError {
+    /// Whether this store lacks the object that was written. A retry does not help.
+    pub fn is_loss(&self) -> bool {
+        matches!(self, Self::Storage(StorageError::NotFound { .. }) | Self::Damaged { .. })
+    }
+
     pub(crate) fn damaged(name: &str, reason: impl ToString) -> Self {
         Self::Damaged { name: name.to_owned(), reason: reason.to_string() }
     }

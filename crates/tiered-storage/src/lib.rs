@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`TierWriter`] | copies and deletes records, on behalf of the leader of a partition |
 //! | [`TierReader`] | reads copied records, with a cache of limited size |
+//! | [`StoreIdentity`] | recognizes the store to which a cluster has copied its records |
 //! | [`purge_topic`] | deletes the objects of a deleted topic |
 //! | [`TierManifest`], [`ObjectPart`] | the parsers of stored data, which are public for fuzzing |
 //!
@@ -11,6 +12,7 @@
 
 mod cache;
 mod error;
+mod identity;
 mod manifest;
 mod names;
 mod parts;
@@ -22,6 +24,7 @@ mod upload;
 mod writer;
 
 pub use error::TierError;
+pub use identity::StoreIdentity;
 pub use manifest::{TierManifest, TierObject, TierRetention};
 pub use names::TierPartition;
 pub use parts::{ObjectPart, parse_footer};

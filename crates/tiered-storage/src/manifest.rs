@@ -21,6 +21,9 @@ const HEAD_BYTES: usize = 9;
 #[serde(rename_all = "camelCase")]
 pub struct TierManifest {
     format: u16,
+    /// The id in the manifest's name. It reveals a manifest that was put in the place of another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    id: Option<Uuid>,
     pub(crate) objects: Vec<TierObject>,
 }
 
@@ -46,6 +49,10 @@ pub struct TierObject {
     pub max_timestamp_ms: i64,
     /// The time when the object was written, in ms since 1970.
     pub written_ms: i64,
+    /// The CRC-32C of the footer, which has the checksums of all batches. Without it, only the size
+    /// and the offsets identify the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub footer_crc32c: Option<u32>,
 }
 
 impl TierObject {
@@ -71,7 +78,20 @@ pub struct TierRetention {
 impl TierManifest {
     /// Creates a manifest that lists these objects.
     pub const fn new(objects: Vec<TierObject>) -> Self {
-        Self { format: FORMAT, objects }
+        Self { format: FORMAT, id: None, objects }
+    }
+
+    pub(crate) fn with_id(self, id: Uuid) -> Self {
+        Self { id: Some(id), ..self }
+    }
+
+    /// Like [`parse`](Self::parse), but also refuses a manifest with another id.
+    pub(crate) fn parse_with_id(bytes: &[u8], id: Uuid) -> Result<Self, String> {
+        let manifest = Self::parse(bytes)?;
+        match manifest.id {
+            Some(found) if found != id => Err(format!("it has the content of manifest {}", found.simple())),
+            _ => Ok(manifest),
+        }
     }
 
     /// Returns the manifest as bytes with a checksum.
@@ -149,6 +169,7 @@ mod tests {
             bytes: 150,
             max_timestamp_ms: day * 1_000,
             written_ms: 9_000,
+            footer_crc32c: None,
         }
     }
 

@@ -5,13 +5,14 @@
 //! | `tier/TOPIC_ID/PARTITION/FIRST_OFFSET-LEADER_EPOCH-ID` | a log object |
 //! | `tier/TOPIC_ID/PARTITION/manifest-LEADER_EPOCH-ID` | the list of log objects |
 //! | `tier-topics/TOPIC_ID` | the name of a topic that has objects |
+//! | `tier-clusters/QUORUM_ID` | the identity of the store that a cluster uses |
 //!
 //! Topic ids are random, so several clusters can share an object store, and requests are spread
 //! over its partitions.
 
 use std::fmt;
 
-use common::{LeaderEpoch, Offset, PartitionId, TierPointer, TopicId};
+use common::{LeaderEpoch, Offset, PartitionId, QuorumId, TierPointer, TopicId};
 use uuid::Uuid;
 
 use crate::manifest::TierObject;
@@ -89,4 +90,8 @@ pub(crate) fn topic_directory(topic_id: TopicId) -> String {
 
 pub(crate) fn topic_marker(topic_id: TopicId) -> String {
     format!("{TOPICS}/{topic_id}")
+}
+
+pub(crate) fn store_identity(quorum_id: QuorumId) -> String {
+    format!("tier-clusters/{quorum_id}")
 }

@@ -87,6 +87,7 @@ pub fn parse_footer(name: &str, object: &TierObject, bytes: &[u8]) -> Result<Log
     let begins_at_start = footer.index.first().is_some_and(|first| first.position == 0);
     let ends_in_data = footer.index.last().is_some_and(|last| last.position < footer.data_bytes);
     if (footer.data_bytes, footer.end_offset) != (object.data_bytes, object.end)
+        || object.footer_crc32c.is_some_and(|expected| expected != trailer.crc32c)
         || !(is_ordered && begins_at_start && ends_in_data)
     {
         return Err(damaged(&"its records differ from the manifest"));

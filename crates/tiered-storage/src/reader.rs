@@ -286,15 +286,26 @@ impl TierReader {
         if let Some(CachedValue::Manifest(manifest)) = self.shared.cache.get(&key) {
             return Ok(manifest);
         }
+        let (manifest, bytes) = self.download_manifest(partition, pointer).await?;
+        let manifest = Arc::new(manifest);
+        self.keep(key, CachedValue::Manifest(Arc::clone(&manifest)), bytes);
+        Ok(manifest)
+    }
+
+    /// Reads a manifest without the cache. Also returns its size in bytes.
+    pub(crate) async fn download_manifest(
+        &self,
+        partition: TierPartition,
+        pointer: &TierPointer,
+    ) -> Result<(TierManifest, usize), TierError> {
         let name = partition.manifest(pointer);
         let bytes = self.shared.storage.get(&name).await?;
-        let manifest = TierManifest::parse(&bytes).map_err(|reason| TierError::damaged(&name, reason))?;
+        let manifest = TierManifest::parse_with_id(&bytes, pointer.manifest)
+            .map_err(|reason| TierError::damaged(&name, reason))?;
         if manifest.objects.last().map(|last| last.end) != Some(pointer.end) {
             return Err(TierError::damaged(&name, "its end offset differs from the metadata"));
         }
-        let manifest = Arc::new(manifest);
-        self.keep(key, CachedValue::Manifest(Arc::clone(&manifest)), bytes.len());
-        Ok(manifest)
+        Ok((manifest, bytes.len()))
     }
 
     pub(crate) async fn footer(

@@ -35,7 +35,9 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             else {
                 continue;
             };
-            let Ok(found) = TierManifest::parse(&self.storage().get(name).await?) else { continue };
+            let Ok(found) = TierManifest::parse_with_id(&self.storage().get(name).await?, manifest) else {
+                continue;
+            };
             // A former leader may have deleted an object that it could not publish.
             if !found.objects.iter().all(|object| names.contains(&self.partition.log_object(object))) {
                 continue;

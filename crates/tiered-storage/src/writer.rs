@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc};
 use bytes::Bytes;
 use commit_log::{
     AbortedTransaction,
-    tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction},
+    tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction, Trailer},
 };
 use common::{LeaderEpoch, Offset, TierPointer, TopicName};
 use object_storage::{ObjectStorage, StorageError};
@@ -137,6 +137,45 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         Ok(())
     }
 
+    /// Deletes all records below `start` although the manifest is lost. If copied records remain,
+    /// the pointer keeps the name of the manifest, so that it can still be restored. The objects
+    /// are deleted later.
+    ///
+    /// # Errors
+    /// Returns [`TierError`].
+    pub async fn delete_without_manifest(&mut self, start: Offset) -> Result<(), TierError> {
+        let next = match self.pointer {
+            Some(pointer) if start < pointer.end => {
+                TierPointer { start: pointer.start.max(start), ..pointer }
+            }
+            _ => TierPointer::empty(start),
+        };
+        self.pointers.publish(self.pointer, next).await?;
+        self.pointer = Some(next);
+        Ok(())
+    }
+
+    /// Checks that the store still has the published manifest. A missing one is written again if
+    /// it is in the cache, and if this store has all of its objects.
+    ///
+    /// # Errors
+    /// Returns [`TierError`].
+    pub async fn check_manifest(&self) -> Result<(), TierError> {
+        let Some(pointer) = self.pointer.filter(TierPointer::has_objects) else { return Ok(()) };
+        let missing = match self.reader.download_manifest(self.partition, &pointer).await {
+            Err(error @ TierError::Storage(StorageError::NotFound { .. })) => error,
+            result => return result.map(drop),
+        };
+        let cached = self.manifest().await?;
+        let listed = self.storage().list(&self.partition.directory()).await?;
+        let names: BTreeSet<String> = listed.into_iter().map(|object| object.name).collect();
+        if !cached.objects.iter().all(|object| names.contains(&self.partition.log_object(object))) {
+            return Err(missing);
+        }
+        tracing::warn!(event = "tier.manifest_restored", topic = %self.topic, "{missing}; writing it again");
+        self.write_manifest(&pointer, cached.objects.clone()).await
+    }
+
     /// Deletes all copied records, even if the manifest is lost. `log` is the range of the local
     /// log. It may end before the copied records begin, after an unclean election.
     ///
@@ -146,7 +185,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let deleted: Vec<_> = match self.manifest().await {
             Ok(manifest) => manifest.objects.iter().map(|it| self.partition.log_object(it)).collect(),
             // The next leader deletes the objects as orphans.
-            Err(TierError::Storage(StorageError::NotFound { .. }) | TierError::Damaged { .. }) => Vec::new(),
+            Err(error) if error.is_loss() => Vec::new(),
             Err(error) => return Err(error),
         };
         let start = self.pointer.map(|pointer| pointer.start).filter(|start| *start <= log.end);
@@ -264,7 +303,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     }
 
     async fn write_manifest(&self, pointer: &TierPointer, objects: Vec<TierObject>) -> Result<(), TierError> {
-        let (name, bytes) = (self.partition.manifest(pointer), TierManifest::new(objects).encode());
+        let name = self.partition.manifest(pointer);
+        let bytes = TierManifest::new(objects).with_id(pointer.manifest).encode();
         self.storage().put(&name, bytes.clone()).await?;
         if self.storage().get(&name).await? != bytes {
             self.discard([name.clone()]).await;
@@ -293,10 +333,12 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             bytes: 0,
             max_timestamp_ms: -1,
             written_ms: now_ms,
+            footer_crc32c: None,
         };
         let name = self.partition.log_object(&object);
         let written = match self.write_batches(&name, start, limit).await {
-            Ok(Some((footer, bytes))) => {
+            Ok(Some((footer, trailer, bytes))) => {
+                object.footer_crc32c = Some(trailer.crc32c);
                 object.end = footer.end_offset;
                 object.last_epoch = footer.epochs.last().map_or(object.last_epoch, |last| last.leader_epoch);
                 (object.data_bytes, object.bytes) = (footer.data_bytes, bytes);
@@ -313,13 +355,13 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         written
     }
 
-    /// Returns the footer and the size of the object.
+    /// Returns the footer, the trailer and the size of the object.
     async fn write_batches(
         &self,
         name: &str,
         start: Offset,
         limit: Offset,
-    ) -> Result<Option<(LogObjectFooter, u64)>, TierError> {
+    ) -> Result<Option<(LogObjectFooter, Trailer, u64)>, TierError> {
         let (builder, writer) = (LogObjectBuilder::new(start, &[]), self.storage().writer(name));
         let mut upload = ObjectUpload { builder, writer };
         let mut next = start;
@@ -353,8 +395,9 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         footer.aborted = aborted.into_iter().map(transaction).collect();
         let encoded = footer.encode();
         let bytes = footer.data_bytes + encoded.len() as u64;
+        let trailer = Trailer::parse(&encoded, bytes).map_err(|error| TierError::damaged(name, error));
         finish(writer, encoded.into()).await?;
-        Ok(Some((footer, bytes)))
+        Ok(Some((footer, trailer?, bytes)))
     }
 
     /// Reads the whole object, and compares it with the checksums of what was written.

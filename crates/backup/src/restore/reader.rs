@@ -44,11 +44,7 @@ impl<'a> BatchReader<'a> {
             let from = self.from;
             let Some(object) = self.objects.find(|object| object.end_offset > from) else { break };
             if object.bytes <= WHOLE_BYTES {
-                let bytes = self.storage.get(&object.name).await?;
-                let damaged = |source| BackupError::Damaged { object: object.name.clone(), source };
-                let (footer, batches) = LogObjectFooter::split(&bytes).map_err(damaged)?;
-                footer.check(batches).map_err(damaged)?;
-                self.ready.extend(ImportBatches::divide(&bytes.slice_ref(batches)));
+                self.ready.extend(ImportBatches::divide(&object.read_batches(self.storage).await?));
             } else {
                 let footer = read_footer(self.storage, object).await?;
                 let entry =
@@ -118,6 +114,7 @@ mod tests {
             first_offset: Offset(0),
             end_offset: Offset(6),
             leader_epoch: LeaderEpoch(0),
+            footer_crc32c: None,
         };
         let simulated = SimulatedStorage::new();
         let storage = ObjectStorage::from(simulated.clone());

@@ -193,6 +193,7 @@ mod tests {
             first_offset: Offset(first),
             end_offset: Offset(end),
             leader_epoch: LeaderEpoch(epoch),
+            footer_crc32c: None,
         };
         let objects = [object(0, 10, 2), object(10, 20, 3)];
         for (log_end, epoch, expected) in [

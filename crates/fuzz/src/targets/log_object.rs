@@ -81,6 +81,7 @@ fn run_parts(bytes: &[u8]) -> u64 {
         bytes: bytes.len() as u64,
         max_timestamp_ms: 0,
         written_ms: 0,
+        footer_crc32c: None,
     };
     let end = bytes.get(batches.len()..).unwrap_or_default();
     let Ok(footer) = parse_footer("object", &object, end) else {

@@ -37,6 +37,7 @@ fn backup_manifests() -> Vec<Vec<u8>> {
         first_offset: Offset(0),
         end_offset: Offset(5),
         leader_epoch: LeaderEpoch(1),
+        footer_crc32c: None,
     };
     let partition = PartitionBackup {
         partition: PartitionId(0),
@@ -98,6 +99,7 @@ fn tier_manifest(objects: i64) -> Vec<u8> {
         bytes: 150,
         max_timestamp_ms: index,
         written_ms: 9,
+        footer_crc32c: None,
     };
     TierManifest::new((0..objects).map(object).collect()).encode().into()
 }
