@@ -20,6 +20,12 @@ const CLOCK_JUMP_CHECK: &str = "clock-jump";
 /// Name of the check that exists while `log.cleanup.paused` is set.
 const CLEANUP_CHECK: &str = "cleanup";
 
+/// Name of the check that exists while tiered storage has a problem.
+const TIER_CHECK: &str = "tier";
+
+/// Name of the check that fails while a broker has no controller.
+const CONTROLLER_CHECK: &str = "controller";
+
 /// Name of the certificate readiness check.
 const CERTIFICATES_CHECK: &str = "certificates";
 
@@ -36,7 +42,12 @@ pub(crate) fn problems(
         ];
     }
     let with_status = |status: BrokerStatus| brokers.iter().filter(move |broker| broker.status == status);
-    let offline = with_status(BrokerStatus::Offline).map(|broker| offline(broker, now_ms)).collect();
+    let offline = with_status(BrokerStatus::Offline)
+        .map(|broker| {
+            let readiness = readiness.get(&broker.broker_id).and_then(|it| it.as_ref().ok());
+            readiness.and_then(|it| without_controller(broker, it)).unwrap_or_else(|| offline(broker, now_ms))
+        })
+        .collect();
     let mut problems = shorten(offline, |others| {
         let brokers = count(others.len(), "more broker");
         let text = format!("{brokers} {} OFFLINE", are(others.len()));
@@ -77,6 +88,14 @@ fn offline(broker: &BrokerInfo, now_ms: u64) -> Problem {
     Problem::new(ProblemKind::BrokerOffline, name, text).with_commands([start_broker(id), replace])
 }
 
+/// Explains an OFFLINE broker that is running, for example with the data of another quorum.
+fn without_controller(broker: &BrokerInfo, readiness: &Readiness) -> Option<Problem> {
+    let check = readiness.checks.iter().find(|check| check.name == CONTROLLER_CHECK && !check.ok)?;
+    let name = name(broker);
+    let text = format!("{name} is OFFLINE, but its process is running and {}", check.detail);
+    Some(Problem::new(ProblemKind::BrokerOffline, name, text).with_commands([show_readiness(&broker.url())]))
+}
+
 fn draining(broker: &BrokerInfo) -> Problem {
     let name = name(broker);
     let text = format!("{name} is DRAINING: it leads no partitions and is about to stop");
@@ -103,6 +122,10 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
             ProblemKind::BrokerImpaired,
             "dmq cluster config --reset log.cleanup.paused   # first check the settings of all topics"
                 .to_owned(),
+        ),
+        TIER_CHECK => (
+            ProblemKind::BrokerImpaired,
+            "dmq tier check URL   # on its machine, with its `remote.storage.url`".to_owned(),
         ),
         disk::CHECK => (
             ProblemKind::DiskFull,

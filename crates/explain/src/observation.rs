@@ -15,7 +15,7 @@ pub struct ClusterObservation<'a> {
     /// The metadata. Brokers include their last heartbeat time if the controller returned it. The
     /// cluster id is empty until the metadata has been received.
     pub image: &'a ClusterImage,
-    /// The readiness of the ONLINE brokers, or the error if the request failed.
+    /// The readiness of at least the ONLINE brokers, or the error if the request failed.
     pub readiness: &'a BTreeMap<BrokerId, Result<Readiness, String>>,
     /// The consumer groups that are behind.
     pub groups: &'a ObservedGroups,

@@ -71,6 +71,7 @@ pub(super) async fn readyz(
     ];
     checks.extend(failed_data_dirs(&context.partitions));
     checks.extend(paused_cleanup(&context.partitions));
+    checks.extend(tiered_storage(&context.partitions));
     checks.extend(runtime::security::check());
     let mut readiness = Readiness::of(checks);
     if !verbose {
@@ -325,6 +326,11 @@ fn paused_cleanup(partitions: &Partitions) -> Option<Check> {
     let detail = "retention and compaction are paused by `log.cleanup.paused`, so the disks can fill up";
     let is_paused = partitions.services().config().get(broker_config::LOG_CLEANUP_PAUSED);
     is_paused.then(|| Check { degraded: true, ..check("cleanup", true, detail) })
+}
+
+/// The broker still serves its local records, so this check never fails.
+fn tiered_storage(partitions: &Partitions) -> Option<Check> {
+    Some(Check { degraded: true, ..check("tier", true, partitions.tier_problem()?) })
 }
 
 fn shutdown(link: &LinkStatus) -> Check {

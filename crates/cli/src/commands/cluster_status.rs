@@ -72,13 +72,13 @@ fn observed(node: &NodeView) -> ObservedNode<'_> {
     ObservedNode { id: node.node_id, url: &node.url, response: node.status.as_ref().ok_or(error) }
 }
 
-/// Requests the readiness checks of all ONLINE brokers.
+/// Requests the readiness checks of all ONLINE brokers, and of those that have never registered.
 async fn observe_readiness(
     http: &HttpClient,
     brokers: &[BrokerInfo],
 ) -> BTreeMap<BrokerId, Result<Readiness, String>> {
-    let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
-    let requests = online.map(|broker| async move {
+    let asked = brokers.iter().filter(|it| it.status == BrokerStatus::Online || it.incarnation_id.0.is_nil());
+    let requests = asked.map(|broker| async move {
         let url = format!("{}{}?verbose=true", broker.url(), paths::READYZ);
         // A broker that is not ready responds with status 503 and the results of its checks.
         let readiness = match http.send(HttpRequest::get(url).timeout(READINESS_TIMEOUT)).await {

@@ -26,7 +26,7 @@ use super::{
         watchers::{Watch, Watchers},
     },
     state::{DesiredState, LogView, PartitionState, Running, Stage},
-    tier::copy::TierProgress,
+    tier::{copy::TierProgress, guard::DeletionGuard},
 };
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
@@ -198,6 +198,9 @@ impl Partition {
             oldest_transaction: None,
             delete_before: None,
             copied_bytes: None,
+            copy_error: None,
+            deletion_guard: DeletionGuard::default(),
+            leader_log_start: None,
         };
         state.stage = Stage::Running(Box::new(running));
         self.services.role_changes.add(self);

@@ -91,6 +91,10 @@ pub struct Services {
     pub(super) age_checks: PartitionQueue,
     /// Partitions whose records in object storage have to be deleted.
     pub(super) tier_requests: PartitionQueue,
+    /// Partitions whose objects have to be confirmed before local records are deleted.
+    pub(super) tier_confirmations: PartitionQueue,
+    /// Why the last check of the object store's identity failed.
+    pub(super) tier_store_error: Mutex<Option<String>>,
     /// Unset if object storage is not configured.
     pub(super) tier_reader: OnceLock<TierReader>,
     pub(super) integrity: IntegrityMetrics,
@@ -140,6 +144,8 @@ impl Services {
             repairs: PartitionQueue::default(),
             age_checks: PartitionQueue::default(),
             tier_requests: PartitionQueue::default(),
+            tier_confirmations: PartitionQueue::default(),
+            tier_store_error: Mutex::default(),
             tier_reader: OnceLock::new(),
             integrity: IntegrityMetrics::default(),
             confirmations: Confirmations::default(),

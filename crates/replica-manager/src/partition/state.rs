@@ -7,6 +7,7 @@ use commit_log::{Log, RetentionOptions};
 use common::{BrokerId, LeaderEpoch, Offset};
 use replica::{Leader, PartitionMetadata, Replica, ReplicaLog};
 use settings::topic_config::TopicConfig;
+use tiered_storage::TierError;
 
 use super::{
     PartitionError, Services,
@@ -16,6 +17,7 @@ use super::{
     },
     serve::acks::AckQueue,
     services::Now,
+    tier::guard::DeletionGuard,
 };
 
 /// The state that the cluster metadata specifies for a replica.
@@ -89,6 +91,11 @@ pub(super) struct Running {
     /// The size of the partition's records in object storage. Known to the leader after its first
     /// check.
     pub(super) copied_bytes: Option<u64>,
+    /// Why the leader's last check of the object store failed.
+    pub(super) copy_error: Option<Box<TierError>>,
+    pub(super) deletion_guard: DeletionGuard,
+    /// The start of the leader's log in a leader epoch, if this follower still has older records.
+    pub(super) leader_log_start: Option<(LeaderEpoch, Offset)>,
 }
 
 impl Running {

@@ -1,7 +1,7 @@
 //! Tiered storage: all records remain readable after they left the local disks, also when all
 //! brokers are killed.
 
-use std::{collections::BTreeMap, path::Path, time::Duration};
+use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
 use common::{BrokerId, Offset, PartitionId};
 use http_api::{CreateTopicRequest, paths};
@@ -9,11 +9,12 @@ use kafka_client::{Consumer, ConsumerOptions, OffsetSpec, StartAt, TopicPartitio
 use metadata_client::{HttpRequest, api};
 use object_storage::ObjectStorage;
 use record_batch::Batch;
-use testkit::{Cluster, S3Server, Storage, cluster, eventually};
+use testkit::{Cluster, Storage, cluster, eventually};
 
 use crate::{
     dmq,
     producing::{client, producer, write},
+    s3::UploadTrap,
     shell::{Shell, run},
 };
 
@@ -21,19 +22,77 @@ const TOPIC: &str = "tiered";
 const DEADLINE: Duration = Duration::from_secs(60);
 const BROKERS: [i32; 3] = [101, 102, 103];
 
-/// Only requests that write records are larger.
-const SMALL_REQUEST_BYTES: u64 = 50_000;
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_remain_readable_after_they_left_the_local_disks() {
     let directory = tempfile::tempdir().unwrap();
     Box::pin(check(directory.path().to_str().unwrap(), None)).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_mount_and_a_lost_manifest_are_reported_and_can_be_repaired() {
+    let directory = tempfile::tempdir().unwrap();
+    let [store, unmounted] = ["store", "unmounted"].map(|name| directory.path().join(name));
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        spec.nodes = 1;
+        spec.brokers = 1;
+        spec.settings.push(format!("remote.storage.url={}", store.display()));
+        spec.settings.push("log.retention.check.interval.ms=200".to_owned());
+    })
+    .await;
+    let shell = Shell::new(&mut cluster);
+    create_topic(&cluster).await;
+    run(&shell, &["topic", "config", TOPIC, "-c", "remote.copy.lag.bytes=0"]).await;
+    write(&producer(&cluster), TOPIC, 1, 100).await;
+    await_copy(&cluster).await;
+
+    fs::rename(&store, &unmounted).unwrap();
+    fs::create_dir(&store).unwrap();
+    write(&producer(&cluster), TOPIC, 1, 100).await;
+    await_status(&shell, 1, "mount the same directory").await;
+    fs::rename(&unmounted, &store).expect("the mount point is still empty");
+    await_copy(&cluster).await;
+
+    cluster.kill("broker-101").await;
+    let storage = ObjectStorage::open(store.to_str().unwrap(), []).unwrap();
+    for object in storage.list("tier").await.unwrap().iter().filter(|it| it.name.contains("manifest")) {
+        storage.delete(&object.name).await.unwrap();
+    }
+    cluster.restart("broker-101").await;
+    let status = await_status(&shell, 1, "`dmq topic trim").await;
+    let trim = status.split('`').find_map(|part| part.strip_prefix("dmq ")).unwrap();
+    run(&shell, &trim.split(' ').chain(["--execute"]).collect::<Vec<_>>()).await;
+    write(&producer(&cluster), TOPIC, 1, 100).await;
+    await_copy(&cluster).await;
+    await_status(&shell, 0, "healthy").await;
+}
+
+/// Waits until `dmq cluster status` has this exit code and prints this text. Returns its output.
+async fn await_status(shell: &Shell, exit: i32, text: &str) -> String {
+    eventually("the status is as expected", DEADLINE, async || {
+        let output = shell.run(&["cluster", "status"]).await;
+        if output.exit == exit && output.stdout.contains(text) {
+            Ok(output.stdout)
+        } else {
+            Err(output.stdout)
+        }
+    })
+    .await
+}
+
+/// Waits until all records are copied.
+async fn await_copy(cluster: &Cluster) {
+    let end = end(cluster).await;
+    testkit::wait_until("all records are copied", DEADLINE, async || {
+        let topic = cluster.client().call(&api::topic(TOPIC)).await.unwrap();
+        topic.partitions[0].tier.as_ref().map(|pointer| pointer.end) == end
+    })
+    .await;
+}
+
 /// Runs the scenario with the object store at `url`. With the server of the storage, a broker is
 /// killed during an upload.
-pub(crate) async fn check(url: &str, server: Option<&S3Server>) {
-    let variables = server.map(S3Server::variables).unwrap_or_default();
+pub(crate) async fn check(url: &str, server: Option<&UploadTrap>) {
+    let variables = server.map(UploadTrap::variables).unwrap_or_default();
     let storage = ObjectStorage::open(url, variables.clone()).unwrap();
     let settings = [format!("remote.storage.url={url}"), "log.retention.check.interval.ms=500".to_owned()];
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
@@ -62,7 +121,7 @@ pub(crate) async fn check(url: &str, server: Option<&S3Server>) {
     let end = end(&cluster).await;
     cluster.kill(&cluster::broker_name(leader.broker_id)).await;
     if let Some(server) = server {
-        server.resume().unwrap();
+        server.release();
     }
     write(&producer(&cluster), TOPIC, 30, 1_000).await;
     let all = checksums(&cluster).await;
@@ -95,7 +154,8 @@ pub(crate) async fn check(url: &str, server: Option<&S3Server>) {
     assert!(listed.contains("OBJECT STORAGE") && listed.contains(" KiB"), "{listed}");
     run(&shell, &["topic", "delete", TOPIC, "--purge"]).await;
     eventually("the objects of the topic are deleted", DEADLINE, async || {
-        let objects = storage.list("").await.map_err(|error| error.to_string())?;
+        let mut objects = storage.list("").await.map_err(|error| error.to_string())?;
+        objects.retain(|object| !object.name.starts_with("tier-clusters/"));
         if objects.is_empty() { Ok(()) } else { Err(format!("{objects:?} are left")) }
     })
     .await;
@@ -108,7 +168,7 @@ async fn create_topic(cluster: &Cluster) {
     let request = CreateTopicRequest {
         topic_name: TOPIC.to_owned(),
         num_partitions: Some(1),
-        replication_factor: Some(3),
+        replication_factor: Some(cluster.config().brokers.len().try_into().unwrap()),
         configs: configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         ..CreateTopicRequest::default()
     };
@@ -119,18 +179,14 @@ async fn create_topic(cluster: &Cluster) {
     .await;
 }
 
-/// Pauses the server, and returns while the leader uploads new records.
-async fn start_upload(cluster: &Cluster, server: &S3Server) {
-    server.pause().unwrap();
+/// Returns while the server is paused and the leader uploads new records.
+async fn start_upload(cluster: &Cluster, server: &UploadTrap) {
+    server.arm();
     let records = producer(cluster);
     for _ in 0..10 {
         write(&records, TOPIC, 30, 1_000).await;
     }
-    eventually("the leader uploads records", DEADLINE, async || match server.unread_bytes() {
-        Ok(bytes) if bytes > SMALL_REQUEST_BYTES => Ok(()),
-        other => Err(format!("bytes in the longest request: {other:?}")),
-    })
-    .await;
+    testkit::wait_until("the leader uploads records", DEADLINE, async || server.holds_upload()).await;
 }
 
 /// Returns the end of the partition.

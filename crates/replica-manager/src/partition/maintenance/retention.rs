@@ -28,7 +28,10 @@ impl Partition {
         // Without copies in object storage, the local log holds all records of the partition.
         let config = &state.desired.config;
         let total = if tier.is_used() { None } else { total_retention(config) };
-        let Ok(Running { log, replica, retention, .. }) = state.running() else { return false };
+        let Ok(Running { log, replica, retention, deletion_guard, leader_log_start, .. }) = state.running()
+        else {
+            return false;
+        };
         if log.fence().is_some() {
             return false;
         }
@@ -58,32 +61,47 @@ impl Partition {
                         if let Some(Ok(Some(_))) = check {
                             self.services.age_checks.add(self);
                         }
-                        log.plan_retention(retention, now_ms, end)
+                        let end = match tier.copied().map(|_| log.expired_end(retention, now_ms, end)) {
+                            Some(Ok(expired)) if expired > range.start => {
+                                Ok(deletion_guard.limit(self, tier, expired).max(range.start))
+                            }
+                            Some(other) => other,
+                            None => Ok(end),
+                        };
+                        end.and_then(|end| log.plan_retention(retention, now_ms, end))
                     }
                     None => Ok(None),
                 }
             }
-            Replica::Follower(_) => Ok(None),
+            Replica::Follower(follower) => {
+                let own = log.log_start();
+                leader_log_start.take_if(|(epoch, start)| *epoch != follower.leader_epoch() || *start <= own);
+                let start = leader_log_start.map(|(_, start)| deletion_guard.limit(self, tier, start));
+                let start = start.map(|start| start.min(follower.high_watermark()));
+                start.filter(|start| *start > own).map_or(Ok(None), |start| log.plan_log_start(start))
+            }
         };
         drop(state);
-        match self.advance_log_start(job) {
-            Ok(segments) if segments > 0 => {
-                tracing::info!(
-                    event = "partition.retained", partition = %self.name(), segments, "deleted old segments",
-                );
-                true
-            }
-            _ => false,
+        let segments = self.advance_log_start(job).unwrap_or(0);
+        if segments > 0 {
+            tracing::info!(event = "partition.retained", partition = %self.name(), segments, "deleted old segments");
         }
+        segments > 0
     }
 
     /// Whether the log begins with records that were deleted in object storage. Clients cannot read
-    /// them, so they must be removed soon, or a search by timestamp would keep finding them.
+    /// them, so they must be removed soon, or a search by timestamp would keep finding them. On a
+    /// follower, these are the records that its leader has deleted.
     pub(in crate::partition) fn has_deleted_records(&self) -> bool {
         let mut state = self.lock();
         let tier = TierRange::of(&state.desired);
-        let Ok(Running { log, replica: Replica::Leader(_), .. }) = state.running() else { return false };
-        tier.log_start(log.log_start()) > log.log_start()
+        match state.running() {
+            Ok(Running { log, replica: Replica::Leader(_), .. }) => {
+                tier.log_start(log.log_start()) > log.log_start()
+            }
+            Ok(follower) => follower.leader_log_start.is_some(),
+            Err(_) => false,
+        }
     }
 
     /// Runs `job`, which moves the start of the log, and then deletes some of the segments below

@@ -97,8 +97,7 @@ impl MaintenanceTask {
             partition.rebuild_if_damaged();
             partition.propose_leaving_isr();
             if retain || partition.has_deleted_records() {
-                // The rest is deleted in the next round.
-                let _ = (0..PASSES_MAX).all(|_| partition.apply_retention());
+                partition.run_retention_passes();
             }
         }
         self.rounds = self.rounds.wrapping_add(1);
@@ -111,6 +110,12 @@ impl MaintenanceTask {
 }
 
 impl Partition {
+    /// Deletes records that exceed the retention limits. After a limited number of passes, the rest
+    /// waits for the next round. Blocks.
+    pub(in crate::partition) fn run_retention_passes(self: &Arc<Self>) {
+        let _ = (0..PASSES_MAX).all(|_| self.apply_retention());
+    }
+
     /// Runs the periodic work that does not delete records. `tail_bytes` is the partition's share
     /// of the cache for recent batches.
     pub(in crate::partition) fn run_periodic(self: &Arc<Self>, tail_bytes: usize) {

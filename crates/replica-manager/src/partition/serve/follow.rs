@@ -11,6 +11,7 @@ use settings::broker_config;
 use crate::partition::{
     Partition, PartitionError,
     state::{LogView, PartitionState, Running},
+    tier::range::TierRange,
 };
 
 /// The replica's next request to its leader.
@@ -101,9 +102,19 @@ impl Partition {
         records: &Bytes,
     ) -> Result<FetchOutcome, PartitionError> {
         let mut state = self.lock();
-        let Running { log, replica: Replica::Follower(follower), .. } = state.running()? else {
+        let tier = TierRange::of(&state.desired);
+        let Running { log, replica: Replica::Follower(follower), deletion_guard, leader_log_start, .. } =
+            state.running()?
+        else {
             return Ok(FetchOutcome::NoProgress);
         };
+        // A replica that can read the older records nowhere must not count as a copy of them.
+        if let LeaderResponse::OutOfRange { log_start } = *response
+            && log_start > log.log_end()
+            && deletion_guard.limit(self, tier, log_start) < log_start
+        {
+            return Ok(FetchOutcome::NoProgress);
+        }
         let mut log_start_job = None;
         let (result, outcome) = match follower.on_response(position, response, &LogView(log)) {
             LogAction::Append => {
@@ -120,7 +131,9 @@ impl Partition {
                     self.wake_readers();
                 }
                 if let Some(start) = progress.log_start {
-                    log_start_job = Some(log.plan_log_start(start));
+                    let allowed = deletion_guard.limit(self, tier, start);
+                    *leader_log_start = (allowed < start).then_some((position.leader_epoch, start));
+                    log_start_job = (allowed > log.log_start()).then(|| log.plan_log_start(allowed));
                 }
                 (Ok(()), FetchOutcome::Progress)
             }

@@ -267,8 +267,10 @@ fn after_local_retention(settings: &Configs) -> String {
     sync(&partition);
     let DesiredState { mut metadata, config } = partition.lock().desired.clone();
     let (manifest, end) = (Uuid::from_u128(1), Offset(40));
-    metadata.partition.tier = Some(Box::new(TierPointer { manifest, end, ..TierPointer::empty(Offset(0)) }));
+    let pointer = TierPointer { manifest, end, ..TierPointer::empty(Offset(0)) };
+    metadata.partition.tier = Some(Box::new(pointer));
     partition.assign(DesiredState { metadata, config });
+    partition.record_confirmation(pointer, Some(end), Ok(()));
     while partition.apply_retention() {}
     log_start(&partition).to_string()
 }

@@ -78,6 +78,10 @@ impl TieredStorage {
         if self.partitions.services().tier_reader.set(reader).is_err() {
             return Ok(());
         }
+        let store = self.clone();
+        tasks.spawn(TaskKind::Background, "partition.tier-store", move |_| store.check_store_regularly());
+        let guard = self.clone();
+        tasks.spawn(TaskKind::Background, "partition.tier-guard", move |_| guard.serve_confirmations());
         let (requests, purges) = (self.clone(), self.clone());
         tasks.spawn(TaskKind::Background, "partition.tier", move |_| self.check_regularly());
         tasks.spawn(TaskKind::Background, "partition.tier-requests", move |_| requests.serve_requests());
@@ -120,7 +124,9 @@ impl TieredStorage {
         let Ok(mut progress) = partition.tier_progress.get_or_init(Box::default).try_lock() else { return };
         for _ in 0..rounds_max {
             let Some(plan) = partition.plan_tiering(&progress) else { return };
-            match self.run_round(&partition, plan, &mut progress).await {
+            let result = self.run_round(&partition, plan, &mut progress).await;
+            partition.set_copy_error(result.as_ref().err());
+            match result {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(error) => {
@@ -163,9 +169,10 @@ impl TieredStorage {
                 storage: self.clone(),
             },
         };
-        if !progress.is_clean && !plan.tier.is_disabled {
-            writer.recover_pointer(&plan.log).await?;
+        if !plan.tier.is_disabled {
+            check_pointer(&mut writer, &plan, progress.is_clean).await?;
             if writer.pointer != plan.tier.pointer() {
+                progress.is_clean = false;
                 progress.pointer = writer.pointer;
                 return Ok(true);
             }
@@ -204,6 +211,26 @@ async fn may_expire(
     Ok(partition.services.cleanup_holds().limit_retention(partition.name(), end) == end)
 }
 
+/// Checks that the store has the manifest. If it is lost, only a deletion that a client has
+/// requested changes the pointer.
+async fn check_pointer(
+    writer: &mut TierWriter<LeaderLog, ControllerPointers>,
+    plan: &TierPlan,
+    is_clean: bool,
+) -> Result<(), TierError> {
+    let checked = async {
+        if !is_clean {
+            writer.recover_pointer(&plan.log).await?;
+        }
+        writer.check_manifest().await
+    };
+    let deletion = plan.delete_before.filter(|offset| *offset > plan.tier.log_start(plan.log.start));
+    match (checked.await, deletion) {
+        (Err(error), Some(offset)) if error.is_loss() => writer.delete_without_manifest(offset).await,
+        (checked, _) => checked,
+    }
+}
+
 /// Performs any pending deletion, or else copies the next records.
 async fn step(
     writer: &mut TierWriter<LeaderLog, ControllerPointers>,
@@ -211,7 +238,12 @@ async fn step(
 ) -> Result<bool, TierError> {
     let start = plan.tier.log_start(plan.log.start);
     if let Some(offset) = plan.delete_before.filter(|offset| *offset > start) {
-        writer.delete_before(offset).await?;
+        match writer.delete_before(offset).await {
+            Err(error) if error.is_loss() && plan.tier.is_disabled => {
+                writer.delete_without_manifest(offset).await?;
+            }
+            result => result?,
+        }
         return Ok(true);
     }
     if plan.tier.is_disabled {
@@ -228,6 +260,7 @@ async fn step(
     if !blocking::run(move || plan.needs_copy()).await? {
         return Ok(false);
     }
+    writer.pointers.storage.store_identity().await.confirm(&writer.reader).await?;
     writer.copy(log_start, limit, now_ms).await
 }
 

@@ -9,6 +9,8 @@
 //! - [`range`] has the rules: where the log begins, and what can be deleted.
 //! - [`read`] serves copied records.
 //! - [`copy`] is the task that copies and deletes records, [`source`] its access to the local log.
+//! - [`guard`] keeps local records until this broker has found their objects.
+//! - [`identity`] checks the store on behalf of the guard, and reports problems.
 //! - [`election`] continues the log of a new leader that lacks copied records.
 //! - [`purge`] deletes the objects of deleted topics.
 //! - [`size`] reports how much is copied.
@@ -17,6 +19,8 @@
 
 pub(super) mod copy;
 mod election;
+pub(super) mod guard;
+mod identity;
 mod purge;
 pub(super) mod range;
 mod read;

@@ -42,6 +42,9 @@ impl TieredStorage {
             image.read(|state| state.topic_by_id(id).is_none() && state.deleted_topics().get(id).is_none())
         };
         let topics = stored_topics(reader.storage(), is_unknown).await.map_err(|error| error.to_string())?;
+        if !topics.is_empty() {
+            self.check_store().await.map_err(|error| error.to_string())?;
+        }
         for (topic, topic_id) in topics {
             let was_purged = has_event(&self.metadata, &topic, topic_id, is_final);
             if was_purged.await.map_err(|error| error.to_string())? {

@@ -1,13 +1,14 @@
 //! A leader with a simulated disk and a simulated object storage.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::ready, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use commit_log::disk::sim::SimDisk;
-use common::{LeaderEpoch, Offset, TierPointer};
+use common::{BrokerId, LeaderEpoch, Offset, TierPointer};
 use object_storage::{Fault, SimulatedStorage};
 use record_batch::{Batch, BatchBuilder};
-use replica::{Acks, Isolation};
-use runtime::{Tasks, clock::unix_ms};
+use replica::{Acks, Isolation, LeaderResponse};
+use runtime::{StopSignal, Tasks, clock::unix_ms};
 use settings::topic_config::{CleanupPolicy, TopicConfig};
 use tiered_storage::{PointerStore, PublishError, TierReader, TierWriter};
 use tokio::time::Instant;
@@ -15,10 +16,13 @@ use uuid::Uuid;
 
 use super::{
     copy::TierProgress,
+    range::TierRange,
     source::{LeaderLog, plan_waiting, planned_bytes},
 };
 use crate::partition::{
-    OffsetLookup, OffsetSpec, Partition, PartitionError, Reader, state::DesiredState, testing::leader,
+    NextFetch, OffsetLookup, OffsetSpec, Partition, PartitionError, Reader,
+    state::DesiredState,
+    testing::{self, ME, leader},
 };
 
 const TIERED: &[(&str, &str)] =
@@ -83,6 +87,14 @@ fn tier_writer(partition: &Arc<Partition>, storage: SimulatedStorage) -> TierWri
     }
 }
 
+/// Applies retention, with the confirmation that it needs.
+async fn retain(partition: &Arc<Partition>) {
+    while partition.apply_retention() {}
+    let pointer = TierRange::of(&partition.lock().desired).pointer();
+    partition.confirm_copies(&Ok(()), || ready(pointer)).await;
+    while partition.apply_retention() {}
+}
+
 fn offset(partition: &Partition, spec: OffsetSpec) -> i64 {
     match partition.offset(spec, Isolation::ReadUncommitted, None).unwrap() {
         OffsetLookup::Known(offset, _) => offset.0,
@@ -106,13 +118,13 @@ async fn read(partition: &Arc<Partition>, from: i64) -> Result<Vec<u8>, Partitio
 async fn clients_read_records_that_are_no_longer_on_the_disk() {
     let (partition, mut writer) = tiered_leader();
     let before = read(&partition, 0).await.unwrap();
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), 0, "nothing is copied yet");
 
     let plan = partition.plan_tiering(&TierProgress::default()).expect("there is work");
     assert!(plan.is_overdue);
     while writer.copy(plan.log.start, plan.limit, plan.now_ms).await.unwrap() {}
-    while partition.apply_retention() {}
+    retain(&partition).await;
     let offsets =
         [OffsetSpec::Earliest, OffsetSpec::EarliestLocal, OffsetSpec::LatestTiered, OffsetSpec::Latest];
     assert_eq!(offsets.map(|spec| offset(&partition, spec)), [0, END, END - 1, END]);
@@ -143,7 +155,7 @@ async fn a_log_with_other_records_deletes_and_copies_nothing() {
     let copied = writer.pointer.unwrap();
     publish(&partition, TierPointer { end_epoch: LeaderEpoch(9), ..copied });
     assert!(!partition.plan_tiering(&TierProgress::default()).unwrap().is_continued);
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), 0);
     publish(&partition, copied);
     assert!(partition.plan_tiering(&TierProgress::default()).unwrap().is_continued);
@@ -202,7 +214,7 @@ async fn a_leader_with_replaced_records_continues_after_the_copied_ones() {
 async fn an_old_leader_epoch_ends_after_the_copied_records() {
     let (partition, mut writer) = tiered_leader();
     writer.copy(Offset(0), Offset(END), 0).await.unwrap();
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
     elect(&partition, writer.pointer);
     let end = || partition.end_of_epoch(LeaderEpoch(0), None).unwrap().map(|found| found.end);
@@ -222,11 +234,11 @@ fn a_new_leader_keeps_records_that_were_never_copied() {
     assert_eq!(offset(&partition, OffsetSpec::Latest), 1);
 }
 
-#[test]
-fn records_expire_without_an_object_storage() {
+#[tokio::test]
+async fn records_expire_without_an_object_storage() {
     let settings = [("remote.storage.enable", "true"), ("retention.ms", "1000"), ("segment.bytes", "1000")];
     let partition = leader_with_old_records(&settings);
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::Earliest), END);
 }
 
@@ -236,13 +248,13 @@ async fn expired_records_are_deleted_without_a_copy() {
     let DesiredState { metadata, config } = partition.lock().desired.clone();
     let config = Arc::new(TopicConfig { retention_ms: Some(1_000), ..TopicConfig::clone(&config) });
     partition.assign(DesiredState { metadata, config });
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::Earliest), 0, "the metadata has the start of the log");
     let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
     assert_eq!(plan.delete_before, Some(Offset(END)));
     writer.delete_before(Offset(END)).await.unwrap();
     assert!(!writer.pointer.unwrap().has_objects());
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
 }
 
@@ -313,7 +325,7 @@ async fn searches_by_timestamp_have_the_same_results_after_a_copy() {
     };
     let before = search().await;
     tier_writer(&partition, testkit::simulated_storage()).copy(Offset(0), Offset(END / 2), 0).await.unwrap();
-    while partition.apply_retention() {}
+    retain(&partition).await;
     let local_start = offset(&partition, OffsetSpec::EarliestLocal);
     assert!((1..END).contains(&local_start), "{local_start}");
     assert_eq!(search().await, before);
@@ -323,7 +335,7 @@ async fn searches_by_timestamp_have_the_same_results_after_a_copy() {
 async fn searches_in_a_slow_object_storage_end() {
     let (partition, storage) = (leader_with_old_records(TIERED), testkit::simulated_storage());
     tier_writer(&partition, storage.clone()).copy(Offset(0), Offset(END), 0).await.unwrap();
-    while partition.apply_retention() {}
+    retain(&partition).await;
     storage.set_read_latency(Duration::from_secs(3_600));
     let begun = Instant::now();
     let found = partition.find_copied(1).await;
@@ -350,9 +362,10 @@ async fn an_outage_of_the_object_storage_leaves_no_gap() {
     let (partition, storage) = (leader_with_old_records(TIERED), testkit::simulated_storage());
     let mut writer = tier_writer(&partition, storage.clone());
     writer.copy(Offset(0), Offset(END / 2), 0).await.unwrap();
+    retain(&partition).await;
     storage.fail_at(storage.requests(), Fault::FromHere);
     assert!(writer.copy(Offset(0), Offset(END), 0).await.is_err());
-    while partition.apply_retention() {}
+    retain(&partition).await;
     let local_start = offset(&partition, OffsetSpec::EarliestLocal);
     assert!((1..=END / 2).contains(&local_start), "{local_start}");
 
@@ -360,7 +373,7 @@ async fn an_outage_of_the_object_storage_leaves_no_gap() {
     let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
     assert!(plan.is_continued && plan.is_overdue);
     while writer.copy(plan.log.start, plan.limit, plan.now_ms).await.unwrap() {}
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
     check_records(&partition).await;
 }
@@ -370,7 +383,7 @@ async fn an_outage_of_the_object_storage_leaves_no_gap() {
 async fn reads_of_copied_records_respect_the_size_limit() {
     let (partition, mut writer) = tiered_leader();
     writer.copy(Offset(0), Offset(END), 0).await.unwrap();
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
     let batch_bytes = read(&partition, END - 1).await.unwrap().len();
     let reader = Reader::Consumer {
@@ -414,7 +427,7 @@ async fn no_record_is_lost_while_settings_and_leaders_change() {
                         writer.copy(plan.log.start, plan.limit, plan.now_ms).await.unwrap();
                     }
                 }
-                _ => while partition.apply_retention() {},
+                _ => retain(&partition).await,
             }
             check_records(&partition).await;
         }
@@ -431,7 +444,7 @@ async fn searches_do_not_find_deleted_records() {
     let find = async || partition.find_since(1, Isolation::ReadUncommitted, None).await;
     assert_eq!(find().await, Err(PartitionError::OffsetNotAvailable));
     assert!(partition.has_deleted_records());
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert!(!partition.has_deleted_records());
     assert_eq!(find().await.unwrap().map(|found| found.offset), Some(Offset(10)));
 }
@@ -446,6 +459,80 @@ async fn deleted_records_leave_the_disk_of_a_read_only_topic() {
     let config = Arc::new(TopicConfig { read_only: true, ..TopicConfig::clone(&config) });
     partition.assign(DesiredState { metadata, config });
     assert!(partition.has_deleted_records());
-    while partition.apply_retention() {}
+    retain(&partition).await;
     assert!(!partition.has_deleted_records());
+}
+
+#[tokio::test]
+async fn a_log_with_copied_records_is_not_compacted() {
+    let partition = leader(&SimDisk::new(), &[("cleanup.policy", "compact"), ("segment.bytes", "1000")]);
+    for _ in 0..END {
+        let batch = BatchBuilder::default().record(0, Some(b"key"), Some(&[7; 100])).build(Offset(0));
+        partition.produce(batch.unwrap().into(), Acks::All).unwrap();
+    }
+    while partition.flush() {}
+    while partition.checkpoint() {}
+    let size = || partition.lock().running().unwrap().log.size_bytes();
+    let before = size();
+    let mut writer = tier_writer(&partition, testkit::simulated_storage());
+    writer.copy(Offset(0), Offset(10), 0).await.unwrap();
+    partition.compact(Offset(i64::MAX), &StopSignal::never());
+    assert_eq!(size(), before);
+    writer.clear(Offset(0)..Offset(END)).await.unwrap();
+    partition.compact(Offset(i64::MAX), &StopSignal::never());
+    assert!(size() < before);
+}
+
+#[tokio::test]
+async fn a_leader_keeps_records_whose_objects_have_disappeared() {
+    for lost in ["/manifest-", "/00000000000000000000-"] {
+        let storage = testkit::simulated_storage();
+        let partition = leader_with_old_records(TIERED);
+        let mut writer = tier_writer(&partition, storage.clone());
+        writer.copy(Offset(0), Offset(END), 0).await.unwrap();
+        // This puts the manifest into the cache.
+        writer.copied_bytes().await.unwrap();
+        let name = storage.names().into_iter().find(|name| name.contains(lost)).unwrap();
+        let content = writer.reader.storage().get(&name).await.unwrap();
+        assert!(storage.lose(&name));
+        retain(&partition).await;
+        assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), 0);
+        assert!(partition.tier_problem().unwrap().contains(&name));
+
+        writer.reader.storage().put(&name, content).await.unwrap();
+        retain(&partition).await;
+        assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
+        assert_eq!(partition.tier_problem(), None);
+    }
+}
+
+/// The followers have not received the pointer yet.
+#[tokio::test]
+async fn followers_and_new_replicas_skip_only_records_that_are_in_their_store() {
+    let (leader, mut writer) = tiered_leader();
+    writer.copy(Offset(0), Offset(END), 0).await.unwrap();
+    let log_start = Offset(END);
+    let records = Bytes::from(read(&leader, 0).await.unwrap());
+    let other_store = TierReader::new(SimulatedStorage::new().into(), &Tasks::new(), 0);
+    let configs = [("remote.storage.enable".to_owned(), "true".to_owned())].into();
+    let deleted = LeaderResponse::Records { high_watermark: log_start, log_start };
+    for response in [deleted, LeaderResponse::OutOfRange { log_start }] {
+        for (reader, expected) in [(&writer.reader, END), (&other_store, 0)] {
+            let replicas = [BrokerId(2), ME];
+            let follower = testing::partition(&SimDisk::new(), &configs, &[], &replicas, &replicas);
+            follower.services.tier_reader.set(reader.clone()).unwrap();
+            let start = || follower.lock().running().unwrap().log.log_start().0;
+            let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("it follows") };
+            follower.apply_fetch(&position, &response, &records).unwrap();
+            while follower.flush() {}
+            assert_eq!(start(), 0);
+            follower.confirm_copies(&Ok(()), || ready(writer.pointer)).await;
+            if response == deleted {
+                follower.run_retention_passes();
+            } else {
+                follower.apply_fetch(&position, &response, &records).unwrap();
+            }
+            assert_eq!(start(), expected, "{response:?}");
+        }
+    }
 }
