@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`Connection`] | pipelined requests to one broker, with timeouts and limits |
 //! | [`Cluster`] | metadata, shared connections, offsets, topics and their settings |
+//! | [`ForeignCluster`] | TLS and logins for a cluster to which this process does not belong |
 //! | [`Producer`] | writes batches, idempotently and in order |
 //! | [`TransactionalProducer`] | writes records and group offsets atomically |
 //! | [`Consumer`] | reads assigned partitions |
@@ -24,12 +25,14 @@ mod delete_records;
 pub mod disk_usage;
 mod epoch_ends;
 pub mod fetch_session;
+mod foreign;
 pub mod group;
 mod member_id;
 #[cfg(test)]
 mod mock_broker;
 pub mod offsets;
 pub mod producer;
+mod resource_configs;
 pub mod share_group;
 mod single_flight;
 pub mod topic_configs;
@@ -45,6 +48,7 @@ pub use connection::{
 pub use consumer::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt};
 pub use disk_usage::DiskUsage;
 pub use fetch_session::FetchSession;
+pub use foreign::ForeignCluster;
 pub use group::{
     AssignmentChange, ChangeKind, CommittedOffset, CommittedOffsets, GroupError, GroupMember, GroupMetadata,
     GroupOptions, GroupProtocol, GroupView,

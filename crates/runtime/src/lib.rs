@@ -12,6 +12,7 @@
 //! | [`client_session`] | the listener, the address, the software and the user of a client |
 //! | [`accept_connections`] | accept the connections of a listener, for all servers |
 //! | [`http`] | serve an axum router with limits, timeouts and a graceful shutdown |
+//! | [`web`] | send HTTPS requests to servers outside the cluster |
 //! | [`security`] | encrypt the connections of a server; watch its certificates |
 //! | [`services_json`] | read `services.json` from disk |
 //! | [`telemetry`] | write log lines as text or JSON |
@@ -48,6 +49,7 @@ pub mod spans;
 mod start_error;
 pub mod tasks;
 pub mod telemetry;
+pub mod web;
 
 pub use accept::accept_connections;
 pub use authorizer::{AccessRules, Authorizer, Login, LoginAttempt, Permissions};

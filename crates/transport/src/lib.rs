@@ -8,7 +8,7 @@
 //! | [`Tls`] | the security mode and the certificates of a process |
 //! | [`install`] | sets them at the start of a process |
 //! | [`log_in_as`] | sets the user name and password of a client |
-//! | [`WebConnector`] | connects to web servers that are not part of the cluster |
+//! | [`WebConnector`] | connects to servers that are not part of the cluster |
 //! | [`simulation`] | replaces the network and the wall clock of a process |
 
 mod buffer_memory;
@@ -30,7 +30,7 @@ pub use certificates::{CA_FILE, CertificateError, CertificateExpiry};
 pub use listener::{Listener, ReservedPort, Socket};
 pub use login::{PasswordLogin, UnencryptedLogin, log_in_as, login_at, login_user};
 pub use peer_certificate::PeerCertificate;
-pub use process::{accept, client_url, connect, install, installed, is_valid, may_be, member};
+pub use process::{accept, client_url, connect, connect_plain, install, installed, is_valid, may_be, member};
 pub use session::TlsStream;
 pub use stream::{ReadHalf, Stream, WriteHalf};
 pub use tls::{AcceptError, AcceptedConnections, Tls};

@@ -53,14 +53,22 @@ fn url_for(mode: Option<SecurityMode>, url: &str) -> Cow<'_, str> {
 /// # Errors
 /// Returns an error if connecting or the TLS handshake fails.
 pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
+    match installed().filter(|_| simulation::current_host().is_none()) {
+        // Boxed, because the handshake state is large and would inflate every caller's future.
+        Some(tls) => Box::pin(tls.connect(host, port)).await,
+        None => connect_plain(host, port).await,
+    }
+}
+
+/// Connects to `host`:`port` without TLS, even if this process uses it within its cluster.
+///
+/// # Errors
+/// Returns an error if connecting fails.
+pub async fn connect_plain(host: &str, port: u16) -> io::Result<Stream> {
     if let Some(simulated) = simulation::current_host() {
         return simulated.connect(host, port).await.map(Stream::Simulated);
     }
-    match installed() {
-        // Boxed, because the handshake state is large and would inflate every caller's future.
-        Some(tls) => Box::pin(tls.connect(host, port)).await,
-        None => open(host, port).await.map(Stream::Plain),
-    }
+    open(host, port).await.map(Stream::Plain)
 }
 
 /// Whether a peer whose certificate names `peer` could be the cluster member `member`. For a peer

@@ -1,10 +1,11 @@
-//! Connections to web servers that are not part of the cluster, such as an identity provider.
+//! Connections to servers outside the cluster, such as an identity provider or another cluster.
 
 use std::{fs, io, path::Path, sync::Arc};
 
 use rustls::{
-    ClientConfig, ClientConnection, RootCertStore,
-    pki_types::{CertificateDer, ServerName, pem::PemObject as _},
+    ClientConfig, ClientConnection, InconsistentKeys, RootCertStore,
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _},
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 use tokio::{net::TcpStream, sync::Semaphore};
 
@@ -19,7 +20,7 @@ const SYSTEM_CA_FILES: &[&str] = &[
     "/etc/ssl/cert.pem",
 ];
 
-/// Opens encrypted connections to web servers.
+/// Opens encrypted connections to such servers. It never uses the certificates of this process.
 #[derive(Debug, Clone)]
 pub struct WebConnector(Arc<ClientConfig>);
 
@@ -45,6 +46,33 @@ impl WebConnector {
     /// Returns the error of the TLS library.
     pub fn with_system_roots() -> io::Result<Self> {
         Self::with_roots(system_roots().unwrap_or_else(browser_roots)).map_err(io::Error::other)
+    }
+
+    /// Trusts only the CAs in `pem`.
+    ///
+    /// # Errors
+    /// Returns the reason unless it has valid certificates. It does not quote the input.
+    pub fn with_authorities(pem: &[u8]) -> Result<Self, String> {
+        Self::with_roots(roots(pem)?).map_err(|error| error.to_string())
+    }
+
+    /// Presents a client certificate to servers that ask for one. Both arguments are in PEM format.
+    ///
+    /// # Errors
+    /// Returns the reason if one is invalid, or if they do not match. It does not quote the input.
+    pub fn with_identity(mut self, chain: &[u8], key: &[u8]) -> Result<Self, String> {
+        let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<Vec<_>, _>>().ok();
+        let chain = chain.filter(|chain| !chain.is_empty()).ok_or("there is no certificate in PEM format")?;
+        let key =
+            PrivateKeyDer::from_pem_slice(key).map_err(|_| "there is no unencrypted key in PEM format")?;
+        let key = self.0.crypto_provider().key_provider.load_private_key(key);
+        let identity = CertifiedKey::new(chain, key.map_err(|error| error.to_string())?);
+        // Other errors concern certificates that only rustls refuses, such as those of version 1.
+        if identity.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
+            return Err("the key does not belong to the certificate".to_owned());
+        }
+        Arc::make_mut(&mut self.0).client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
+        Ok(self)
     }
 
     fn with_roots(roots: RootCertStore) -> Result<Self, rustls::Error> {
@@ -95,7 +123,7 @@ fn system_roots() -> Option<RootCertStore> {
 fn roots(content: &[u8]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(content) {
-        let certificate = certificate.map_err(|error| error.to_string())?;
+        let certificate = certificate.map_err(|_| "the file is not in PEM format")?;
         roots.add(certificate).map_err(|error| error.to_string())?;
     }
     if roots.is_empty() {

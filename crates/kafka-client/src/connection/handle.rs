@@ -19,7 +19,7 @@ use kafka_wire::{
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     task::JoinSet,
-    time::timeout,
+    time::{Instant, timeout},
 };
 use transport::Stream;
 
@@ -45,6 +45,8 @@ pub struct Connection {
     in_flight: Arc<Semaphore>,
     next_id: AtomicI32,
     state: Arc<ConnectionState>,
+    /// A time shortly before the login expires.
+    replace_at: Option<Instant>,
     /// Aborts the driver when the connection is dropped.
     _driver: JoinSet<()>,
 }
@@ -85,9 +87,27 @@ impl Connection {
         address: &Address,
         options: &ConnectionOptions,
     ) -> Result<Self, RequestError> {
-        let stream = connect(address, options.connection_setup_timeout).await.map_err(|error| {
-            RequestError::NotSent { address: address.clone(), reason: error.to_string().into() }
-        })?;
+        let time_limit = options.connection_setup_timeout;
+        let Some(foreign) = &options.foreign else {
+            let stream =
+                connect(address, time_limit, transport::connect(&address.host, address.port)).await?;
+            let connection = Self::with_stream(stream, address, options).await?;
+            connection.log_in().await?;
+            return Ok(connection);
+        };
+        let (stream, settings) = connect(address, time_limit, foreign.connect(address)).await?;
+        let mut connection = Self::with_stream(stream, address, options).await?;
+        let started = Instant::now();
+        let lifetime = Box::pin(foreign.log_in(&connection, &settings)).await?;
+        connection.replace_at = lifetime.and_then(|lifetime| started.checked_add(lifetime - lifetime / 5));
+        Ok(connection)
+    }
+
+    async fn with_stream(
+        stream: Stream,
+        address: &Address,
+        options: &ConnectionOptions,
+    ) -> Result<Self, RequestError> {
         let state = Arc::new(ConnectionState::new(address.clone()));
         let (requests, receiver) = mpsc::channel(options.max_in_flight.max(1));
         let frames = FrameReader::new(options.response_bytes_max);
@@ -100,10 +120,10 @@ impl Connection {
             in_flight: Arc::new(Semaphore::new(options.max_in_flight.max(1))),
             next_id: AtomicI32::new(0),
             state,
+            replace_at: None,
             _driver: driver,
         };
         connection.versions = connection.negotiate().await?;
-        connection.log_in().await?;
         Ok(connection)
     }
 
@@ -183,6 +203,11 @@ impl Connection {
     /// Whether the connection has ended. All further requests will fail.
     pub fn is_closed(&self) -> bool {
         self.state.end_reason().is_some()
+    }
+
+    /// Whether the login expires soon. The broker then closes the connection at the next request.
+    pub(crate) fn is_expiring(&self) -> bool {
+        self.replace_at.is_some_and(|time| Instant::now() >= time)
     }
 
     fn version<R: Request>(&self, version_max: i16) -> Result<i16, RequestError> {
@@ -277,9 +302,15 @@ async fn receive(
     })
 }
 
-async fn connect(address: &Address, time_limit: Duration) -> io::Result<Stream> {
-    timeout(time_limit, transport::connect(&address.host, address.port)).await.map_err(|_| {
-        let reason = format!("the connection was not established within {} ms", time_limit.as_millis());
-        io::Error::new(io::ErrorKind::TimedOut, reason)
-    })?
+async fn connect<T>(
+    address: &Address,
+    time_limit: Duration,
+    attempt: impl Future<Output = io::Result<T>>,
+) -> Result<T, RequestError> {
+    let reason = match timeout(time_limit, attempt).await {
+        Ok(Ok(connected)) => return Ok(connected),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("the connection was not established within {} ms", time_limit.as_millis()),
+    };
+    Err(RequestError::NotSent { address: address.clone(), reason: reason.into() })
 }

@@ -1,6 +1,8 @@
 //! Options of a connection.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
+
+use crate::ForeignCluster;
 
 /// Connection options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
@@ -18,12 +20,15 @@ pub struct ConnectionOptions {
     pub max_in_flight: usize,
     /// The maximum response size, in bytes. A larger response closes the connection.
     pub response_bytes_max: usize,
+    /// Replaces the certificates and the login of this process. See [`ForeignCluster::client`].
+    pub foreign: Option<Arc<ForeignCluster>>,
 }
 
 impl Default for ConnectionOptions {
     fn default() -> Self {
         Self {
             client_id: "dmq".to_owned(),
+            foreign: None,
             connection_setup_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),
             max_in_flight: 32,

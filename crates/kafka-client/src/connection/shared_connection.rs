@@ -28,7 +28,8 @@ impl<E: Clone + Send + 'static> SharedConnection<E> {
         is_usable: impl Fn(&Connection) -> bool,
         open: impl Future<Output = Result<Connection, E>> + Send + 'static,
     ) -> Result<Arc<Connection>, E> {
-        let is_usable = |current: &&Arc<Connection>| !current.is_closed() && is_usable(current);
+        let is_usable =
+            |current: &&Arc<Connection>| !current.is_closed() && !current.is_expiring() && is_usable(current);
         if let Some(current) = self.lock().as_ref().filter(is_usable) {
             return Ok(current.clone());
         }

@@ -7,6 +7,7 @@ use kafka_wire::{
     ErrorCode,
     messages::{
         ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest,
+        list_groups::ListedGroup,
         offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
         offset_fetch::OffsetFetchRequestGroup,
     },
@@ -52,17 +53,26 @@ impl Cluster {
     }
 
     async fn group_ids_where(&self, has_type: fn(&str) -> bool) -> Result<BTreeSet<String>, ClusterError> {
+        let groups = self.groups().await?.into_iter();
+        Ok(groups.filter(|group| has_type(&group.group_type)).map(|group| group.group_id).collect())
+    }
+
+    /// Returns all groups with their types and states. Retries for up to `max.block.ms`.
+    ///
+    /// # Errors
+    /// Returns an error if a broker does not respond.
+    pub async fn groups(&self) -> Result<Vec<ListedGroup>, ClusterError> {
         let mut retries = self.retries();
         loop {
-            match self.list_groups(has_type).await {
+            match self.list_groups().await {
                 Err(error) => retries.wait_after(error).await?,
                 listed => return listed,
             }
         }
     }
 
-    async fn list_groups(&self, has_type: fn(&str) -> bool) -> Result<BTreeSet<String>, ClusterError> {
-        let mut group_ids = BTreeSet::new();
+    async fn list_groups(&self) -> Result<Vec<ListedGroup>, ClusterError> {
+        let mut groups = Vec::new();
         for broker in self.refresh_all().await?.brokers.into_keys() {
             let request = ListGroupsRequest { states_filter: Vec::new(), types_filter: Vec::new() };
             let response = self.connection(broker).await?.call(&request).await?;
@@ -70,10 +80,9 @@ impl Cluster {
                 let action = format!("listing the groups of broker {broker}");
                 return Err(ClusterError::Refused { action, code: response.error_code, message: None });
             }
-            let groups = response.groups.into_iter().filter(|group| has_type(&group.group_type));
-            group_ids.extend(groups.map(|group| group.group_id));
+            groups.extend(response.groups);
         }
-        Ok(group_ids)
+        Ok(groups)
     }
 
     /// Returns all of a group's committed offsets, excluding those in open transactions.

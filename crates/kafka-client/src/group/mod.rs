@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `member` | [`GroupMember`], the public handle: changes of the assignment, commits, leaving |
 //! | `view` | [`GroupView`]: the members and offsets of a group, for clients outside it |
+//! | `readers` | [`GroupReaders`]: the topics that the members of any kind of group can read |
 //! | `member_task` | what both protocols share: the current assignment, requests, notifications |
 //! | `classic_protocol`, `consumer_protocol` | the two protocols |
 //! | `membership` | the member id and epoch, and how long they are valid |
@@ -36,6 +37,7 @@ mod membership;
 mod metadata;
 mod offsets;
 mod options;
+mod readers;
 mod share_offsets;
 mod subscription;
 mod view;
@@ -45,6 +47,7 @@ pub use error::GroupError;
 pub use member::{AssignmentChange, ChangeKind, GroupMember};
 pub use metadata::GroupMetadata;
 pub use options::{Assignor, GroupOptions, GroupProtocol};
+pub use readers::GroupReaders;
 pub use view::{GroupDescription, GroupView};
 
 use std::collections::BTreeSet;

@@ -26,6 +26,9 @@ use crate::{
 /// The version used for both offset requests. Later versions only add the lag.
 const VERSION: i16 = 0;
 
+/// The start offset and the lag in each partition.
+type ShareProgress = BTreeMap<TopicPartition, (Offset, Option<i64>)>;
+
 impl Cluster {
     /// Returns the topics to which each member of a share group subscribes.
     ///
@@ -47,18 +50,33 @@ impl Cluster {
     /// # Errors
     /// Returns an error if the coordinator does not respond or refuses.
     pub async fn share_offsets(&self, group_id: &str) -> Result<CommittedOffsets, ClusterError> {
+        let progress = self.share_progress(group_id, VERSION).await?.into_iter();
+        let committed = |offset| CommittedOffset { offset, metadata: String::new() };
+        Ok(progress.map(|(partition, (start, _))| (partition, committed(start))).collect())
+    }
+
+    /// Returns a share group's first unfinished offset in each partition, and the number of
+    /// unfinished offsets if the broker reports it.
+    ///
+    /// # Errors
+    /// Returns an error if the coordinator does not respond or refuses.
+    pub async fn share_lags(&self, group_id: &str) -> Result<ShareProgress, ClusterError> {
+        self.share_progress(group_id, i16::MAX).await
+    }
+
+    async fn share_progress(&self, group_id: &str, version: i16) -> Result<ShareProgress, ClusterError> {
         let group = DescribeShareGroupOffsetsRequestGroup { group_id: group_id.to_owned(), topics: None };
         let request = DescribeShareGroupOffsetsRequest { groups: vec![group] };
         let action = format!("reading the offsets of share group `{group_id}`");
         let link = CoordinatorLink::new(self.clone(), CoordinatorKey::Group(group_id.to_owned()));
-        let response = link.call_with_retries(&action, &request, VERSION, describe_code).await?;
-        let mut offsets = CommittedOffsets::new();
+        let response = link.call_with_retries(&action, &request, version, describe_code).await?;
+        let mut offsets = ShareProgress::new();
         for topic in response.groups.into_iter().flat_map(|group| group.topics) {
             let known = topic.partitions.iter().filter(|it| it.error_code.is_none() && it.start_offset >= 0);
             offsets.extend(known.map(|result| {
                 let partition =
                     TopicPartition::new(topic.topic_name.clone(), PartitionId(result.partition_index));
-                (partition, CommittedOffset { offset: Offset(result.start_offset), metadata: String::new() })
+                (partition, (Offset(result.start_offset), (result.lag >= 0).then_some(result.lag)))
             }));
         }
         Ok(offsets)

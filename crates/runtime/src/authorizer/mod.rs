@@ -27,7 +27,7 @@ use crate::{StartError, audit::AuditRecorder, clock};
 
 /// The default for `security.certificateNames`, which selects the common name. Java escapes special
 /// characters in names with `\`, so `CN=` occurs only at the start of an attribute.
-const COMMON_NAME: &str = r"RULE:^(?:.*?,)?CN=((?:\\.|[^,\\])+)(?:,.*)?$/$1/";
+pub const COMMON_NAME: &str = r"RULE:^(?:.*?,)?CN=((?:\\.|[^,\\])+)(?:,.*)?$/$1/";
 
 /// The replicated users and ACLs. Clones share their data.
 #[derive(Debug, Clone, Default)]
