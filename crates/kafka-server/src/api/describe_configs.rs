@@ -23,6 +23,7 @@ use kafka_wire::{
         },
     },
 };
+use runtime::authorizer::COMMON_NAME;
 use settings::{
     Setting,
     broker_config::{self, UpdateMode},
@@ -130,7 +131,8 @@ fn describe_cluster_setting(setting: &'static Setting, value: &str) -> DescribeC
 
 /// Returns read-only properties of this broker.
 fn properties(server: &Server) -> Vec<DescribeConfigsResourceResult> {
-    let KafkaSettings { broker_id, .. } = &server.settings;
+    let KafkaSettings { broker_id, security, .. } = &server.settings;
+    let names = security.certificate_names.as_deref().unwrap_or(COMMON_NAME).to_owned();
     let log_dirs = server.partitions.services().log_dirs().all();
     let log_dirs: Vec<String> = log_dirs.iter().map(|dir| dir.path.display().to_string()).collect();
     let (rack, listeners) = server.image.read(|state| {
@@ -144,6 +146,7 @@ fn properties(server: &Server) -> Vec<DescribeConfigsResourceResult> {
         ("broker.rack", STRING, "The failure domain of this broker.", rack),
         ("log.dirs", LIST, "Directories that contain the replicas of this broker.", Some(log_dirs.join(","))),
         ("node.id", INT, "The id of this broker.", id),
+        ("ssl.principal.mapping.rules", STRING, "Rules that map certificates to users.", Some(names)),
     ];
     let known = properties.into_iter().filter_map(|(name, kind, doc, value)| Some((name, kind, doc, value?)));
     known.map(|(name, kind, doc, value)| property(name, kind, doc, value)).collect()

@@ -11,8 +11,14 @@ use crate::{
 };
 
 /// Properties of a broker that Kafka treats as settings. No request can change them.
-const BROKER_PROPERTIES: [&str; 5] =
-    ["advertised.listeners", "broker.id", "broker.rack", "log.dirs", "node.id"];
+const BROKER_PROPERTIES: [&str; 6] = [
+    "advertised.listeners",
+    "broker.id",
+    "broker.rack",
+    "log.dirs",
+    "node.id",
+    "ssl.principal.mapping.rules",
+];
 
 /// Why broker settings were rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
