@@ -29,6 +29,7 @@ pub mod import;
 mod keys;
 pub mod manifest;
 mod names;
+pub mod replicas;
 pub mod restore;
 pub mod verify;
 

@@ -72,7 +72,7 @@ impl MirrorHost {
             let work = async {
                 let http = HttpClient::new(http);
                 let metadata = MetadataClient::new(http.clone(), nodes, MetadataClientOptions::default());
-                run(&mirror, &owner, &Controllers { metadata, http }).await
+                run(&mirror, &owner, &Controllers { metadata, http }, None).await
             };
             match executor::block_on(1, stop.or(work)) {
                 Ok(Some(Ok(true))) => tracing::info!(event = "mirror.ended", %mirror, "mirroring has ended"),

@@ -1,9 +1,10 @@
 //! The definition of a mirror and the state of its topics, as stored in the key-value store.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use backup::cut::is_internal_topic;
 use common::{Offset, PartitionId};
+use explain::text::count;
 use kafka_client::cluster::Metadata;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -21,6 +22,13 @@ pub(crate) const REPLACED_TOPIC: &str =
 pub struct MirrorDefinition {
     /// The bootstrap brokers of the source, `host:port`.
     pub source: Vec<String>,
+    /// The file with the TLS settings and the login for the source. Each process reads it from its
+    /// own disk, so that the cluster stores no secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_config: Option<PathBuf>,
+    /// The number of replicas of new topics, instead of the one at the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replication_factor: Option<usize>,
     /// The names of the topics to copy. `*` matches any text.
     pub topics: Vec<String>,
     /// The prefix for the topic names in this cluster.
@@ -97,6 +105,16 @@ pub struct MirroredTopic {
     /// Partitions that cannot be copied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<PartitionFailure>,
+    /// The partitions whose keys must be compared with the source once they reach this offset.
+    /// Compaction had removed some earlier records before they were copied.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unverified: BTreeMap<PartitionId, Offset>,
+    /// The number of keys in each partition that the source has deleted, and that still exist here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub revived_keys: BTreeMap<PartitionId, usize>,
+    /// The reason why the copy keeps the records that the source deletes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keeps_records: Option<String>,
 }
 
 /// A range of offsets that is missing from the mirror.
@@ -136,6 +154,19 @@ impl MirroredTopic {
     /// Whether this topic has been deleted and recreated at the source.
     pub(crate) fn is_replaced(&self, topic: &str, known: &Metadata) -> bool {
         known.topics.get(topic).is_some_and(|found| found.id != self.source_id)
+    }
+
+    /// Returns all problems that require an operator.
+    pub(crate) fn all_failures(&self) -> Vec<PartitionFailure> {
+        let revived = self.revived_keys.iter().map(|(id, keys)| PartitionFailure {
+            partition: Some(*id),
+            reason: format!(
+                "the copy has {} that the source has deleted, because tombstones expired before they were \
+                 copied; delete the topic here to copy it again",
+                count(*keys, "key")
+            ),
+        });
+        self.failures.iter().cloned().chain(revived).collect()
     }
 
     /// Adds a range to [`not_returned`](Self::not_returned). If there are too many ranges, extends

@@ -220,6 +220,7 @@ impl<'a> Follower<'a> {
                     let mut desired = DesiredTopic::new(definition, found, &configs, brokers);
                     // `configs` includes all defaults of the source, except the built-in ones.
                     defaults.protect(&mut desired.configs, &BTreeMap::new());
+                    existing.into_iter().for_each(|existing| desired.keep_protection(existing));
                     self.update_state(topics, found, &desired, existing, &offsets).await?;
                     let state = topics.get(&topic).map(|state| &state.value);
                     self.follow_topic(found, state, &desired, existing, &offsets).await
@@ -287,9 +288,10 @@ impl<'a> Follower<'a> {
             && is_caught_up(&state.value)
         {
             state.value.caught_up_ms = now_ms;
-        } else {
+        } else if state.value.keeps_records == desired.keeps_records {
             return Ok(());
         }
+        state.value.keeps_records.clone_from(&desired.keeps_records);
         self.store(topics, topic).await
     }
 
@@ -332,7 +334,12 @@ impl<'a> Follower<'a> {
             let plan = PartitionPlan {
                 topic: name.clone(),
                 source_id: state.source_id,
-                log_start: offsets.starts.get(&partition).copied().flatten(),
+                log_start: offsets
+                    .starts
+                    .get(&partition)
+                    .copied()
+                    .flatten()
+                    .filter(|_| desired.keeps_records.is_none()),
                 leader_epoch: known.map_or(leader_epoch, |partition| partition.leader_epoch),
             };
             (partition, plan)
@@ -367,6 +374,11 @@ fn check_topic(state: &MirroredTopic, desired: &DesiredTopic, existing: &TopicIn
     }
     if existing.num_partitions > desired.partitions {
         return Err(format!("topic `{name}` has more partitions in this cluster than at the source"));
+    }
+    let is_compacted = TopicConfig::new(&desired.configs).cleanup_policy.compact;
+    if is_compacted && desired.keeps_records.is_some() && !state.missing.is_empty() {
+        let reason = "the source has deleted uncopied records, which may include tombstones of older keys";
+        return Err(format!("{reason}; delete the topic here to copy it again"));
     }
     if is_late(state, desired) {
         let reason = "the mirror of the compacted topic was behind for longer than `delete.retention.ms`";

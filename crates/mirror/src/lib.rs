@@ -9,6 +9,8 @@
 //! | [`definition`], [`store`] | the state of a mirror, in the key-value store of the controllers |
 //! | `follower` | follows the topics, settings and groups of the source |
 //! | `copier`, `partition_copy` | copy the records |
+//! | `deleted_keys` | finds keys whose tombstones the mirror has missed |
+//! | `checks` | the conditions of a promotion for groups, queues, topics and permissions |
 //! | [`runner`] | selects the process that copies |
 //! | [`permissions`] | compares and copies ACLs and quotas |
 //! | [`plan`], [`status`], [`promote`], [`switch_back`] | the operations of `dmq mirror` |
@@ -16,8 +18,10 @@
 //! `OVERVIEW.md` describes the rules and the failures that they prevent. `docs/migration.md` is the
 //! guide for operators.
 
+mod checks;
 mod copier;
 pub mod definition;
+mod deleted_keys;
 mod error;
 mod follower;
 mod groups;
@@ -26,7 +30,9 @@ mod offsets;
 mod partition_copy;
 pub mod permissions;
 pub mod plan;
+mod principals;
 pub mod promote;
+mod record_scan;
 mod returned_records;
 pub mod runner;
 pub mod status;

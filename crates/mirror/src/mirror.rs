@@ -1,9 +1,9 @@
 //! [`Mirror`]: a mirror with connections to both clusters.
 
-use std::{cell::RefCell, time::Duration};
+use std::{cell::RefCell, path::PathBuf, sync::Arc, time::Duration};
 
 use backup::cut::{Controllers, Source};
-use kafka_client::{Address, Cluster, ClusterOptions, ConnectionOptions, cluster::TopicMetadata};
+use kafka_client::{Address, ClusterOptions, ConnectionOptions, ForeignCluster, cluster::TopicMetadata};
 use runtime::clock::unix_ms;
 use tokio::time::Instant;
 
@@ -11,6 +11,7 @@ use crate::{
     MirrorError,
     copier::Copier,
     definition::{MirrorDefinition, MirroredTopic},
+    deleted_keys,
     follower::{Exchange, Follower},
     partition_copy::CopyClients,
     store::MirrorStore,
@@ -31,6 +32,8 @@ pub struct Mirror {
     pub definition: MirrorDefinition,
     /// The cluster being copied from.
     pub source: Source,
+    /// The TLS settings and the login for the source.
+    pub source_access: Arc<ForeignCluster>,
     /// The cluster that receives the records.
     pub target: Source,
     /// Clients for the target cluster's REST APIs.
@@ -49,16 +52,27 @@ impl Mirror {
         definition: MirrorDefinition,
         controllers: Controllers,
     ) -> Result<Self, MirrorError> {
+        Self::connect_with(name, definition, controllers, None).await
+    }
+
+    async fn connect_with(
+        name: String,
+        definition: MirrorDefinition,
+        controllers: Controllers,
+        source_config: Option<PathBuf>,
+    ) -> Result<Self, MirrorError> {
         let addresses = definition.source.iter().map(|address| address.parse::<Address>());
         let addresses = addresses.collect::<Result<Vec<_>, _>>();
         let addresses = addresses.map_err(|error| MirrorError::Request(error.to_string()))?;
         let connection =
             ConnectionOptions { client_id: format!("dmq-mirror-{name}"), ..ConnectionOptions::default() };
         let options = ClusterOptions { connection, max_block: SOURCE_TIMEOUT, ..ClusterOptions::default() };
-        let source = Source { cluster: Cluster::new(addresses, options), controllers: None };
+        let source_access =
+            ForeignCluster::new(addresses, source_config.or_else(|| definition.source_config.clone()));
+        let source = Source { cluster: source_access.client(options), controllers: None };
         let target = Source::find(controllers.clone()).await?;
         let store = MirrorStore::new(controllers.metadata.clone());
-        Ok(Self { name, definition, source, target, controllers, store })
+        Ok(Self { name, definition, source, source_access, target, controllers, store })
     }
 
     /// Connects to both clusters of an existing mirror.
@@ -67,9 +81,21 @@ impl Mirror {
     /// Returns the same errors as [`connect`](Self::connect), and an error if the mirror does not
     /// exist.
     pub async fn open(name: &str, controllers: Controllers) -> Result<Self, MirrorError> {
+        Self::open_with(name, controllers, None).await
+    }
+
+    /// Like [`open`](Self::open), but `source_config` replaces the stored path for this process.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`open`](Self::open).
+    pub async fn open_with(
+        name: &str,
+        controllers: Controllers,
+        source_config: Option<PathBuf>,
+    ) -> Result<Self, MirrorError> {
         let store = MirrorStore::new(controllers.metadata.clone());
         let definition = store.definition(name).await?.value;
-        Self::connect(name.to_owned(), definition, controllers).await
+        Self::connect_with(name.to_owned(), definition, controllers, source_config).await
     }
 
     /// The initial state for a topic that has not been copied yet.
@@ -86,11 +112,15 @@ impl Mirror {
     /// several processes to do this concurrently. See [`runner`](crate::runner).
     pub async fn copy(&self) {
         let exchange = RefCell::new(Exchange::default());
-        let clients =
-            CopyClients { source: self.source.cluster.clone(), controllers: self.controllers.clone() };
+        let clients = CopyClients {
+            mirror: self.name.as_str().into(),
+            source: self.source.cluster.clone(),
+            controllers: self.controllers.clone(),
+        };
         let mut copier = Copier::new(clients, self.definition.bytes_per_second);
         tokio::select! {
             () = Follower::new(self, &exchange).run() => {}
+            () = Box::pin(deleted_keys::watch(self)) => {}
             () = copy_records(&mut copier, &exchange) => {}
         }
     }

@@ -29,6 +29,17 @@ impl MirrorOffsets {
         known: &Metadata,
         names: &BTreeMap<String, String>,
     ) -> Self {
+        Self::read_existing(source, target, known, names, &|_| true).await
+    }
+
+    /// Like [`read`](Self::read), but treats local partitions as empty unless they exist.
+    pub(crate) async fn read_existing(
+        source: &Cluster,
+        target: &Cluster,
+        known: &Metadata,
+        names: &BTreeMap<String, String>,
+        exists: &dyn Fn(&TopicPartition) -> bool,
+    ) -> Self {
         let mut here = Vec::new();
         let mut there = Vec::new();
         for (topic, name) in names {
@@ -38,9 +49,11 @@ impl MirrorOffsets {
                 here.push(TopicPartition::new(name.clone(), id));
             }
         }
+        let (here, missing): (Vec<_>, Vec<_>) = here.into_iter().partition(exists);
         // Read the target first. Otherwise, records that are copied in the meantime would appear to
         // be missing at the source.
-        let target_ends = read(target, here, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
+        let mut target_ends = read(target, here, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
+        target_ends.extend(missing.into_iter().map(|partition| (partition, Some(Offset(0)))));
         let starts = read(source, there.clone(), OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await;
         let source_ends = read(source, there, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
         Self { starts, source_ends, target_ends }

@@ -1,6 +1,6 @@
 //! The steps that copy one partition: finding the position, and importing batches.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use backup::{
     cut::Controllers,
@@ -14,6 +14,8 @@ use metadata_client::{CallError, MetadataClient, api};
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use crate::{definition::MirroredTopic, deleted_keys::has_gaps, store::MirrorStore};
+
 /// How far the local leader epochs are raised above the source's, so that a
 /// few elections at the source cause no change here.
 const EPOCH_RESERVE: i32 = 100;
@@ -25,7 +27,7 @@ pub(crate) struct PartitionPlan {
     pub(crate) topic: String,
     /// The topic id at the source.
     pub(crate) source_id: Uuid,
-    /// The log start offset at the source, if its leader responds.
+    /// The log start offset at the source, if it is known and the copy follows it.
     pub(crate) log_start: Option<Offset>,
     /// The leader epoch in this cluster.
     pub(crate) leader_epoch: LeaderEpoch,
@@ -58,6 +60,8 @@ impl From<CallError> for CopyError {
 /// The clients of both clusters.
 #[derive(Debug, Clone)]
 pub(crate) struct CopyClients {
+    /// The name of the mirror.
+    pub(crate) mirror: Arc<str>,
     pub(crate) source: Cluster,
     pub(crate) controllers: Controllers,
 }
@@ -170,6 +174,22 @@ pub(crate) struct Imported {
 }
 
 impl PartitionImport {
+    /// Requests a comparison of the keys. This precedes the import, so that a crash cannot lose it.
+    async fn mark_unverified(&self, end: Offset) -> Result<(), CopyError> {
+        let CopyClients { mirror, source, controllers } = &self.clients;
+        // With the end of the source, one write and one comparison cover the whole backlog.
+        let latest = offset(source, &self.partition, OffsetSpec::Latest).await?;
+        let mark = |state: &mut MirroredTopic| {
+            let marked = state.unverified.entry(self.partition.partition).or_default();
+            if *marked < end {
+                *marked = latest.max(end);
+            }
+        };
+        let store = MirrorStore::new(controllers.metadata.clone());
+        let marked = store.update_topic(mirror, &self.partition.topic, mark).await;
+        marked.map(drop).map_err(|error| CopyError::Temporary(error.to_string()))
+    }
+
     /// Sends the request.
     pub(crate) async fn run(mut self) -> Result<Imported, CopyError> {
         let mut records = Bytes::new();
@@ -181,6 +201,10 @@ impl PartitionImport {
             if batches.last_epoch > self.leader_epoch {
                 let metadata = &self.clients.controllers.metadata;
                 self.leader_epoch = raise_epochs(metadata, &self.topic, batches.last_epoch).await?;
+            }
+            // The first response cannot lack the tombstone of an earlier record.
+            if self.end > Offset(0) && has_gaps(self.end, &batches.records) {
+                self.mark_unverified(batches.end).await?;
             }
             (records, expected) = (batches.records, batches.end);
         }

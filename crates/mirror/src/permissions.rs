@@ -10,7 +10,7 @@ use std::{
 };
 
 use access::{
-    AclBinding, AclFilter, Operation, PatternType, Permission, ResourceType,
+    AclBinding, AclFilter, AclPrincipal, Operation, PatternType, Permission, ResourceType,
     binding::WILDCARD,
     quota::{QuotaEntity, QuotaKey, QuotaTarget, QuotaValue},
 };
@@ -26,7 +26,7 @@ use kafka_wire::{
 };
 use metadata_client::api;
 
-use crate::{Mirror, MirrorError, definition::MirrorDefinition};
+use crate::{Mirror, MirrorError, definition::MirrorDefinition, principals::UserNames};
 
 /// Kafka's wildcard code for resource types, patterns, operations and permissions.
 const ANY: i8 = 1;
@@ -45,6 +45,11 @@ pub struct MissingPermissions {
     pub users: BTreeSet<String>,
     /// ACLs and quotas that cannot be copied, and the reasons.
     pub problems: Vec<String>,
+    /// The problems that can change the access of clients unnoticed. They prevent a promotion.
+    pub obstacles: BTreeSet<String>,
+    /// The users in ACLs that have no password in either cluster.
+    pub(crate) other_users: BTreeSet<String>,
+    names: UserNames,
 }
 
 impl MissingPermissions {
@@ -57,21 +62,56 @@ impl MissingPermissions {
         let Mirror { definition, source, controllers, .. } = mirror;
         let metadata = &controllers.metadata;
         let mut missing = Self::default();
-        if !definition.without_acls {
-            let existing = metadata.call(&api::acls(&AclFilter::default())).await?.acls;
-            let existing: BTreeSet<AclBinding> = existing.into_iter().collect();
-            let resources = missing.unless_refused("ACLs", read_acls(&source.cluster).await);
-            missing.add_acls(definition, &resources, &existing);
-            let existing = metadata.call(&api::quotas()).await?.quotas;
-            let existing: BTreeSet<QuotaEntity> = existing.into_iter().map(|quota| quota.entity).collect();
-            let entries = missing.unless_refused("quotas", read_quotas(&source.cluster).await);
-            missing.add_quotas(&entries, &existing);
-        }
         let users = missing.unless_refused("users", read_users(&source.cluster).await);
         let existing = metadata.call(&api::users()).await?;
-        let existing: BTreeSet<&str> = existing.iter().map(|user| user.name.user()).collect();
-        missing.users = users.into_iter().filter(|user| !existing.contains(user.as_str())).collect();
+        let mut known: BTreeSet<String> = existing.iter().map(|user| user.name.user().to_owned()).collect();
+        missing.users = users.into_iter().filter(|user| known.insert(user.clone())).collect();
+        if definition.without_acls {
+            return Ok(missing);
+        }
+        let resources = read_acls(&source.cluster).await.unwrap_or_else(|error| {
+            missing.add_obstacle(format!(
+                "cannot read the source's ACLs: {error}; allow Describe on its cluster"
+            ));
+            Vec::new()
+        });
+        let entries = missing.unless_refused("quotas", read_quotas(&source.cluster).await);
+        if !resources.is_empty() || !entries.is_empty() {
+            missing.names = Box::pin(UserNames::read(mirror, known.clone())).await?;
+        }
+        let existing = metadata.call(&api::acls(&AclFilter::default())).await?.acls;
+        missing.add_acls(definition, &resources, &existing.into_iter().collect());
+        missing.other_users.retain(|user| !known.contains(user));
+        let existing = metadata.call(&api::quotas()).await?.quotas;
+        missing.add_quotas(&entries, &existing.into_iter().map(|quota| quota.entity).collect());
         Ok(missing)
+    }
+
+    fn add_obstacle(&mut self, problem: String) {
+        if self.obstacles.insert(problem.clone()) {
+            self.problems.push(problem);
+        }
+    }
+
+    /// Adds an ACL unless it exists. Returns `false` if it cannot take effect in this cluster.
+    fn add_acl(&mut self, acl: AclBinding, existing: &BTreeSet<AclBinding>) -> bool {
+        if let AclPrincipal::User(user) = &acl.principal {
+            if let Some(renamed) = self.names.renamed(user.user()) {
+                // Only an operator can rename it, because several subjects can have the same name.
+                let replacement =
+                    renamed.name.map(|name| AclBinding { principal: AclPrincipal::User(name), ..acl });
+                let is_replaced = replacement.is_some_and(|acl| existing.contains(&acl));
+                if !is_replaced {
+                    self.add_obstacle(format!("ACLs are not copied: {}", renamed.detail));
+                }
+                return is_replaced;
+            }
+            self.other_users.insert(user.user().to_owned());
+        }
+        if !existing.contains(&acl) {
+            self.acls.push(acl);
+        }
+        true
     }
 
     /// Creates the ACLs and quotas in this cluster.
@@ -110,7 +150,7 @@ impl MissingPermissions {
             for description in &resource.acls {
                 let Some(acl) = parse_acl(resource, description) else {
                     let (principal, name) = (&description.principal, &resource.resource_name);
-                    self.problems.push(format!("an ACL of `{principal}` for `{name}` is not supported"));
+                    self.add_obstacle(format!("an ACL of `{principal}` for `{name}` is not supported"));
                     // An operation that does not exist here needs no DENY.
                     if description.permission_type == Permission::Deny.code()
                         && Operation::from_code(description.operation).is_some()
@@ -124,8 +164,12 @@ impl MissingPermissions {
                 }
                 for acl in narrow_denial(definition, acl) {
                     match translate_acl(definition, &acl) {
-                        Some(acl) if existing.contains(&acl) => {}
-                        Some(acl) => self.acls.push(acl),
+                        Some(acl) => {
+                            let denied = (acl.permission == Permission::Deny).then_some(acl.resource_type);
+                            if !self.add_acl(acl, existing) {
+                                unsafe_types.extend(denied);
+                            }
+                        }
                         None => {
                             let reason = "it applies to more than the mirrored topics";
                             self.problems.push(format!("{} is not copied: {reason}", describe(&acl)));
@@ -136,18 +180,30 @@ impl MissingPermissions {
         }
         for kind in unsafe_types {
             self.acls.retain(|acl| acl.permission == Permission::Deny || acl.resource_type != kind);
-            let reason = "a Deny ACL that limits them is not supported";
+            let reason = "a Deny ACL that limits them cannot be copied";
             self.problems.push(format!("Allow ACLs for resource type {kind} are not copied: {reason}"));
         }
         // An interrupted copy must not grant more access than the source.
         self.acls.sort_by_key(|acl| acl.permission == Permission::Allow);
     }
 
+    fn add_quota(&mut self, mut request: AlterQuotasRequest, existing: &BTreeSet<QuotaEntity>) {
+        if let Some(QuotaTarget::Named(user)) = &request.entity.user
+            && let Some(renamed) = self.names.renamed(user)
+        {
+            request.entity.user = renamed.name.map(|name| QuotaTarget::Named(name.user().to_owned()));
+            if request.entity.user.is_none() || !existing.contains(&request.entity) {
+                self.add_obstacle(format!("quotas are not copied: {}", renamed.detail));
+            }
+        } else if !existing.contains(&request.entity) {
+            self.quotas.push(request);
+        }
+    }
+
     fn add_quotas(&mut self, entries: &[EntryData], existing: &BTreeSet<QuotaEntity>) {
         for entry in entries.iter().filter(|entry| !entry.values.is_empty()) {
             match parse_quotas(entry) {
-                Some(request) if existing.contains(&request.entity) => {}
-                Some(request) => self.quotas.push(request),
+                Some(request) => self.add_quota(request, existing),
                 None => {
                     let names = entry.entity.iter().map(|part| part.entity_name.as_deref());
                     let names: Vec<&str> = names.map(|name| name.unwrap_or("<default>")).collect();
@@ -402,6 +458,29 @@ mod tests {
         let topic = resource(ResourceType::Topic, "orders", PatternType::Literal);
         let group = resource(ResourceType::Group, "billing", PatternType::Literal);
         assert_eq!(copy("*", "", &[topic, group, denied]), (vec!["Literal billing".to_owned()], 2));
+    }
+
+    #[test]
+    fn a_denial_for_a_subject_blocks_until_it_exists_for_the_name_here() {
+        let denial = |principal: &str| {
+            let mut denied = deny("orders", PatternType::Literal);
+            denied.acls[0].principal = principal.to_owned();
+            denied
+        };
+        let resources =
+            [resource(ResourceType::Topic, "orders", PatternType::Literal), denial("User:CN=a,O=b")];
+        let definition = MirrorDefinition { topics: vec!["*".to_owned()], ..MirrorDefinition::default() };
+        for (principal, expected) in [("User:CN=a,O=b", (0, 1)), ("User:a", (1, 0))] {
+            let names = UserNames::new(runtime::authorizer::COMMON_NAME, "DEFAULT", [].into()).unwrap();
+            let mut missing = MissingPermissions { names, ..MissingPermissions::default() };
+            let existing = denial(principal);
+            missing.add_acls(
+                &definition,
+                &resources,
+                &[parse_acl(&existing, &existing.acls[0]).unwrap()].into(),
+            );
+            assert_eq!((missing.acls.len(), missing.obstacles.len()), expected, "{principal}");
+        }
     }
 
     #[test]

@@ -1,15 +1,20 @@
 //! The plan for a new mirror: the topics to copy, and any conflicts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
+use backup::replicas::ReplicaPolicy;
 use common::{Revision, TopicName};
 use http_api::TopicInfo;
+use kafka_client::TopicPartition;
 use metadata_client::api;
 use serde::Serialize;
 use settings::{TopicConfig, topic_config::is_read_only};
 
 use crate::{
-    Mirror, MirrorError,
+    Mirror, MirrorError, checks,
     definition::{MirroredTopic, Phase},
     offsets::MirrorOffsets,
     store::Stored,
@@ -42,8 +47,9 @@ pub struct PlannedTopic {
     pub partitions: usize,
     /// The number of replicas per partition in this cluster.
     pub replication_factor: usize,
-    /// The number of offsets to copy. A compacted topic has fewer records than offsets.
-    pub offsets: i64,
+    /// The number of offsets to copy, or `None` if a leader does not respond. A compacted topic has
+    /// fewer records than offsets.
+    pub offsets: Option<i64>,
     /// Whether the topic already exists here, in which case copying resumes.
     pub exists: bool,
 }
@@ -73,12 +79,19 @@ impl MirrorPlan {
             plan.conflicts.push(format!("no topic at the source matches {patterns}"));
         }
         let names = included.iter().map(|(topic, state)| (topic.clone(), state.name.clone())).collect();
-        let offsets = MirrorOffsets::read(&source.cluster, &target.cluster, &known, &names).await;
+        let exists = |it: &TopicPartition| {
+            here.topics.get(it.topic.as_str()).is_some_and(|topic| topic.partition(it.partition).is_some())
+        };
+        let offsets =
+            MirrorOffsets::read_existing(&source.cluster, &target.cluster, &known, &names, &exists).await;
         let mut configs = source.topic_configs(included.keys().map(String::as_str)).await?;
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
         let brokers = controllers.metadata.call(&api::brokers()).await?.len();
         let mirrored = mirrored_elsewhere(mirror).await?;
         let own = store.topics(&mirror.name).await?;
+        let replicas = ReplicaPolicy::read(&target.cluster, brokers).await?;
+        plan.conflicts.extend(replicas.conflict(definition.replication_factor));
+        plan.warnings.extend(Box::pin(checks::missing_features(mirror, &known)).await);
         for (topic, state) in included {
             let Some(found) = known.topics.get(topic.as_str()) else { continue };
             let desired =
@@ -88,15 +101,15 @@ impl MirrorPlan {
             if mirrored.contains(&state.name) {
                 plan.conflicts.push(format!("another mirror copies to topic `{}`", state.name));
             }
-            let partitions = offsets.source_ends.keys().filter(|partition| partition.topic == topic);
+            let replication_factor =
+                existing.map_or(desired.replication_factor, |it| it.replication_factor.unsigned_abs().into());
+            plan.warnings.extend(replicas.warning(&state.name, replication_factor, &desired.configs));
             plan.topics.push(PlannedTopic {
-                offsets: partitions
-                    .filter_map(|partition| offsets.lag(partition, &state.name))
-                    .fold(0, i64::saturating_add),
+                offsets: offsets.topic_lag(&topic, &state.name),
                 topic,
                 name: state.name,
                 partitions: desired.partitions,
-                replication_factor: desired.replication_factor,
+                replication_factor,
                 exists: existing.is_some(),
             });
         }
@@ -121,6 +134,9 @@ impl MirrorPlan {
         }
         for setting in &desired.unsupported {
             self.warnings.push(format!("topic `{name}`: setting `{setting}` is not copied"));
+        }
+        if let Some(reason) = &desired.keeps_records {
+            self.warnings.push(format!("topic `{name}` keeps all records until its promotion: {reason}"));
         }
         let config = TopicConfig::new(&desired.configs);
         if config.cleanup_policy.compact {
@@ -161,6 +177,16 @@ pub async fn create(mirror: &Mirror) -> Result<(), MirrorError> {
         return Err(MirrorError::Request(format!("mirror `{name}` exists; {advice}")));
     }
     mirror.store.put_definition(name, &mirror.definition, Revision(0)).await
+}
+
+/// Stores another path for the file with the source's TLS settings and login.
+///
+/// # Errors
+/// Returns an error if the mirror does not exist, or if the controller does not respond.
+pub async fn set_source_config(mirror: &Mirror, file: PathBuf) -> Result<(), MirrorError> {
+    let mut found = mirror.store.definition(&mirror.name).await?;
+    found.value.source_config = Some(file);
+    mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
 }
 
 /// Stops or resumes a mirror.

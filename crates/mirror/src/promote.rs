@@ -22,18 +22,22 @@ use common::{Offset, PartitionId};
 use explain::text::count;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::{AlterTopicRequest, backups::ImportQuery};
-use kafka_client::{Cluster, GroupView, IsolationLevel, OffsetSpec, TopicPartition, cluster::Metadata};
+use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition, cluster::Metadata};
 use metadata_client::api;
-use settings::topic_config::{READ_ONLY, is_read_only};
+use settings::{
+    TopicConfig,
+    topic_config::{READ_ONLY, is_read_only},
+};
 use tokio::time::{Instant, sleep};
 
+pub use crate::checks::Check;
 use crate::{
     Mirror, MirrorError,
-    definition::{MirroredTopic, Phase, REPLACED_TOPIC, matches_pattern},
+    checks::{self, Selection},
+    definition::{MirroredTopic, Phase, matches_pattern},
     groups::{GroupCopier, positions},
     offsets::{MirrorOffsets, read},
     partition_copy::raise_epochs,
-    permissions::MissingPermissions,
     store::Side,
 };
 
@@ -46,33 +50,19 @@ const FORCED_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two reads of the state.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The number of groups and partitions that are handled concurrently.
+/// The number of partitions that are handled concurrently.
 const CONCURRENT_REQUESTS: usize = 16;
 
 /// The number of topics that are promoted concurrently.
 const CONCURRENT_TOPICS: usize = 8;
-
-/// The maximum number of users listed in a check result.
-const USERS_MAX: usize = 20;
-
-/// A precondition for promotion.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Check {
-    /// The subject: `lag`, `source`, `topic orders` or `group billing`.
-    pub subject: String,
-    /// Whether the condition is met.
-    pub is_met: bool,
-    /// The details, including a remedy if the condition is not met.
-    pub detail: String,
-}
 
 /// The result of a promotion.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct PromotedTopics {
     /// The local names of the promoted topics.
     pub topics: Vec<String>,
-    /// The last offsets of partitions whose source did not respond.
-    pub unconfirmed_ends: BTreeMap<TopicPartition, Offset>,
+    /// The last offsets of partitions whose source did not respond, if they are known.
+    pub unconfirmed_ends: BTreeMap<TopicPartition, Option<Offset>>,
     /// The groups that use this cluster, or have used it, and therefore keep their offsets.
     pub skipped_groups: BTreeSet<String>,
     /// The reason why a forced promotion failed to make the final copy of committed offsets.
@@ -87,6 +77,7 @@ pub struct Promotion<'a> {
     topics: BTreeMap<String, MirroredTopic>,
     /// Maps source topic names to local names.
     names: BTreeMap<String, String>,
+    patterns: Vec<String>,
 }
 
 impl<'a> Promotion<'a> {
@@ -98,6 +89,11 @@ impl<'a> Promotion<'a> {
         let topics = mirror.store.topics(&mirror.name).await?.into_iter();
         let mut topics: BTreeMap<String, MirroredTopic> =
             topics.map(|(topic, state)| (topic, state.value)).collect();
+        let is_unknown = |pattern: &&String| !topics.keys().any(|topic| matches_pattern(pattern, topic));
+        if let Some(pattern) = patterns.iter().find(is_unknown) {
+            let reason = format!("mirror `{}` has no topic that matches `{pattern}`", mirror.name);
+            return Err(MirrorError::Request(format!("{reason}; see `dmq mirror status`")));
+        }
         topics.retain(|topic, state| {
             let is_selected = patterns.iter().any(|pattern| matches_pattern(pattern, topic));
             state.phase != Phase::Promoted && (patterns.is_empty() || is_selected)
@@ -107,31 +103,26 @@ impl<'a> Promotion<'a> {
             return Err(MirrorError::Request(format!("mirror `{name}` has no such topic to promote")));
         }
         let names = topics.iter().map(|(topic, state)| (topic.clone(), state.name.clone())).collect();
-        Ok(Self { mirror, topics, names })
+        Ok(Self { mirror, topics, names, patterns: patterns.to_vec() })
     }
 
     /// Checks all preconditions. Takes at least `quiet`, during which the source must not receive
     /// records.
     pub async fn check(&self, quiet: Duration) -> Vec<Check> {
-        let mut checks = self.check_topics();
+        let mut checks = Vec::new();
         let source = &self.mirror.source.cluster;
         let known = match source.refresh_all().await {
             Ok(known) => known,
             Err(error) => {
+                checks.extend(self.topics.iter().flat_map(|(topic, state)| checks::of_state(topic, state)));
                 let advice = "if the source is lost, add --force";
                 checks.push(Check::new("source", false, format!("it does not respond: {error}; {advice}")));
                 return checks;
             }
         };
-        for (topic, state) in &self.topics {
-            let is_reported = state.failures.iter().any(|failure| failure.reason == REPLACED_TOPIC);
-            if state.is_replaced(topic, &known) && !is_reported {
-                checks.push(Check::new(&format!("topic {topic}"), false, REPLACED_TOPIC.to_owned()));
-            }
-        }
         let before = self.offsets(&known).await;
-        let ((), permissions) = tokio::join!(sleep(quiet), self.check_permissions());
-        let (offsets, groups) = tokio::join!(self.offsets(&known), self.active_groups());
+        let ((), permissions) = tokio::join!(sleep(quiet), Box::pin(checks::of_permissions(self.mirror)));
+        let offsets = self.offsets(&known).await;
         let is_quiet = before.source_ends == offsets.source_ends;
         let seconds = quiet.as_secs();
         checks.push(match (is_quiet, self.has_open_transactions(&offsets).await) {
@@ -151,77 +142,15 @@ impl<'a> Promotion<'a> {
             }
         });
         checks.push(self.check_lag(&offsets));
-        match groups {
-            Ok(groups) => checks.extend(groups.into_iter().map(|(group, members)| {
-                let advice = "stop its consumers and run this command again";
-                let detail = format!("{} at the source; {advice}", count(members, "member"));
-                Check::new(&format!("group {group}"), false, detail)
-            })),
-            Err(error) => checks.push(Check::new("groups", false, error.to_string())),
-        }
-        checks.extend(permissions);
-        checks
-    }
-
-    /// Lists the permissions that this cluster lacks. They do not prevent the promotion, because
-    /// clients may not need them.
-    async fn check_permissions(&self) -> Vec<Check> {
-        let missing = match MissingPermissions::find(self.mirror).await {
-            Ok(missing) => missing,
-            Err(error) => {
-                return vec![Check::new(
-                    "users",
-                    true,
-                    format!("cannot compare users, ACLs and quotas: {error}"),
-                )];
-            }
+        // These checks come last, so that they see the changes during the wait.
+        let selection = Selection {
+            mirror: self.mirror,
+            names: &self.names,
+            patterns: &self.patterns,
+            offsets: &offsets,
         };
-        let mut checks = Vec::new();
-        if !missing.acls.is_empty() || !missing.quotas.is_empty() {
-            let (acls, quotas) = (count(missing.acls.len(), "ACL"), count(missing.quotas.len(), "quota"));
-            // For an external mirror, the command would also let a broker copy the records.
-            let advice = if self.mirror.definition.external {
-                "create them here".to_owned()
-            } else {
-                // Warn about this, since ACLs may be what keeps the source idle.
-                format!(
-                    "`dmq mirror start {}` copies them, including ACLs that block producers",
-                    self.mirror.name
-                )
-            };
-            checks.push(Check::new("acls", true, format!("only at the source: {acls}, {quotas}; {advice}")));
-        }
-        if !missing.users.is_empty() {
-            let mut names: Vec<&str> = missing.users.iter().take(USERS_MAX).map(String::as_str).collect();
-            if missing.users.len() > USERS_MAX {
-                names.push("...");
-            }
-            let advice = "create them with `dmq user add`";
-            checks.push(Check::new(
-                "users",
-                true,
-                format!("only at the source: {}; {advice}", names.join(", ")),
-            ));
-        }
-        checks
-    }
-
-    /// Checks whether the topics are complete.
-    fn check_topics(&self) -> Vec<Check> {
-        let mut checks = Vec::new();
-        for (topic, state) in &self.topics {
-            let subject = format!("topic {topic}");
-            for failure in &state.failures {
-                let partition = failure.partition.map(|id| format!("partition {id}: ")).unwrap_or_default();
-                checks.push(Check::new(&subject, false, format!("{partition}{}", failure.reason)));
-            }
-            for missing in &state.missing {
-                let (id, start, end) = (missing.partition, missing.start, missing.end);
-                let reason = "the source had deleted them before they were copied";
-                let detail = format!("partition {id} lacks the offsets from {start} to {end}: {reason}");
-                checks.push(Check::new(&subject, true, detail));
-            }
-        }
+        checks.extend(Box::pin(selection.check()).await);
+        checks.extend(permissions);
         checks
     }
 
@@ -285,23 +214,6 @@ impl<'a> Promotion<'a> {
         stable != offsets.source_ends
     }
 
-    /// Returns the groups with members that read the topics at the source, and their member counts.
-    async fn active_groups(&self) -> Result<BTreeMap<String, usize>, MirrorError> {
-        let source = &self.mirror.source.cluster;
-        let groups = stream::iter(source.group_ids().await?).map(async |group| {
-            let members = members_of(source, &group, &self.names).await?;
-            Ok::<_, MirrorError>((group, members))
-        });
-        let mut groups: Vec<_> = groups.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await?;
-        let shares = stream::iter(source.share_group_ids().await?).map(async |group| {
-            let members = source.share_subscriptions(&group).await?;
-            let is_reader = |topics: &&Vec<String>| topics.iter().any(|topic| self.names.contains_key(topic));
-            Ok::<_, MirrorError>((group, members.iter().filter(is_reader).count()))
-        });
-        groups.extend(shares.buffer_unordered(CONCURRENT_REQUESTS).try_collect::<Vec<_>>().await?);
-        Ok(groups.into_iter().filter(|(_, members)| *members > 0).collect())
-    }
-
     /// Promotes the topics. With `force`, proceeds even if the source is lost or not idle.
     ///
     /// # Errors
@@ -342,9 +254,7 @@ impl<'a> Promotion<'a> {
             }
         } else {
             promoted.groups_error = Some("the source does not respond".to_owned());
-            let ends = offsets.target_ends.iter();
-            promoted.unconfirmed_ends =
-                ends.map(|(partition, end)| (partition.clone(), end.unwrap_or_default())).collect();
+            promoted.unconfirmed_ends.clone_from(&offsets.target_ends);
         }
         let topics = stream::iter(&self.names).map(async |(topic, name)| {
             self.promote_topic(topic, name, known.as_ref(), &offsets).await.map(|()| name.clone())
@@ -441,13 +351,15 @@ impl<'a> Promotion<'a> {
         let metadata = &controllers.metadata;
         let here = metadata.call(&api::topic(name)).await?;
         let is_importing = is_read_only(&here.configs);
+        let keeps_records = TopicConfig::new(&here.configs).deletion_protection
+            || self.topics.get(topic).is_some_and(|state| state.keeps_records.is_some());
         let partitions = stream::iter(&here.partitions).map(async |partition| {
             let mut target = ImportTarget::new(controllers, name, partition.id);
             // If the source has lost the topic, `offsets` does not contain it.
             let log_end = if is_importing { Some(target.log_end().await?.log_end) } else { None };
             let here = TopicPartition::new(name, partition.id);
             let there = TopicPartition::new(topic, partition.id);
-            let start = offsets.starts.get(&there).copied().flatten();
+            let start = offsets.starts.get(&there).copied().flatten().filter(|_| !keeps_records);
             let ends = [offsets.source_ends.get(&there), offsets.target_ends.get(&here)];
             let ends = ends.into_iter().flatten().copied().flatten().chain(log_end);
             Ok::<_, MirrorError>((target, start, ends.max().unwrap_or_default()))
@@ -483,12 +395,6 @@ impl<'a> Promotion<'a> {
     }
 }
 
-impl Check {
-    fn new(subject: &str, is_met: bool, detail: String) -> Self {
-        Self { subject: subject.to_owned(), is_met, detail }
-    }
-}
-
 /// Ends the import of a partition. The next record gets a higher offset than `end`.
 async fn end_import(mut target: ImportTarget, start: Option<Offset>, end: Offset) -> Result<(), MirrorError> {
     let mut log_end = target.log_end().await?.log_end;
@@ -500,17 +406,4 @@ async fn end_import(mut target: ImportTarget, start: Option<Offset>, end: Offset
         }
         // A new leader has a shorter log and has not ended the import, so try again.
     }
-}
-
-/// Counts the members of a group that read any of these topics.
-async fn members_of(
-    cluster: &Cluster,
-    group: &str,
-    topics: &BTreeMap<String, String>,
-) -> Result<usize, MirrorError> {
-    let view = GroupView::new(cluster.clone(), group);
-    let description = view.describe().await.map_err(|error| MirrorError::Request(error.to_string()))?;
-    let is_selected = |partition: &TopicPartition| topics.contains_key(&partition.topic);
-    let members = description.members.values().filter(|partitions| partitions.iter().any(is_selected));
-    Ok(members.count())
 }

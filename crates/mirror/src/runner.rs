@@ -1,7 +1,7 @@
 //! Selects the process that copies a mirror. Any broker can do it, so the mirror survives the loss
 //! of a broker.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use backup::cut::Controllers;
 use futures_util::future::LocalBoxFuture;
@@ -30,33 +30,33 @@ pub async fn waiting_mirrors(store: &MirrorStore) -> Result<Vec<String>, MirrorE
 
 /// Copies a mirror until it is stopped, deleted or changed, or until the controllers do not
 /// respond. `owner` describes this process. Returns `false` if another process copies the mirror.
+/// `source_config` replaces the path in the definition.
 ///
 /// Returns a boxed future, so that the code is compiled once here rather than in every calling
 /// crate.
 ///
 /// # Errors
-/// Returns an error if the mirror does not exist, or if no metadata node responds.
+/// Returns an error if the mirror does not exist, if no metadata node responds, or if this process
+/// cannot log in to the source.
 pub fn run<'a>(
     name: &'a str,
     owner: &'a str,
     controllers: &'a Controllers,
+    source_config: Option<&'a Path>,
 ) -> LocalBoxFuture<'a, Result<bool, MirrorError>> {
     Box::pin(async move {
+        let mirror = Mirror::open_with(name, controllers.clone(), source_config.map(Path::to_owned)).await?;
+        // A process without the right files must leave the mirror to the others.
+        mirror.source.cluster.refresh_all().await?;
         let mut session = KeptSession::start(&controllers.metadata, SESSION_TIME).await?;
-        let result = run_with(&mut session, name, owner, controllers).await;
+        let result = run_with(&mut session, &mirror, owner).await;
         session.end().await;
         result
     })
 }
 
-async fn run_with(
-    session: &mut KeptSession<'_>,
-    name: &str,
-    owner: &str,
-    controllers: &Controllers,
-) -> Result<bool, MirrorError> {
-    let mirror = Mirror::open(name, controllers.clone()).await?;
-    if mirror.definition.stopped || !mirror.store.take(name, owner, session.id).await? {
+async fn run_with(session: &mut KeptSession<'_>, mirror: &Mirror, owner: &str) -> Result<bool, MirrorError> {
+    if mirror.definition.stopped || !mirror.store.take(&mirror.name, owner, session.id).await? {
         return Ok(false);
     }
     tokio::select! {

@@ -45,6 +45,9 @@ pub struct TopicStatus {
     pub missing: Vec<MissingRecords>,
     /// The reasons why partitions cannot be copied.
     pub failures: Vec<PartitionFailure>,
+    /// The reason why the copy keeps the records that the source deletes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keeps_records: Option<String>,
 }
 
 impl MirrorStatus {
@@ -69,11 +72,12 @@ impl MirrorStatus {
             let lag = offsets.topic_lag(&topic, &state.name).filter(|_| state.phase != Phase::Promoted);
             TopicStatus {
                 topic,
+                failures: state.all_failures(),
                 name: state.name,
                 phase: state.phase,
                 lag,
                 missing: state.missing,
-                failures: state.failures,
+                keeps_records: state.keeps_records,
             }
         });
         Ok(Self {

@@ -29,6 +29,7 @@ use crate::{
     definition::{MirroredTopic, MissingRecords, Phase, matches_pattern},
     groups::GroupCopier,
     offsets::read,
+    record_scan::unreadable,
     returned_records::last_equal_positions,
     store::Side,
 };
@@ -299,8 +300,14 @@ async fn find_partitions(
         known.partition_ids().map(|id| TopicPartition::new(topic, id)).collect();
     let specs: Vec<_> = sources.iter().map(|source| (source.clone(), OffsetSpec::Latest)).collect();
     let found = mirror.source.cluster.offsets(specs).await?;
-    let end = |source: &TopicPartition| found.get(source).copied().flatten().unwrap_or_default();
-    let ends: Vec<Offset> = sources.iter().map(end).collect();
+    let end = |source: &TopicPartition| {
+        found
+            .get(source)
+            .copied()
+            .flatten()
+            .ok_or_else(|| unreadable(source, "its end at the source is unknown"))
+    };
+    let ends = sources.iter().map(end).collect::<Result<Vec<Offset>, _>>()?;
     for ((source, end), start) in sources.iter().zip(&ends).zip(&state.promoted_at) {
         if end < start {
             let reason = format!("partition {topic}-{} of the source ends at offset {end}", source.partition);

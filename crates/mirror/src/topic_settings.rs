@@ -5,9 +5,19 @@ use std::collections::BTreeMap;
 use backup::defaults::is_protective;
 use http_api::{AlterTopicRequest, CreateTopicRequest, TopicInfo};
 use kafka_client::cluster::TopicMetadata;
-use settings::topic_config::{self, READ_ONLY};
+use settings::{
+    TopicConfig,
+    topic_config::{self, READ_ONLY},
+};
 
 use crate::definition::MirrorDefinition;
+
+const PROTECTION: &str = "deletion.protection";
+
+/// The settings that remove records. A copy never inherits them, because the defaults of this
+/// cluster can change while no process follows the source.
+const REMOVAL_SETTINGS: [&str; 5] =
+    ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
 
 /// The desired state of a local topic, derived from the source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,6 +28,9 @@ pub(crate) struct DesiredTopic {
     pub(crate) configs: BTreeMap<String, String>,
     /// Source settings that are not copied.
     pub(crate) unsupported: Vec<String>,
+    /// The reason why the copy keeps the records that the source deletes.
+    pub(crate) keeps_records: Option<String>,
+    is_source_protected: bool,
 }
 
 impl DesiredTopic {
@@ -35,7 +48,9 @@ impl DesiredTopic {
         };
         let mut desired = Self {
             partitions: topic.partitions.len(),
-            replication_factor: replicas.clamp(1, brokers.max(1)),
+            replication_factor: definition
+                .replication_factor
+                .unwrap_or_else(|| replicas.clamp(1, brokers.max(1))),
             ..Self::default()
         };
         for (name, value) in configs.iter().filter(|(name, _)| *name != READ_ONLY) {
@@ -45,12 +60,52 @@ impl DesiredTopic {
                 desired.unsupported.push(format!("{name}={value}"));
             }
         }
+        // Our default must not replace a rule that this version does not understand.
+        if REMOVAL_SETTINGS.iter().any(|name| configs.get(*name) != desired.configs.get(*name)) {
+            desired
+                .configs
+                .extend(["retention.bytes", "retention.ms"].map(|name| (name.to_owned(), "-1".to_owned())));
+        }
+        for name in REMOVAL_SETTINGS {
+            desired.configs.entry(name.to_owned()).or_insert_with(|| built_in(name));
+        }
+        let source = TopicConfig::new(&desired.configs);
+        desired.is_source_protected = source.deletion_protection;
         desired.configs.extend(definition.configs.clone());
+        let stricter = TopicConfig::new(&desired.configs).stricter_setting_in(&source);
+        desired.keeps_records = stricter
+            .filter(|name| name.starts_with("retention.") || *name == "cleanup.policy")
+            .map(|name| format!("the mirror overrides `{name}`"));
         // Only a promotion may make the topic writable.
         if let Some(value) = desired.configs.remove(READ_ONLY) {
             desired.unsupported.push(format!("{READ_ONLY}={value}"));
         }
         desired
+    }
+
+    /// Keeps the protection of an existing copy, and the settings that it guards. The controller
+    /// would refuse stricter ones, and only an operator may remove the protection.
+    pub(crate) fn keep_protection(&mut self, existing: &TopicInfo) {
+        let current = TopicConfig::new(&existing.configs);
+        if !current.deletion_protection {
+            return;
+        }
+        self.configs.insert(PROTECTION.to_owned(), "true".to_owned());
+        let mut refused = Vec::new();
+        while let Some(name) = current.stricter_setting_in(&TopicConfig::new(&self.configs))
+            && !refused.contains(&name)
+        {
+            let value = existing.configs.get(name).cloned().unwrap_or_else(|| built_in(name));
+            self.configs.insert(name.to_owned(), value);
+            refused.push(name);
+        }
+        let advice = "set it to `false` here to follow the source";
+        if !refused.is_empty() {
+            let names = refused.join("`, `");
+            self.keeps_records = Some(format!("`{PROTECTION}` refuses the source's `{names}`; {advice}"));
+        } else if !self.is_source_protected {
+            self.keeps_records = Some(format!("only the copy has `{PROTECTION}`; {advice}"));
+        }
     }
 
     /// Returns the request that creates the topic as read-only.
@@ -83,6 +138,10 @@ impl DesiredTopic {
     }
 }
 
+fn built_in(name: &str) -> String {
+    topic_config::setting(name).map_or("", |setting| setting.default).to_owned()
+}
+
 /// Whether the setting belongs to tiered storage. Each cluster has its own object storage.
 fn is_about_tiers(name: &str) -> bool {
     topic_config::TIER_SETTINGS.contains(&name)
@@ -98,6 +157,25 @@ mod tests {
 
     fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    fn pinned(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+        REMOVAL_SETTINGS
+            .map(|name| (name.to_owned(), built_in(name)))
+            .into_iter()
+            .chain(configs(pairs))
+            .collect()
+    }
+
+    fn existing(pairs: &[(&str, &str)]) -> TopicInfo {
+        TopicInfo {
+            topic_name: TopicName::new("orders").unwrap(),
+            topic_id: TopicId(Uuid::nil()),
+            num_partitions: 1,
+            replication_factor: 1,
+            configs: pinned(pairs),
+            partitions: Vec::new(),
+        }
     }
 
     fn desired(source: &[(&str, &str)]) -> DesiredTopic {
@@ -118,21 +196,35 @@ mod tests {
         let tier = ("remote.storage.enable", "true");
         let topic = desired(&[("retention.ms", "5"), ("made.up", "1"), ("cleanup.policy", "compact"), tier]);
         assert_eq!((topic.partitions, topic.replication_factor), (2, 2));
-        assert_eq!(topic.configs, configs(&[("retention.ms", "7"), ("cleanup.policy", "compact")]));
+        assert_eq!(topic.configs, pinned(&[("retention.ms", "7"), ("cleanup.policy", "compact")]));
+        assert_eq!(topic.keeps_records, None, "retention does not apply");
+        assert!(desired(&[("retention.ms", "5")]).keeps_records.is_some());
         assert_eq!(topic.unsupported, ["made.up=1", "remote.storage.enable=true"]);
         assert_eq!(topic.creation("orders").configs.get(READ_ONLY).map(String::as_str), Some("true"));
     }
 
     #[test]
+    fn an_unknown_policy_deletes_nothing() {
+        let config = TopicConfig::new(&desired_with(&[("cleanup.policy", "none")], &[]).configs);
+        assert_eq!((config.retention_ms, config.retention_bytes), (None, None));
+    }
+
+    #[test]
+    fn a_protected_copy_takes_only_harmless_settings() {
+        let existing = existing(&[(PROTECTION, "true")]);
+        let source = [("retention.ms", "5"), ("cleanup.policy", "compact,delete"), ("segment.ms", "9")];
+        let mut topic = desired_with(&source, &[]);
+        topic.keep_protection(&existing);
+        assert_eq!(topic.change(&existing).unwrap().configs.into_keys().collect::<Vec<_>>(), ["segment.ms"]);
+        assert!(topic.keeps_records.unwrap().contains("`cleanup.policy`, `retention.ms`"));
+        let mut same = desired_with(&[(PROTECTION, "true")], &[]);
+        same.keep_protection(&existing);
+        assert_eq!(same.keeps_records, None);
+    }
+
+    #[test]
     fn only_differences_are_changed() {
-        let mut existing = TopicInfo {
-            topic_name: TopicName::new("orders").unwrap(),
-            topic_id: TopicId(Uuid::nil()),
-            num_partitions: 1,
-            replication_factor: 1,
-            configs: configs(&[("read.only", "true"), ("segment.ms", "9")]),
-            partitions: Vec::new(),
-        };
+        let mut existing = existing(&[("read.only", "true"), ("segment.ms", "9")]);
         assert!(topic_config::is_read_only(&existing.configs));
         let change = desired(&[]).change(&existing).unwrap();
         assert_eq!(change.num_partitions, Some(2));
@@ -142,8 +234,8 @@ mod tests {
         existing.num_partitions = 2;
         // Tiered storage of this cluster stays enabled.
         let tier = ("remote.storage.enable", "true");
-        let protective = ("retention.bytes", "-1");
-        existing.configs = configs(&[("read.only", "true"), ("retention.ms", "7"), tier, protective]);
+        let protective = ("max.message.bytes", "1048588");
+        existing.configs = pinned(&[("read.only", "true"), ("retention.ms", "7"), tier, protective]);
         assert_eq!(desired(&[]).change(&existing), None);
         let writable = desired_with(&[], &[("read.only", "false"), ("retention.ms", "7")]);
         assert_eq!(writable.change(&existing), None, "the copy stays read-only");

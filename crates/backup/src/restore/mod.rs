@@ -42,6 +42,8 @@ pub struct RestoreOptions {
     pub new_name: Option<String>,
     /// Settings that override those in the backup.
     pub configs: BTreeMap<String, String>,
+    /// The number of replicas, instead of the one in the backup.
+    pub replication_factor: Option<usize>,
     /// Resume an interrupted restore: its read-only topics are completed, and other existing topics
     /// are left unchanged.
     pub resume: bool,

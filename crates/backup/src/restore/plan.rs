@@ -15,6 +15,7 @@ use crate::{
     cut::Source,
     defaults::{BrokerDefaults, of_protected_topic},
     manifest::{Manifest, PartitionBackup, TopicBackup},
+    replicas::ReplicaPolicy,
 };
 
 /// A preview of what a restore will do.
@@ -67,7 +68,13 @@ impl RestorePlan {
         let owners =
             if options.resume { TopicOwners::read(controllers).await? } else { TopicOwners::default() };
         let mut plan = Self::of(manifest, options, &existing, &owners, brokers)?;
-        for topic in &plan.topics {
+        let replicas = Box::pin(ReplicaPolicy::read(&target.cluster, brokers)).await?;
+        plan.conflicts.extend(replicas.conflict(options.replication_factor));
+        for topic in &mut plan.topics {
+            topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor);
+            if !topic.exists {
+                plan.warnings.extend(replicas.warning(&topic.name, topic.replication_factor, &topic.configs));
+            }
             for partition in topic.partitions.iter().filter(|partition| !partition.missing.is_empty()) {
                 let (name, id) = (&topic.original_name, partition.partition);
                 plan.warnings.push(format!("the backup is missing records of partition {name}-{id}"));

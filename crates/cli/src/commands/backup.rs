@@ -19,14 +19,16 @@ use backup::{
 };
 use clap::{Args, Subcommand};
 use common::Offset;
-use kafka_client::{Address, Cluster, ClusterOptions};
+use kafka_client::{Address, ClusterOptions, ForeignCluster};
 use metadata_core::Record;
 use object_storage::{ObjectStorage, StorageAddress};
 use runtime::clock;
 use serde::Serialize;
 use settings::SettingFamily;
 
-use super::{byte_size, configs::complete_setting, time::parse_age, topic::parse_setting, utc};
+use super::{
+    byte_size, configs::complete_setting, mirror::check_source, time::parse_age, topic::parse_setting, utc,
+};
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
@@ -49,6 +51,10 @@ pub(crate) enum BackupCommand {
         /// Back up the cluster with these brokers, which can be Apache Kafka; omit users and ACLs
         #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
         bootstrap: Vec<Address>,
+        /// Kafka client properties with the TLS settings and the login for --bootstrap [default:
+        /// no TLS and no login]
+        #[arg(long, value_name = "FILE", requires = "bootstrap")]
+        source_config: Option<PathBuf>,
         /// Copy all records again, for example after `verify` has found damage
         #[arg(long)]
         full: bool,
@@ -119,6 +125,9 @@ pub(crate) struct RestoreArgs {
     /// Setting that overrides the one in the backup, such as retention.ms=-1; can be repeated
     #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
+    /// Number of replicas of each partition [default: as in the backup]
+    #[arg(long, value_name = "N")]
+    replication_factor: Option<usize>,
     /// Resume an interrupted restore; other existing topics are left unchanged
     #[arg(long)]
     resume: bool,
@@ -190,13 +199,11 @@ impl BackupCommand {
     /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
-            Self::Create { storage, topics, bootstrap, full, allow_missing } => {
+            Self::Create { storage, topics, bootstrap, source_config, full, allow_missing } => {
                 let source = if bootstrap.is_empty() {
                     own_cluster(connection).await?
                 } else {
-                    // Encrypts the connections if the security settings require it.
-                    connection.nodes()?;
-                    Source { cluster: Cluster::new(bootstrap, ClusterOptions::default()), controllers: None }
+                    foreign_cluster(bootstrap, source_config).await?
                 };
                 let topics: BTreeSet<String> = topics.into_iter().collect();
                 let options = CreateOptions { topics, key: storage.key()?, full, now_ms: clock::unix_ms() };
@@ -252,6 +259,7 @@ impl RestoreArgs {
             topics: self.topics,
             new_name: self.new_name,
             configs: self.configs.into_iter().map(|it| complete_setting(SettingFamily::Topic, it)).collect(),
+            replication_factor: self.replication_factor,
             resume: self.resume,
             read_only: self.read_only,
             without_acls: self.no_acls,
@@ -306,6 +314,14 @@ impl RestoreArgs {
 pub(super) async fn own_cluster(connection: &ConnectionArgs) -> Result<Source, Failure> {
     let controllers = Controllers { metadata: connection.client()?, http: connection.http() };
     Ok(Source::find(controllers).await?)
+}
+
+/// Connects to the brokers of another cluster.
+async fn foreign_cluster(bootstrap: Vec<Address>, config: Option<PathBuf>) -> Result<Source, Failure> {
+    let foreign = ForeignCluster::new(bootstrap, config);
+    let cluster = foreign.client(ClusterOptions::default());
+    check_source(&foreign, &cluster).await?;
+    Ok(Source { cluster, controllers: None })
 }
 
 /// Prints the free space of each broker.

@@ -4,16 +4,17 @@
 use std::{
     io::{self, Write},
     ops::Range,
+    path::PathBuf,
     time::Duration,
 };
 
 use clap::{Args, Subcommand};
-use kafka_client::{Address, TopicPartition};
+use kafka_client::{Address, Cluster, ForeignCluster, TopicPartition};
 use mirror::{
     Controllers, Mirror, MirrorError,
     definition::{MirrorDefinition, Phase},
     permissions::MissingPermissions,
-    plan::{MirrorPlan, PlannedTopic, create, set_stopped},
+    plan::{MirrorPlan, PlannedTopic, create, set_source_config, set_stopped},
     promote::{Check, PromotedTopics, Promotion},
     runner,
     status::{MirrorStatus, TopicStatus},
@@ -27,7 +28,7 @@ use tokio::time::sleep;
 use super::{configs::complete_setting, time::parse_timeout, topic::parse_setting};
 use crate::{
     connection::ConnectionArgs,
-    exit::Failure,
+    exit::{Exit, Failure},
     output::{Render, Table, count, or_dash, say},
 };
 
@@ -42,16 +43,20 @@ pub(crate) enum MirrorCommand {
     /// The source can be Apache Kafka, Redpanda or DistributedMQ. Offsets and timestamps stay the
     /// same. The copies are read-only until they are promoted.
     Start(StartArgs),
-    /// Run the mirror in this process instead of on a broker, for example if the source requires a
-    /// login
+    /// Run the mirror in this process instead of on a broker, for example if brokers cannot
+    /// reach the source
     Run {
         /// Name of the mirror
         name: String,
+        #[command(flatten)]
+        source: SourceArgs,
     },
     /// Show the progress of one mirror or of all mirrors
     Status {
         /// Name of the mirror
         name: Option<String>,
+        #[command(flatten)]
+        source: SourceArgs,
     },
     /// Check the source and its clients, then make the mirrored topics writable in this cluster
     Promote(PromoteArgs),
@@ -65,6 +70,8 @@ pub(crate) enum MirrorCommand {
         /// Keep copying until Ctrl-C instead of exiting when the source has caught up
         #[arg(long)]
         follow: bool,
+        #[command(flatten)]
+        source: SourceArgs,
     },
     /// Stop copying; resume with `dmq mirror start`
     Stop {
@@ -76,6 +83,27 @@ pub(crate) enum MirrorCommand {
     },
 }
 
+/// The access to the source of an existing mirror.
+#[derive(Debug, Args)]
+pub(crate) struct SourceArgs {
+    /// Kafka client properties with the TLS settings and the login for the source [default: the
+    /// path given to `dmq mirror start`]
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+}
+
+impl SourceArgs {
+    async fn open(&self, name: &str, controllers: Controllers) -> Result<Mirror, Failure> {
+        let mirror =
+            Mirror::open_with(name, controllers, self.source_config.clone()).await.map_err(failure)?;
+        // The stored path may not exist on this machine. This must not prevent a forced promotion.
+        if self.source_config.is_some() {
+            mirror.source_access.check().await.map_err(Failure::usage)?;
+        }
+        Ok(mirror)
+    }
+}
+
 /// The source and the topics of a mirror.
 #[derive(Debug, Args)]
 pub(crate) struct StartArgs {
@@ -84,6 +112,13 @@ pub(crate) struct StartArgs {
     /// Bootstrap brokers of the source [default: resume a stopped mirror]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     from: Vec<Address>,
+    /// Kafka client properties with the TLS settings and the login for the source; brokers read the
+    /// same path on their machines [default: no TLS and no login]
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+    /// Number of replicas of each partition [default: as at the source]
+    #[arg(long, value_name = "N", requires = "from")]
+    replication_factor: Option<usize>,
     /// Topic to copy; can be repeated, and `*` matches any text
     #[arg(long = "topic", value_name = "NAME", default_value = "*", requires = "from")]
     topics: Vec<String>,
@@ -100,7 +135,7 @@ pub(crate) struct StartArgs {
     #[arg(long, requires = "from")]
     no_acls: bool,
     /// Do not run the mirror on a broker; run it with `dmq mirror run` instead
-    #[arg(long, requires = "from")]
+    #[arg(long)]
     external: bool,
     /// Show what would be copied, and any conflicts
     #[arg(long, requires = "from")]
@@ -118,6 +153,11 @@ pub(crate) struct PromoteArgs {
     /// How long the source must have received no records
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_timeout)]
     quiet: Duration,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Promote even if the checks with this subject fail, such as 'group connect'; can be repeated
+    #[arg(long, value_name = "SUBJECT", value_parser = parse_subject)]
+    accept: Vec<String>,
     /// Promote even if a check fails, for example because the source is lost
     #[arg(long)]
     force: bool,
@@ -131,9 +171,9 @@ impl MirrorCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let controllers = Controllers { metadata: connection.client()?, http: connection.http() };
         match self {
-            Self::Start(args) => args.run(controllers, connection).await,
-            Self::Run { name } => copy_here(&name, &controllers).await,
-            Self::Status { name } => {
+            Self::Start(args) => Box::pin(args.run(controllers, connection)).await,
+            Self::Run { name, source } => copy_here(&name, &source, &controllers).await,
+            Self::Status { name, source } => {
                 let names = match name {
                     Some(name) => vec![name],
                     None => {
@@ -143,15 +183,15 @@ impl MirrorCommand {
                 };
                 let mut found = Vec::new();
                 for name in names {
-                    let mirror = Mirror::open(&name, controllers.clone()).await.map_err(failure)?;
+                    let mirror = source.open(&name, controllers.clone()).await?;
                     found.push(MirrorStatus::read(&mirror).await.map_err(failure)?);
                 }
                 found.iter().for_each(print_problems);
                 connection.output.emit(&StatusList(found))
             }
-            Self::Promote(args) => args.run(controllers, connection).await,
-            Self::Back { name, topics, follow } => {
-                let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;
+            Self::Promote(args) => Box::pin(args.run(controllers, connection)).await,
+            Self::Back { name, topics, follow, source } => {
+                let mirror = source.open(&name, controllers).await?;
                 Box::pin(switch_back(&mirror, &topics, follow)).await
             }
             Self::Stop { name, delete } => {
@@ -173,15 +213,25 @@ impl MirrorCommand {
 impl StartArgs {
     async fn run(self, controllers: Controllers, connection: &ConnectionArgs) -> Result<(), Failure> {
         let name = self.name;
+        let source_config =
+            self.source_config.map(std::path::absolute).transpose().map_err(Failure::usage)?;
         if self.from.is_empty() {
-            let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;
-            set_stopped(&mirror, false, false).await.map_err(failure)?;
+            let mirror =
+                Mirror::open_with(&name, controllers, source_config.clone()).await.map_err(failure)?;
+            if let Some(file) = source_config {
+                check_source(&mirror.source_access, &mirror.source.cluster).await?;
+                set_source_config(&mirror, file).await.map_err(failure)?;
+            }
+            set_stopped(&mirror, false, self.external).await.map_err(failure)?;
             copy_permissions(&mirror, false).await?;
-            say!("a broker will resume mirror `{name}` within a few seconds");
+            let process = if self.external { "`dmq mirror run`" } else { "a broker" };
+            say!("{process} will resume mirror `{name}` within a few seconds");
             return Ok(());
         }
         let definition = MirrorDefinition {
             source: self.from.iter().map(Address::to_string).collect(),
+            source_config,
+            replication_factor: self.replication_factor,
             topics: self.topics,
             prefix: self.prefix,
             configs: self.configs.into_iter().map(|it| complete_setting(SettingFamily::Topic, it)).collect(),
@@ -191,6 +241,7 @@ impl StartArgs {
             stopped: false,
         };
         let mirror = Mirror::connect(name, definition, controllers).await.map_err(failure)?;
+        check_source(&mirror.source_access, &mirror.source.cluster).await?;
         let plan = MirrorPlan::new(&mirror).await.map_err(failure)?;
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
         plan.conflicts.iter().for_each(|conflict| say!("conflict: {conflict}"));
@@ -202,6 +253,9 @@ impl StartArgs {
             create(&mirror).await.map_err(failure)?;
             let next = if self.external { "run `dmq mirror run`" } else { "see `dmq mirror status`" };
             say!("created mirror `{}`; {next}", mirror.name);
+            if let Some(file) = mirror.definition.source_config.as_ref().filter(|_| !self.external) {
+                say!("only brokers that can read {} copy it", file.display());
+            }
         }
         connection.output.emit(&PlanReport(plan.topics))
     }
@@ -209,9 +263,13 @@ impl StartArgs {
 
 impl PromoteArgs {
     async fn run(self, controllers: Controllers, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let mirror = Mirror::open(&self.name, controllers).await.map_err(failure)?;
+        let mirror = self.source.open(&self.name, controllers).await?;
         let promotion = Promotion::new(&mirror, &self.topics).await.map_err(failure)?;
-        let checks = promotion.check(self.quiet).await;
+        let mut checks = promotion.check(self.quiet).await;
+        for check in checks.iter_mut().filter(|check| !check.is_met && self.accept.contains(&check.subject)) {
+            check.is_met = true;
+            check.is_warning = true;
+        }
         let is_ready = checks.iter().all(|check| check.is_met);
         connection.output.emit(&CheckList(checks.into_iter().map(CheckReport::from).collect()))?;
         if !is_ready && !self.force {
@@ -228,7 +286,8 @@ impl PromoteArgs {
         let promoted = promotion.run(self.force).await.map_err(failure)?;
         let PromotedTopics { topics, unconfirmed_ends, skipped_groups, groups_error } = promoted;
         for (partition, end) in unconfirmed_ends {
-            say!("{}-{} continues after offset {end}", partition.topic, partition.partition);
+            let end = end.map_or_else(|| "an unknown offset".to_owned(), |end| format!("offset {end}"));
+            say!("{}-{} continues after {end}", partition.topic, partition.partition);
         }
         for group in skipped_groups {
             say!("group `{group}` has already used this cluster and keeps its offsets");
@@ -240,6 +299,24 @@ impl PromoteArgs {
         say!("promoted {}; point the clients at this cluster and start them", topics.join(", "));
         say!("to switch back, run `dmq mirror back {}`, which writes new records to the source", self.name);
         Ok(())
+    }
+}
+
+/// Checks that this process can log in to another cluster.
+pub(super) async fn check_source(access: &ForeignCluster, cluster: &Cluster) -> Result<(), Failure> {
+    access.check().await.map_err(Failure::usage)?;
+    cluster.refresh_all().await.map(drop).map_err(|error| {
+        let advice = "check its address, and the TLS settings and the login in --source-config";
+        let exit = if error.is_retriable() { Exit::Unavailable } else { Exit::Failed };
+        Failure::new(exit, format!("cannot connect to the source: {error}; {advice}"))
+    })
+}
+
+/// Refuses the subjects whose failure means that records are missing.
+fn parse_subject(text: &str) -> Result<String, String> {
+    match text {
+        "source" | "lag" => Err("records can be lost if this check fails; use --force".to_owned()),
+        _ => Ok(text.to_owned()),
     }
 }
 
@@ -285,13 +362,14 @@ async fn copy_permissions(mirror: &Mirror, is_dry_run: bool) -> Result<(), Failu
 }
 
 /// Runs a mirror in this process until the mirror is stopped or deleted.
-async fn copy_here(name: &str, controllers: &Controllers) -> Result<(), Failure> {
-    let mirror = Mirror::open(name, controllers.clone()).await.map_err(failure)?;
+async fn copy_here(name: &str, source: &SourceArgs, controllers: &Controllers) -> Result<(), Failure> {
+    let mirror = source.open(name, controllers.clone()).await?;
+    mirror.source_access.check().await.map_err(Failure::usage)?;
     set_stopped(&mirror, false, true).await.map_err(failure)?;
     let owner = format!("process {}", std::process::id());
     say!("copying mirror `{name}` until Ctrl-C");
     loop {
-        if let Err(error) = runner::run(name, &owner, controllers).await {
+        if let Err(error) = runner::run(name, &owner, controllers, source.source_config.as_deref()).await {
             say!("{error}; trying again");
         }
         let found = mirror.store.find(name).await;
@@ -329,16 +407,21 @@ fn print_problems(status: &MirrorStatus) {
     if let Some(error) = &status.source_error {
         say!("mirror `{mirror}`: the source does not respond: {error}");
     }
-    let is_copying = status.topics.iter().any(|topic| topic.phase != Phase::Promoted);
+    let is_copying =
+        status.topics.is_empty() || status.topics.iter().any(|topic| topic.phase != Phase::Promoted);
     if status.stopped {
         say!("mirror `{mirror}` is stopped; continue with `dmq mirror start {mirror}`");
     } else if status.runner.is_none() && is_copying {
-        say!("mirror `{mirror}`: no process is copying; a broker will take over within a few seconds");
+        let advice = "if this lasts, look for `mirror.failed` in the logs of the brokers";
+        say!("mirror `{mirror}`: no process is copying; {advice}, or run `dmq mirror run {mirror}`");
     }
     for topic in &status.topics {
         for failure in &topic.failures {
             let partition = failure.partition.map(|id| format!("-{id}")).unwrap_or_default();
             say!("{}{partition}: {}", topic.topic, failure.reason);
+        }
+        if let Some(reason) = topic.keeps_records.as_ref().filter(|_| topic.phase != Phase::Promoted) {
+            say!("{}: the copy keeps records that the source deletes: {reason}", topic.topic);
         }
         for missing in &topic.missing {
             let (id, start, end) = (missing.partition, missing.start, missing.end);
@@ -373,7 +456,7 @@ impl Render for PlanReport {
                 topic.name.clone(),
                 topic.partitions.to_string(),
                 topic.replication_factor.to_string(),
-                topic.offsets.to_string(),
+                or_dash(topic.offsets),
                 if topic.exists { "yes" } else { "no" }.to_owned(),
             ]);
         }
@@ -423,20 +506,26 @@ struct CheckList(Vec<CheckReport>);
 struct CheckReport {
     subject: String,
     ok: bool,
+    warning: bool,
     detail: String,
 }
 
 impl From<Check> for CheckReport {
     fn from(check: Check) -> Self {
-        Self { subject: check.subject, ok: check.is_met, detail: check.detail }
+        Self { subject: check.subject, ok: check.is_met, warning: check.is_warning, detail: check.detail }
     }
 }
 
 impl Render for CheckList {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let width = self.0.iter().map(|check| check.subject.len()).max().unwrap_or(0);
-        for CheckReport { subject, ok, detail } in &self.0 {
-            writeln!(out, "{}  {subject:width$}  {detail}", if *ok { "ok  " } else { "FAIL" })?;
+        for CheckReport { subject, ok, warning, detail } in &self.0 {
+            let verdict = match (ok, warning) {
+                (false, _) => "FAIL",
+                (true, true) => "warn",
+                (true, false) => "ok",
+            };
+            writeln!(out, "{verdict:4}  {subject:width$}  {detail}")?;
         }
         Ok(())
     }

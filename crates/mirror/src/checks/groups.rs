@@ -1,0 +1,144 @@
+//! Checks that no group reads the topics at the source, and that share groups can continue here.
+
+use explain::text::count;
+use futures_util::{StreamExt as _, stream};
+use kafka_client::group::GroupReaders;
+use kafka_wire::messages::list_groups::ListedGroup;
+use metadata_client::api;
+use settings::{Configs, group_config};
+
+use super::{CONCURRENT_REQUESTS, Check, CurrentTopics, Selection, or_failure};
+use crate::{Mirror, MirrorError};
+
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+const DEAD_LETTER_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+
+/// Returns advice if this cluster does not support the type of a group.
+pub(super) fn missing_type(group: &ListedGroup) -> Option<String> {
+    match group.group_type.to_lowercase().as_str() {
+        "" | "classic" | "consumer" | "share" => None,
+        "streams" => {
+            let advice = "set `group.protocol=classic` in the application when it moves";
+            Some(format!("this cluster has no streams groups; {advice}"))
+        }
+        other => {
+            Some(format!("this cluster has no groups of type `{other}`, so its application cannot move"))
+        }
+    }
+}
+
+pub(super) async fn check(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+) -> Result<Vec<Check>, MirrorError> {
+    let groups = stream::iter(selection.mirror.source.cluster.groups().await?).map(async |group| {
+        let subject = format!("group {}", group.group_id);
+        or_failure(&subject, check_group(selection, current, &group, &subject).await)
+    });
+    Ok(groups.buffered(CONCURRENT_REQUESTS).concat().await)
+}
+
+async fn check_group(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+    group: &ListedGroup,
+    subject: &str,
+) -> Result<Vec<Check>, MirrorError> {
+    let mut checks = Vec::new();
+    match selection.mirror.source.cluster.group_readers(group).await? {
+        GroupReaders::Members(mut members) => {
+            members.retain(|topics| topics.iter().any(|topic| selection.names.contains_key(topic)));
+            if !members.is_empty() {
+                let advice = "stop its consumers and run this command again";
+                let detail = format!("{} at the source; {advice}", count(members.len(), "member"));
+                return Ok(vec![Check::failure(subject, detail)]);
+            }
+        }
+        GroupReaders::Unknown(reason) => {
+            let advice = format!("stop it, or add --accept '{subject}' if it uses only other topics");
+            checks.push(Check::failure(
+                subject,
+                format!("it may read these topics at the source: {reason}; {advice}"),
+            ));
+        }
+    }
+    checks.extend(missing_type(group).map(|advice| Check::warning(subject, advice)));
+    if group.group_type.eq_ignore_ascii_case("share") {
+        checks.extend(check_share_group(selection, current, &group.group_id, subject).await?);
+    }
+    Ok(checks)
+}
+
+/// The Kafka protocol can copy only the first unfinished offset of a share group.
+async fn check_share_group(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+    group: &str,
+    subject: &str,
+) -> Result<Vec<Check>, MirrorError> {
+    let Mirror { source, controllers, .. } = selection.mirror;
+    let mut progress = source.cluster.share_lags(group).await?;
+    progress.retain(|partition, _| selection.names.contains_key(&partition.topic));
+    let mut checks = Vec::new();
+    if progress.is_empty() {
+        return Ok(checks);
+    }
+    for (partition, (start, lag)) in progress {
+        let Some(end) = selection.offsets.source_ends.get(&partition).copied().flatten() else { continue };
+        let first =
+            selection.offsets.starts.get(&partition).copied().flatten().map_or(start, |it| it.max(start));
+        let detail = format!(
+            "records of {}-{} after offset {start} that it has finished or rejected would be delivered \
+             again; let it finish all records at the source",
+            partition.topic, partition.partition
+        );
+        match lag {
+            Some(lag) if lag < end - first => checks.push(Check::failure(subject, detail)),
+            None if first < end => checks.push(Check::warning(subject, detail)),
+            _ => {}
+        }
+    }
+    let mut expected = source.cluster.group_settings(group).await?;
+    let own = controllers.metadata.call(&api::group_configs(group)).await?.configs;
+    if let Some(topic) = check_dead_letters(selection, current, group, &mut expected).await? {
+        let detail = format!("its dead letters would stay at the source; also mirror and promote `{topic}`");
+        checks.push(Check::failure(subject, detail));
+    }
+    for (name, value) in expected.iter().filter(|(name, value)| own.get(*name) != Some(value)) {
+        checks.push(if group_config::setting(name).is_ok() {
+            let advice = format!("run `dmq group config {group} --config {name}={value}`");
+            Check::failure(subject, format!("a setting differs in this cluster; {advice}"))
+        } else {
+            Check::warning(subject, format!("this cluster does not support its setting `{name}`"))
+        });
+    }
+    Ok(checks)
+}
+
+/// Returns the group's dead-letter topic if it does not move. If the group needs a setting to find
+/// the copy, adds it to `expected`.
+async fn check_dead_letters(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+    group: &str,
+    expected: &mut Configs,
+) -> Result<Option<String>, MirrorError> {
+    let Mirror { source, target, definition, .. } = selection.mirror;
+    let default = async |cluster: &kafka_client::Cluster| {
+        let prefix = cluster.broker_setting(DEAD_LETTER_PREFIX).await?;
+        Ok::<_, MirrorError>(prefix.map(|prefix| format!("{prefix}{group}")))
+    };
+    let topic = match expected.get(DEAD_LETTER_TOPIC) {
+        Some(topic) => Some(topic.clone()),
+        None => default(&source.cluster).await?,
+    };
+    let Some(topic) = topic.filter(|topic| current.known.topics.contains_key(topic.as_str())) else {
+        return Ok(None);
+    };
+    let name = format!("{}{topic}", definition.prefix);
+    if default(&target.cluster).await?.as_ref() != Some(&name) {
+        expected.insert(DEAD_LETTER_TOPIC.to_owned(), name);
+    }
+    Ok(selection.leaves_behind(&topic, current).then_some(topic))
+}

@@ -1,0 +1,126 @@
+//! Checks that no jobs and no delayed records stay at the source, or are delivered twice.
+//!
+//! Queues are not copied. A new queue reads its delay topic from the start, so the copy of a delay
+//! topic must be empty.
+
+use common::topic_name::JOBS_TOPIC;
+use explain::text::count;
+use kafka_client::{Cluster, ClusterError, ErrorCode, TopicPartition, cluster::Metadata};
+
+use super::{
+    Check, CurrentTopics, Selection,
+    job_log::{self, QueueSummary},
+};
+use crate::{Mirror, MirrorError, record_scan::scan};
+
+pub(super) async fn check(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+) -> Result<Vec<Check>, MirrorError> {
+    let Mirror { source, definition, .. } = selection.mirror;
+    check_visibility(selection, current).await?;
+    let moves_all = current
+        .known
+        .topics
+        .keys()
+        .all(|topic| backup::cut::is_internal_topic(topic) || !selection.leaves_behind(topic, current));
+    let mut checks = Vec::new();
+    for (name, queue) in job_log::read(&source.cluster, &current.known).await? {
+        let subject = format!("queue {name}");
+        let is_selected = |topic: &String| selection.names.contains_key(topic);
+        let target = queue.deliver_to.as_ref().filter(|target| is_selected(target) || is_selected(&name));
+        if target.is_none() && !moves_all {
+            continue;
+        }
+        if !queue.jobs.is_empty() || !queue.schedules.is_empty() {
+            let work = format!(
+                "{} and {}",
+                count(queue.jobs.len(), "unfinished job"),
+                count(queue.schedules.len(), "schedule")
+            );
+            let advice = "wait for the jobs or cancel them, also the dead ones, and move the schedules";
+            checks.push(Check::failure(&subject, format!("{work} would stay at the source; {advice}")));
+        } else if let Some(target) = target {
+            checks.push(match delay_problem(selection, current, &name, &queue, target).await? {
+                Some(problem) => Check::failure(&subject, problem),
+                None => {
+                    let prefix = &definition.prefix;
+                    let command = format!("dmq job queue {prefix}{name} --deliver-to {prefix}{target}");
+                    Check::warning(&subject, format!("it is not copied; run `{command}` after the promotion"))
+                }
+            });
+        }
+    }
+    Ok(checks)
+}
+
+/// Fails if the source is a DistributedMQ cluster that hides its queues from the mirror's user.
+async fn check_visibility(selection: &Selection<'_>, current: &CurrentTopics) -> Result<(), MirrorError> {
+    let source = &selection.mirror.source.cluster;
+    let known = &current.known.topics;
+    let Some(topic) = selection.names.keys().find(|topic| known.contains_key(topic.as_str())) else {
+        return Ok(());
+    };
+    // Other brokers do not have this setting.
+    if known.contains_key(JOBS_TOPIC)
+        || !source.topic_configs(topic).await?.values.contains_key("flush.policy")
+    {
+        return Ok(());
+    }
+    match source.look_up(JOBS_TOPIC).await {
+        Err(ClusterError::Topic { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => Ok(()),
+        Err(error) => Err(error.into()),
+        Ok(_) => Err(MirrorError::Request("the source has just created its first queue".to_owned())),
+    }
+}
+
+/// Returns the reason why a delay topic cannot move, although its queue has no jobs.
+async fn delay_problem(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+    name: &str,
+    queue: &QueueSummary,
+    target: &str,
+) -> Result<Option<String>, MirrorError> {
+    let mirror = selection.mirror;
+    if has_unread_records(&mirror.source.cluster, &current.known, name, queue).await? {
+        return Ok(Some("the source has not read all records of its delay topic; wait for them".to_owned()));
+    }
+    if let Some(other) = [name, target].into_iter().find(|topic| selection.leaves_behind(topic, current)) {
+        return Ok(Some(format!(
+            "a delay topic must move with its target; also mirror and promote `{other}`"
+        )));
+    }
+    let Some(copy) = selection.names.get(name) else { return Ok(None) };
+    let cluster = &mirror.target.cluster;
+    let here = cluster.refresh_all().await?;
+    if has_unread_records(cluster, &here, copy, &QueueSummary::default()).await? {
+        return Ok(Some(format!(
+            "a queue here would deliver the records of `{copy}` again; the source has delivered them, so \
+             delete them there with `dmq topic trim`"
+        )));
+    }
+    let has_jobs = job_log::read(cluster, &here).await?.get(copy).is_some_and(|own| !own.jobs.is_empty());
+    Ok(has_jobs
+        .then(|| format!("queue `{copy}` of this cluster would deliver copied records again; delete it")))
+}
+
+async fn has_unread_records(
+    cluster: &Cluster,
+    known: &Metadata,
+    topic: &str,
+    queue: &QueueSummary,
+) -> Result<bool, MirrorError> {
+    let Some(found) = known.topics.get(topic) else { return Ok(false) };
+    for id in found.partition_ids() {
+        let partition = TopicPartition::new(topic, id);
+        let next = queue.positions.get(&format!("{}/{id}", found.id)).copied().unwrap_or_default();
+        // The remaining offsets can be markers of transactions, or the end of an import.
+        let mut has_records = false;
+        scan(cluster, &partition, next, &mut |_| has_records = true).await?;
+        if has_records {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

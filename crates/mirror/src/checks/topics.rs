@@ -1,0 +1,107 @@
+//! Checks that the copies are complete, and that the mirror has seen the latest changes.
+
+use std::collections::BTreeMap;
+
+use backup::replicas::ReplicaPolicy;
+use explain::text::count;
+use kafka_client::ErrorCode;
+use metadata_client::api;
+use settings::TopicConfig;
+
+use super::{Check, CurrentTopics, Selection};
+use crate::{
+    Mirror, MirrorError,
+    definition::{MirroredTopic, REPLACED_TOPIC, matches_pattern},
+    topic_settings::DesiredTopic,
+};
+
+const WAIT: &str = "let the mirror run, and try again";
+
+/// Reports the problems that the copying process has stored.
+pub(crate) fn of_state(topic: &str, state: &MirroredTopic) -> Vec<Check> {
+    let subject = format!("topic {topic}");
+    let mut checks = Vec::new();
+    for failure in state.all_failures() {
+        let partition = failure.partition.map(|id| format!("partition {id}: ")).unwrap_or_default();
+        checks.push(Check::failure(&subject, format!("{partition}{}", failure.reason)));
+    }
+    if !state.unverified.is_empty() {
+        let partitions = count(state.unverified.len(), "partition");
+        let detail = format!("the search for missed tombstones in {partitions} has not ended; {WAIT}");
+        checks.push(Check::failure(&subject, detail));
+    }
+    for missing in &state.missing {
+        let reason = "the source had deleted them before they were copied";
+        let offsets = format!("the offsets from {} to {}", missing.start, missing.end);
+        checks.push(Check::warning(
+            &subject,
+            format!("partition {} lacks {offsets}: {reason}", missing.partition),
+        ));
+    }
+    if let Some(reason) = &state.keeps_records {
+        checks.push(Check::warning(&subject, format!("it keeps records that the source deletes: {reason}")));
+    }
+    checks
+}
+
+pub(super) fn check(selection: &Selection<'_>, current: &CurrentTopics) -> Vec<Check> {
+    let Selection { mirror, names, patterns, .. } = selection;
+    let CurrentTopics { known, states } = current;
+    let mut checks = Vec::new();
+    for (topic, state) in states.iter().filter(|(topic, _)| names.contains_key(*topic)) {
+        checks.extend(of_state(topic, &state.value));
+        let replaced = Check::failure(&format!("topic {topic}"), REPLACED_TOPIC);
+        if state.value.is_replaced(topic, known) && !checks.contains(&replaced) {
+            checks.push(replaced);
+        }
+    }
+    let is_requested = |topic: &str| {
+        mirror.definition.includes(topic)
+            && (patterns.is_empty() || patterns.iter().any(|it| matches_pattern(it, topic)))
+    };
+    for topic in known.topics.keys().filter(|it| is_requested(it) && selection.leaves_behind(it, current)) {
+        let detail = format!("it is new at the source and has not been copied; {WAIT}");
+        checks.push(Check::failure(&format!("topic {topic}"), detail));
+    }
+    for (topic, code) in &known.errors {
+        if is_requested(topic) && *code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
+            checks.push(Check::failure(
+                &format!("topic {topic}"),
+                format!("the source reports {code}; {WAIT}"),
+            ));
+        }
+    }
+    checks
+}
+
+/// Retention begins with the promotion, so outdated settings would delete records at once.
+pub(super) async fn check_settings(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+) -> Result<Vec<Check>, MirrorError> {
+    let Mirror { source, target, controllers, definition, .. } = selection.mirror;
+    let present =
+        selection.names.keys().map(String::as_str).filter(|it| current.known.topics.contains_key(*it));
+    let configs = source.topic_configs(present).await?;
+    let existing = controllers.metadata.call(&api::latest_topics()).await?;
+    let existing: BTreeMap<_, _> = existing.iter().map(|it| (it.topic_name.as_str(), it)).collect();
+    let brokers = controllers.metadata.call(&api::brokers()).await?.len();
+    let replicas = ReplicaPolicy::read(&target.cluster, brokers).await?;
+    let mut checks = Vec::new();
+    for (topic, name) in selection.names {
+        let there = current.known.topics.get(topic.as_str()).zip(configs.get(topic));
+        // The check of the lag reports missing topics.
+        let Some(((found, configs), here)) = there.zip(existing.get(name.as_str())) else { continue };
+        let mut desired = DesiredTopic::new(definition, found, configs, brokers);
+        desired.keep_protection(here);
+        if let Some(setting) =
+            TopicConfig::new(&desired.configs).stricter_setting_in(&TopicConfig::new(&here.configs))
+        {
+            let detail = format!("its `{setting}` would remove records that the source keeps; {WAIT}");
+            checks.push(Check::failure(&format!("topic {topic}"), detail));
+        }
+        let warning = replicas.warning(name, here.replication_factor.unsigned_abs().into(), &here.configs);
+        checks.extend(warning.map(|warning| Check::warning("replicas", warning)));
+    }
+    Ok(checks)
+}

@@ -1,0 +1,197 @@
+//! Finds keys that the source has deleted, but whose tombstones never reached the copy.
+//!
+//! The current settings of the source do not show whether this has happened: the topic may have
+//! been compacted for a while, with any `delete.retention.ms`. However, a removed tombstone always
+//! leaves a gap in the offsets. The copier marks partitions with gaps, and this module compares
+//! their keys in the background. A promotion waits for the result.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use common::{Offset, PartitionId};
+use kafka_client::{OffsetSpec, Record, TopicPartition};
+use record_batch::Batch;
+use sha2::{Digest as _, Sha256};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Mirror, MirrorError,
+    definition::{MirroredTopic, Phase},
+    record_scan::{offset, scan},
+};
+
+/// The minimum pause between two searches for marked partitions.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The number of keys in memory, about 50 MB. More keys are compared in several passes.
+const KEYS_MAX: usize = 1_000_000;
+
+/// How often the records are read that have arrived during a comparison.
+const ROUNDS: usize = 3;
+
+/// Whether any offset from `next` to the end of these batches has no record.
+pub(crate) fn has_gaps(mut next: Offset, batches: &[u8]) -> bool {
+    Batch::all(batches).flatten().any(|batch| {
+        let header = batch.header();
+        let expected = std::mem::replace(&mut next, header.next_offset());
+        header.base_offset > expected || header.record_count <= header.last_offset_delta
+    })
+}
+
+/// Compares marked partitions, one at a time. Never returns.
+pub(crate) async fn watch(mirror: &Mirror) {
+    loop {
+        let started = Instant::now();
+        // The follower reports errors of the store.
+        for (topic, state) in mirror.store.topics(&mirror.name).await.unwrap_or_default() {
+            let state = state.value;
+            for (id, end) in state.unverified.iter().filter(|_| state.phase == Phase::Copying) {
+                if let Err(error) = verify(mirror, &topic, &state, *id, *end).await {
+                    let mirror = &mirror.name;
+                    tracing::warn!(event = "mirror.keys_not_compared", %mirror, %topic, "{error}");
+                }
+            }
+        }
+        // Comparisons take at most half of the time, even if they keep failing.
+        sleep(SEARCH_INTERVAL.max(started.elapsed())).await;
+    }
+}
+
+/// Compares a partition if it has been copied up to `end`, and stores the result.
+async fn verify(
+    mirror: &Mirror,
+    topic: &str,
+    state: &MirroredTopic,
+    id: PartitionId,
+    end: Offset,
+) -> Result<(), MirrorError> {
+    let here = TopicPartition::new(state.name.clone(), id);
+    let there = TopicPartition::new(topic, id);
+    let topic_id = async || mirror.target.cluster.look_up(&state.name).await.map(|found| found.id);
+    let compared = topic_id().await?;
+    if offset(&mirror.target.cluster, &here, OffsetSpec::Latest).await? < end {
+        return Ok(());
+    }
+    let mut revived = 0;
+    let mut next_hash = Some(0);
+    while let Some(first) = next_hash {
+        let mut keys = LiveKeys::new(first, KEYS_MAX);
+        compare(mirror, &here, &there, &mut keys).await?;
+        revived += keys.offsets.len();
+        next_hash = keys.end;
+    }
+    mirror.target.cluster.refresh_all().await?;
+    if topic_id().await? != compared {
+        return Ok(());
+    }
+    let store = |state: &mut MirroredTopic| {
+        if state.unverified.get(&id) == Some(&end) {
+            state.unverified.remove(&id);
+            state.revived_keys.insert(id, revived);
+            state.revived_keys.retain(|_, keys| *keys > 0);
+        }
+    };
+    mirror.store.update_topic(&mirror.name, topic, store).await.map(drop)
+}
+
+/// Leaves those keys in `keys` that have a value here, and no record at the source.
+async fn compare(
+    mirror: &Mirror,
+    here: &TopicPartition,
+    there: &TopicPartition,
+    keys: &mut LiveKeys,
+) -> Result<(), MirrorError> {
+    let Mirror { source, target, .. } = mirror;
+    let mut next_here = scan(&target.cluster, here, Offset(0), &mut |record| keys.apply(&record)).await?;
+    let mut next_there = Offset(0);
+    for _ in 0..ROUNDS {
+        if keys.offsets.is_empty() {
+            break;
+        }
+        next_there = scan(&source.cluster, there, next_there, &mut |record| keys.remove(&record)).await?;
+        next_here = scan(&target.cluster, here, next_here, &mut |record| keys.remove(&record)).await?;
+    }
+    // Retention has removed these records, not a tombstone.
+    let start = offset(&source.cluster, there, OffsetSpec::Earliest).await?;
+    keys.offsets.retain(|_, offset| *offset >= start);
+    Ok(())
+}
+
+/// The keys with a value, within a range of hashes. The range shrinks when it has too many keys.
+struct LiveKeys {
+    /// The offset of the last value, by the hash of its key.
+    offsets: BTreeMap<u128, Offset>,
+    first: u128,
+    /// The first hash that is left to the next pass.
+    end: Option<u128>,
+    keys_max: usize,
+}
+
+impl LiveKeys {
+    fn new(first: u128, keys_max: usize) -> Self {
+        Self { offsets: BTreeMap::new(), first, end: None, keys_max }
+    }
+
+    fn apply(&mut self, record: &Record<'_>) {
+        match record.key.zip(record.value) {
+            Some((key, _)) => self.insert(hash(key), record.offset),
+            None => self.remove(record),
+        }
+    }
+
+    fn insert(&mut self, hash: u128, offset: Offset) {
+        if hash >= self.first && self.end.is_none_or(|end| hash < end) {
+            self.offsets.insert(hash, offset);
+        }
+        if self.offsets.len() > self.keys_max {
+            self.end = self.offsets.pop_last().map(|(hash, _)| hash);
+        }
+    }
+
+    fn remove(&mut self, record: &Record<'_>) {
+        if let Some(key) = record.key {
+            self.offsets.remove(&hash(key));
+        }
+    }
+}
+
+fn hash(key: &[u8]) -> u128 {
+    let digest: [u8; 32] = Sha256::digest(key).into();
+    digest.first_chunk().copied().map_or(0, u128::from_be_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use record_batch::BatchBuilder;
+
+    use super::*;
+
+    #[test]
+    fn gaps_before_and_between_batches_are_found() {
+        let batches = |offsets: [i64; 2]| {
+            let batch = |offset| {
+                let mut builder = BatchBuilder::default();
+                builder.record(0, Some(b"key"), None);
+                builder.build(Offset(offset)).unwrap()
+            };
+            offsets.map(batch).concat()
+        };
+        assert!(!has_gaps(Offset(5), &batches([5, 6])));
+        assert!(has_gaps(Offset(4), &batches([5, 6])));
+        assert!(has_gaps(Offset(5), &batches([5, 7])));
+    }
+
+    #[test]
+    fn passes_with_limited_memory_cover_each_key_once() {
+        let mut found = Vec::new();
+        let mut next = Some(0);
+        while let Some(first) = next {
+            let mut keys = LiveKeys::new(first, 7);
+            (0..100_u8).for_each(|key| keys.insert(hash(&[key % 50]), Offset(key.into())));
+            assert!(keys.offsets.len() <= 7);
+            found.extend(keys.offsets.values().map(|offset| offset.0));
+            next = keys.end;
+        }
+        found.sort_unstable();
+        assert_eq!(found, (50..100).collect::<Vec<_>>());
+    }
+}
