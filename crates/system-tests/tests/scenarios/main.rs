@@ -81,6 +81,7 @@ mod local_commands;
 mod log;
 mod lost_cluster;
 mod metrics;
+mod mirror_checks;
 mod mirrors;
 mod moves;
 mod packages;

@@ -33,6 +33,8 @@ pub enum Part {
     Soak,
     /// The whole test suites of Kafka clients; writes docs/compatibility-report.md
     Suites,
+    /// The migration from a secured Apache Kafka, and back
+    Migration,
     /// `cargo install` and all Linux packages
     Package,
 }
@@ -43,7 +45,7 @@ pub enum Part {
 /// Returns an error if a part fails, after all others have run.
 pub fn run(parts: &[Part]) -> Result<(), String> {
     let parts = if parts.is_empty() { Part::value_variants() } else { parts };
-    let needs_clients = parts.iter().any(|part| matches!(part, Part::S3 | Part::Suites));
+    let needs_clients = parts.iter().any(|part| matches!(part, Part::S3 | Part::Suites | Part::Migration));
     Summary::run(is_ci(), |summary| {
         let (mut nextest, unmet) = prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard })?;
         nextest.profile = Profile::Long;
@@ -74,6 +76,11 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
         Part::Suites => summary.check("suites of Kafka clients", || {
             let mut suites = process::command("scripts/suites/run.sh");
             process::run(suites.env("DMQ", build.directory.join("dmq")).env("PATH", requirements::path()))
+        }),
+        Part::Migration => summary.check("migration from Apache Kafka", || {
+            process::run(
+                process::command("scripts/mirror-secured/run.py").env("DMQ", build.directory.join("dmq")),
+            )
         }),
         Part::Package => summary.check("packages", test_packages),
     }

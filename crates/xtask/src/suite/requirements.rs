@@ -135,6 +135,18 @@ const REQUIREMENTS: &[Requirement] = &[
         prepare: || run_script("scripts/kafka-tools.sh jars"),
     },
     Requirement {
+        name: "a secured Apache Kafka",
+        tier: Tier::Full,
+        tests: "test(/_secured_kafka$/)",
+        packages: &[
+            ("default-jdk-headless", Program("javac")),
+            ("maven", Program("mvn")),
+            ("openssl", Program("openssl")),
+            ("python3", Program("python3")),
+        ],
+        prepare: || run_script("scripts/mirror-secured/run.py --install"),
+    },
+    Requirement {
         name: "Chromium",
         tier: Tier::Full,
         tests: "package(=system-tests) & test(/^browser::/)",

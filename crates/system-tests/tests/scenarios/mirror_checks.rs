@@ -1,0 +1,136 @@
+//! A promotion notices changes of the source that the mirror has missed, and records that wait.
+
+use common::{Offset, PartitionId};
+use kafka_client::TopicPartition;
+use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
+
+use crate::{
+    dmq,
+    lost_cluster::{SHARE_GROUP, share_position},
+    mirrors::addresses,
+    producing::client,
+    scripts::run_with_dmq,
+    shell::{Shell, produce, run},
+};
+
+const PROMOTE: &str = "mirror promote old --quiet 1s";
+
+#[test]
+fn each_login_works_with_a_secured_kafka() {
+    run_with_dmq("mirror-secured/run.py", &["--short"]);
+}
+
+async fn start() -> (Cluster, Shell) {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        spec.nodes = 1;
+        spec.brokers = 1;
+        spec.settings.push("log.cleaner.backoff.ms=100".to_owned());
+    })
+    .await;
+    let shell = Shell::new(&mut cluster);
+    (cluster, shell)
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+async fn command(shell: &Shell, line: &str) -> String {
+    run(shell, &words(line)).await.stdout
+}
+
+async fn write(shell: &Shell, line: &str, input: &str) {
+    let output = shell.run_with_input(&words(line), input).await;
+    assert_eq!(output.exit, 0, "{}", output.stderr);
+}
+
+/// Repeats a command until it has this exit code and prints all these texts.
+async fn expect(shell: &Shell, line: &str, exit: i32, texts: &[&str]) {
+    eventually(&format!("`{line}` prints {texts:?}"), DEADLINE, async || {
+        let output = shell.run(&words(line)).await;
+        let text = format!("{}{}", output.stdout, output.stderr);
+        if output.exit == exit && texts.iter().all(|it| text.contains(it)) { Ok(()) } else { Err(text) }
+    })
+    .await;
+}
+
+/// Writes a record, compacts the topic until `removed` is gone, and restores the settings.
+async fn compact_briefly(shell: &Shell, topic: &str, record: &str, removed: &str) {
+    let settings = "-c delete.retention.ms=1 -c segment.ms=1 -c min.cleanable.dirty.ratio=0";
+    command(shell, &format!("topic config {topic} -c cleanup.policy=compact {settings}")).await;
+    write(shell, &format!("produce {topic} --json"), record).await;
+    wait_until("the record is removed", DEADLINE, async || {
+        write(shell, &format!("produce {topic} -k :"), "other:1").await;
+        !command(shell, &format!("consume {topic} --format %k=%s,")).await.contains(removed)
+    })
+    .await;
+    command(shell, &format!("topic config {topic} -c cleanup.policy=delete -c delete.retention.ms=1d")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changes_while_the_mirror_is_stopped_are_noticed() {
+    let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    let topics = ["deleted", "updated", "guarded"];
+    for topic in topics {
+        command(&old, &format!("topic create {topic} -p 1")).await;
+        write(&old, &format!("produce {topic} -k :"), "ann:first").await;
+    }
+    command(&new, &format!("mirror start old --from {}", addresses(&source))).await;
+    for topic in topics {
+        expect(&new, &format!("consume {topic}"), 0, &["first"]).await;
+    }
+    command(&new, "mirror stop old").await;
+    let is_stopped = async || !command(&new, "mirror status").await.contains("broker");
+    wait_until("no broker copies", DEADLINE, is_stopped).await;
+
+    command(&old, "topic create fresh -p 1").await;
+    command(&old, "topic config updated -c retention.ms=-1").await;
+    expect(&new, &format!("{PROMOTE} --dry-run"), 1, &["FAIL  topic fresh", "`retention.ms` would remove"])
+        .await;
+
+    compact_briefly(&old, "deleted", r#"{"key": "ann", "value": null}"#, "ann").await;
+    compact_briefly(&old, "updated", r#"{"key": "other", "value": "old"}"#, "old").await;
+    command(&new, "topic config guarded -c deletion.protection=true").await;
+    command(&old, "topic config guarded -c retention.ms=1h").await;
+    produce(&old, "guarded", "second\n").await;
+    client(&source).delete_records(&TopicPartition::new("guarded", PartitionId(0)), Offset(1)).await.unwrap();
+    command(&new, "mirror start old").await;
+    let revived = "the copy has 1 key that the source has deleted";
+    expect(&new, "mirror status", 0, &[revived, "refuses the source's `retention.ms`"]).await;
+    expect(&new, &format!("{PROMOTE} --topic deleted"), 1, &[revived]).await;
+    expect(&new, &format!("{PROMOTE} --topic updated --topic guarded"), 0, &[]).await;
+    assert_eq!(command(&new, "consume guarded").await, "first\nsecond\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_records_prevent_a_promotion() {
+    let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    for topic in ["orders", "later", "dlq.mailer"] {
+        command(&old, &format!("topic create {topic} -p 1")).await;
+    }
+    let queue = "job queue later --deliver-to orders";
+    let limit = "group config mailer --config share.delivery.count.limit=9";
+    for line in [queue, limit, "job add mail hello", "job schedule mail daily --every 1d"] {
+        command(&old, line).await;
+    }
+    client(&source).set_share_offsets(SHARE_GROUP, &share_position("orders", 0)).await.unwrap();
+    write(&old, "produce later -H dmq-delay-ms=1", "due").await;
+    write(&old, "produce later -H dmq-delay-ms=3600000", "waiting").await;
+    expect(&new, &format!("mirror start old --from {}", addresses(&source)), 0, &["job queues"]).await;
+    expect(&new, "consume orders", 0, &["due"]).await;
+    let reasons = ["FAIL  queue later", "FAIL  queue mail", "1 unfinished job and 1 schedule", limit];
+    expect(&new, PROMOTE, 1, &reasons).await;
+
+    command(&old, "job cancel later 0-1").await;
+    command(&old, "job unschedule mail daily").await;
+    command(&new, limit).await;
+    expect(&new, &format!("{PROMOTE} --topic orders"), 1, &["promote `later`", "promote `dlq.mailer`"]).await;
+    expect(&new, PROMOTE, 1, &["would deliver the records of `later` again"]).await;
+    command(&old, "topic trim later --before-offset 2 --execute").await;
+    expect(&new, PROMOTE, 1, &[queue, "1 unfinished job and 0 schedules"]).await;
+    run(&new, &[words(PROMOTE), vec!["--accept", "queue mail"]].concat()).await;
+    command(&new, queue).await;
+    write(&new, "produce later -H dmq-delay-ms=1", "new").await;
+    expect(&new, "consume orders", 0, &["new"]).await;
+    assert_eq!(command(&new, "consume orders").await, "due\nnew\n");
+}
