@@ -20,6 +20,9 @@ use crate::{Address, Cluster, ClusterOptions, Connection, RequestError};
 /// The age at which the files are read again for a new connection.
 const SETTINGS_TIME: Duration = Duration::from_secs(30);
 
+/// The minimum timeout for metadata, which also limits the TLS handshake with a distant cluster.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// A cluster to which this process does not belong, and the way to log in there.
 pub struct ForeignCluster {
     bootstrap: Vec<Address>,
@@ -39,6 +42,7 @@ impl ForeignCluster {
     /// Returns a client, which connects on demand.
     pub fn client(self: &Arc<Self>, mut options: ClusterOptions) -> Cluster {
         options.connection.foreign = Some(Arc::clone(self));
+        options.metadata_timeout = options.metadata_timeout.max(METADATA_TIMEOUT);
         Cluster::new(self.bootstrap.clone(), options)
     }
 
