@@ -110,7 +110,9 @@ async fn waiting_records_prevent_a_promotion() {
     }
     let queue = "job queue later --deliver-to orders";
     let limit = "group config mailer --config share.delivery.count.limit=9";
-    for line in [queue, limit, "job add mail hello", "job schedule mail daily --every 1d"] {
+    for line in
+        [queue, limit, "job queue mail --create", "job add mail hello", "job schedule mail daily --every 1d"]
+    {
         command(&old, line).await;
     }
     client(&source).set_share_offsets(SHARE_GROUP, &share_position("orders", 0)).await.unwrap();
