@@ -182,6 +182,7 @@ fn start_tier(
         link: link.clone(),
         metadata: metadata.clone(),
         interval: settings.partitions().retention_check_interval,
+        simulated_store: settings.simulated_store.clone(),
     };
     tier.start(tasks, &url, cache_bytes).map_err(|error| StartError::Configuration(error.to_string()))
 }

@@ -67,6 +67,8 @@ pub struct Settings {
     pub data_dir: PathBuf,
     /// The disk that stores the logs. Simulations substitute their own.
     pub log_disk: Arc<dyn Disk>,
+    /// The object store that a simulation substitutes for the one at `remote.storage.url`.
+    pub simulated_store: Option<object_storage::SimulatedStorage>,
     /// The other data directories.
     pub more_data_dirs: Vec<PathBuf>,
     /// Base URLs of all metadata nodes.
@@ -177,6 +179,7 @@ impl Settings {
             data_dir,
             more_data_dirs,
             log_disk: Arc::new(RealDisk),
+            simulated_store: None,
             metadata_nodes: config.metadata_urls(),
             heartbeat_interval: config.broker.heartbeat,
             session_timeout: config.broker.session_timeout,

@@ -21,6 +21,6 @@ mod writer;
 
 pub use address::StorageAddress;
 pub use error::StorageError;
-pub use simulated::{Fault, SimulatedStorage, StoredObjects};
+pub use simulated::{Fault, MemoryObjects, SimulatedStorage, StoredObjects};
 pub use storage::{ObjectInfo, ObjectStorage};
 pub use writer::{ObjectWriter, PART_BYTES};

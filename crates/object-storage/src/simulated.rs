@@ -45,8 +45,9 @@ pub trait StoredObjects: Debug + Send {
     fn delete(&mut self, name: &str);
 }
 
+/// Objects in memory.
 #[derive(Debug, Default)]
-struct MemoryObjects(BTreeMap<String, Bytes>);
+pub struct MemoryObjects(BTreeMap<String, Bytes>);
 
 impl StoredObjects for MemoryObjects {
     fn write(&mut self, name: &str, bytes: Bytes) {

@@ -46,6 +46,7 @@ impl BrokerFixture {
     /// test, however slow the machine is.
     pub(crate) fn settings(metadata_nodes: Vec<String>, data_dir: &Path) -> Settings {
         Settings {
+            simulated_store: None,
             broker_id: BrokerId(101),
             cluster_id: ClusterId("test".into()),
             listen_host: "127.0.0.1".into(),

@@ -44,6 +44,8 @@ pub struct TieredStorage {
     pub metadata: MetadataClient,
     /// The interval between checks of all partitions.
     pub interval: Duration,
+    /// The object store that a simulation substitutes for the real one.
+    pub simulated_store: Option<object_storage::SimulatedStorage>,
 }
 
 /// The tiering state that a partition keeps between checks.
@@ -74,7 +76,11 @@ impl TieredStorage {
     pub fn start(self, tasks: &Tasks, url: &str, cache_bytes: usize) -> Result<(), StorageError> {
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        let reader = TierReader::new(ObjectStorage::open(url, variables)?, tasks, cache_bytes);
+        let storage = match self.simulated_store.clone() {
+            Some(simulated) => simulated.into(),
+            None => ObjectStorage::open(url, variables)?,
+        };
+        let reader = TierReader::new(storage, tasks, cache_bytes);
         if self.partitions.services().tier_reader.set(reader).is_err() {
             return Ok(());
         }
