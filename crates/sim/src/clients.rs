@@ -6,11 +6,15 @@ use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use tokio::task::JoinSet;
 
 use crate::{
-    cluster,
+    cleanup, cluster,
     durability::SyncedRecords,
+    features::Feature,
     groups, intruder, jobs, keys, operator,
     plan::Plan,
-    quorum, records, topics,
+    quorum, records,
+    topic_client::TopicClient,
+    topics,
+    waiting::{dead_letters, delay_topic, schedule},
     workload::{Client, History},
 };
 
@@ -60,6 +64,19 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     if plan.groups {
         clients.spawn(groups::consume(metadata(), brokers(), history.add_client("consumer group")));
         clients.spawn(groups::copy(metadata(), brokers(), history.add_client("transactions")));
+    }
+    let topic_client = |name| TopicClient::new(&plan, metadata(), history.add_client(name));
+    if plan.has(Feature::Cleanup) {
+        clients.spawn_local(topic_client("cleanup").run(cleanup::run));
+    }
+    if plan.has(Feature::DelayTopic) {
+        clients.spawn_local(topic_client("delay topic").run(delay_topic::run));
+    }
+    if plan.has(Feature::DeadLetters) {
+        clients.spawn_local(topic_client("dead letters").run(dead_letters::run));
+    }
+    if plan.has(Feature::Schedule) {
+        clients.spawn_local(topic_client("schedule").run(schedule::run));
     }
     clients.join_all().await;
 }

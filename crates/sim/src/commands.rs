@@ -14,7 +14,7 @@ use common::Mutant;
 use crate::{
     Args, child,
     child::Runner,
-    coverage, kinds, mutants,
+    coverage, effects, kinds, mutants,
     plan::Plan,
     report::{FailureKind, Report},
     search::{Search, SearchResults},
@@ -59,6 +59,7 @@ pub(crate) fn run(args: &Args) -> Result<(), String> {
     let report = runner.run(&plan);
     speed.add(&report);
     println!("{speed}");
+    println!("effects: {:?}", report.effects);
     println!("event hash {:016x}", report.hash);
     for run in 2..=args.repeat {
         let hash = runner.run(&plan).hash;
@@ -83,7 +84,7 @@ fn random_seed() -> u64 {
 }
 
 /// Tests random seeds. Returns the rare situations that no run has reached.
-fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<&'static str>, String> {
+fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<String>, String> {
     let default = if args.nightly { NIGHTLY_SECONDS } else { SEARCH_SECONDS };
     let seconds = args.seconds.or_else(|| args.seeds.is_none().then_some(default));
     let first_seed = args.first_seed.unwrap_or_else(random_seed);
@@ -106,7 +107,11 @@ fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<&'st
         }
         Some(report)
     };
-    let results = search.run(|plan| selected.as_ref().is_none_or(|seeds| seeds.contains(&plan.seed)), run);
+    let is_selected = |plan: &Plan| match &selected {
+        Some(seeds) => seeds.contains(&plan.seed),
+        None => args.with.is_empty() || args.with.iter().any(|feature| plan.has(*feature)),
+    };
+    let results = search.run(is_selected, run);
     let SearchResults { runs, writes, reads, records, records_during_faults, elections, .. } = results;
     for (kind, speed) in &results.speeds {
         println!("{kind}: {speed}");
@@ -115,7 +120,9 @@ fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<&'st
     println!("{records} records, {records_during_faults} of them during faults");
     let (failed, interrupted) = (results.failures.len(), results.interrupted_runs);
     println!("{runs} seeds, {failed} of them failed; {interrupted} runs were interrupted");
-    let missing = coverage::missing(&results.reached);
+    println!("effects: {:?}", results.effects);
+    let missing = coverage::missing(&results.reached).into_iter().map(str::to_owned);
+    let missing: Vec<String> = missing.chain(effects::missing(&results.effects)).collect();
     println!("rare situations that no run reached: {missing:?}");
     if let Some((seed, (plan, report))) = results.failures.into_iter().next() {
         finish(args, runner, plan, &report, &format!("--seed {seed}"))?;

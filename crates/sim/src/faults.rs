@@ -65,6 +65,31 @@ pub(crate) enum Fault {
     LostDisk { for_ms: u64 },
     /// The broker's disk is restored from a copy that was made before its last start.
     OldDisk { for_ms: u64 },
+    /// The requests of a broker to the object store fail or are slow.
+    ObjectStore { fault: StoreFault, for_ms: u64 },
+}
+
+/// A fault between one client and the object store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum StoreFault {
+    /// All further requests fail.
+    Outage { after_requests: u64 },
+    /// One request takes effect, but the client repeats it.
+    LostResponse { after_requests: u64 },
+    /// Reads take longer, including those that verify an upload.
+    Slow { read_ms: u64 },
+}
+
+impl StoreFault {
+    pub(crate) fn choose(random: &mut Rng) -> Self {
+        let after_requests = duration(random, 0..=20);
+        match random.u8(0..4) {
+            0 => Self::LostResponse { after_requests },
+            1 => Self::Slow { read_ms: duration(random, 50..=1_000) },
+            _ => Self::Outage { after_requests },
+        }
+    }
 }
 
 /// Creates a fault with random values for a cluster of servers with these ids.
@@ -130,6 +155,11 @@ impl Fault {
         matches!(self, Self::DiskError { .. } | Self::PowerCutInDiskCall { .. })
     }
 
+    /// Whether this is a fault of the object store, which must affect only tiered topics.
+    pub(crate) fn is_of_store(self) -> bool {
+        matches!(self, Self::ObjectStore { .. })
+    }
+
     /// Whether brokers can still find a controller before their sessions expire while a metadata
     /// node has this fault.
     pub(crate) fn keeps_sessions(self) -> bool {
@@ -155,6 +185,7 @@ impl Fault {
             | Self::LostDatabase { for_ms }
             | Self::EmptyDatabase { for_ms }
             | Self::LostDisk { for_ms }
+            | Self::ObjectStore { for_ms, .. }
             | Self::OldDisk { for_ms } => for_ms,
             Self::Restart
             | Self::ResetConnections

@@ -43,7 +43,12 @@ fn kinds(seed: u64) -> BTreeSet<String> {
     ];
     let options = options.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name.to_owned());
     let faults = plan.faults.iter().map(|planned| format!("{:?}", std::mem::discriminant(&planned.fault)));
-    options.chain(faults).chain([format!("{} nodes, {} brokers", plan.nodes, plan.brokers)]).collect()
+    let features = plan.features.iter().map(|feature| format!("{feature:?}"));
+    options
+        .chain(faults)
+        .chain(features)
+        .chain([format!("{} nodes, {} brokers", plan.nodes, plan.brokers)])
+        .collect()
 }
 
 #[cfg(test)]

@@ -10,14 +10,17 @@ use common::Mutant;
 use tracing::level_filters::LevelFilter;
 
 mod child;
+mod cleanup;
 mod clients;
 mod cluster;
 mod commands;
 mod coverage;
 mod durability;
+mod effects;
 mod entropy;
 mod events;
 mod faults;
+mod features;
 mod groups;
 mod host;
 mod intruder;
@@ -41,8 +44,10 @@ mod servers;
 mod shrink;
 mod simulation;
 mod speed;
+mod topic_client;
 mod topics;
 mod triggers;
+mod waiting;
 mod workload;
 
 pub use scenario::{SimCluster, Stopwatch, eventually, scenario, scenario_with_nodes, sleep_ms};
@@ -63,6 +68,9 @@ struct Args {
     /// After these seeds, test later ones until each kind of cluster, client and fault has occurred
     #[arg(long, requires = "seeds", conflicts_with = "seconds")]
     all_kinds: bool,
+    /// Skip the seeds whose plans have none of these features
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "all_kinds")]
+    with: Vec<features::Feature>,
     /// Continue a search after a failure, and print a line for each run
     #[arg(long)]
     keep_going: bool,

@@ -1,6 +1,6 @@
 //! [`Plan`]: everything that happens to a cluster in one run.
 
-use std::{fmt, ops::RangeInclusive};
+use std::{collections::BTreeSet, fmt, ops::RangeInclusive};
 
 use common::FaultPoint;
 use fastrand::Rng;
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     faults::{FAULTS, Fault, MakeFault, PlannedFault, TRIGGERED_FAULTS, duration, sample_fault},
+    features::Feature,
     triggers::{Trigger, TriggeredFault},
 };
 
@@ -40,6 +41,9 @@ pub(crate) struct Plan {
     /// Whether clients use a job queue. Requires brokers.
     #[serde(default)]
     pub(crate) jobs: bool,
+    /// The workloads that remove, copy or hold back records.
+    #[serde(default)]
+    pub(crate) features: BTreeSet<Feature>,
     /// Whether a client moves replicas and leaders, and removes brokers.
     #[serde(default)]
     pub(crate) operator: bool,
@@ -137,7 +141,8 @@ impl Plan {
             && self.replaced_node.is_none()
             && self.session_ms >= SESSION_MS;
         let faults = &self.faults;
-        let has_fault = move |id: u16| faults.iter().any(|planned| planned.server == id);
+        let has_fault =
+            move |id: u16| faults.iter().any(|planned| planned.server == id && !planned.fault.is_of_store());
         self.broker_ids().filter(move |id| are_sessions_kept && !has_fault(*id))
     }
 
@@ -197,6 +202,7 @@ impl Plan {
             // Separate sequences leave the rest of each plan as it is.
             keys: stream(seed, 5).u8(0..3) == 0,
             jobs: brokers > 0 && stream(seed, 6).u8(0..4) == 0,
+            features: BTreeSet::new(),
             operator,
             replaced_node: stream(seed, 9).choice(1..=nodes).filter(|_| stream(seed, 10).u8(0..6) == 0),
             intruder: random.u8(0..4) == 0,
@@ -220,6 +226,9 @@ impl Plan {
             triggered_faults: Vec::new(),
         };
         plan.add_faults(random);
+        if brokers > 0 {
+            plan.add_features();
+        }
         plan
     }
 
@@ -345,7 +354,7 @@ impl Plan {
 /// Returns the longest period before `end_ms` in which none of these faults is active.
 pub(crate) fn longest_calm_ms(faults: &[PlannedFault], end_ms: u64) -> u64 {
     let (mut longest_ms, mut calm_from_ms) = (0, 0);
-    for PlannedFault { at_ms, fault, .. } in faults {
+    for PlannedFault { at_ms, fault, .. } in faults.iter().filter(|planned| !planned.fault.is_of_store()) {
         longest_ms = longest_ms.max(at_ms.saturating_sub(calm_from_ms));
         calm_from_ms = calm_from_ms.max(at_ms.saturating_add(fault.duration_ms()));
     }
@@ -359,8 +368,6 @@ pub(crate) fn stream(seed: u64, number: u64) -> Rng {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]

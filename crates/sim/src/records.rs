@@ -93,7 +93,13 @@ pub(crate) async fn create_topic(metadata: &MetadataClient, name: &str) {
         ..CreateTopicRequest::default()
     };
     request.configs.insert("min.insync.replicas".to_owned(), MIN_INSYNC_REPLICAS.to_string());
-    while let Err(error) = metadata.call(&api::create_topic(&request)).await {
+    create(metadata, &request).await;
+}
+
+/// Like [`create_topic`], with any settings.
+pub(crate) async fn create(metadata: &MetadataClient, request: &CreateTopicRequest) {
+    let name = &request.topic_name;
+    while let Err(error) = metadata.call(&api::create_topic(request)).await {
         if error.code() == Some(ErrorCode::TopicAlreadyExists) {
             return;
         }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::effects::EffectCounts;
+
 /// The result of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
@@ -23,6 +25,7 @@ pub(crate) struct Report {
     pub(crate) elections: usize,
     /// The rare situations that the run has reached.
     pub(crate) reached: BTreeSet<String>,
+    pub(crate) effects: EffectCounts,
     /// The last events, oldest first.
     pub(crate) events: Vec<String>,
 }

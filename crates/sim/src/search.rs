@@ -9,6 +9,7 @@ use std::{
 };
 
 use crate::{
+    effects::EffectCounts,
     plan::{Plan, PlanKind},
     report::{Failure, FailureKind, Report},
     speed::Speed,
@@ -44,6 +45,7 @@ pub(crate) struct SearchResults {
     pub(crate) elections: usize,
     /// The rare situations that the runs have reached.
     pub(crate) reached: BTreeSet<String>,
+    pub(crate) effects: EffectCounts,
     /// The failed runs by their seed.
     pub(crate) failures: BTreeMap<u64, (Plan, Report)>,
     /// The event hash of each seed.
@@ -71,6 +73,9 @@ impl SearchResults {
         self.records_during_faults += report.records_during_faults;
         self.elections += report.elections;
         self.reached.extend(report.reached.iter().cloned());
+        for (effect, count) in &report.effects {
+            *self.effects.entry(*effect).or_default() += count;
+        }
         if report.failure.is_some() {
             self.failures.insert(plan.seed, (plan, report));
         }

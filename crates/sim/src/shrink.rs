@@ -39,6 +39,11 @@ pub(crate) fn shrink(plan: Plan, failure: &Failure, run: impl Fn(&Plan) -> Repor
         candidate.triggered_faults.remove(position);
         replace(candidate, &mut smallest);
     }
+    for feature in smallest.features.clone() {
+        let mut candidate = smallest.clone();
+        candidate.features.remove(&feature);
+        replace(candidate, &mut smallest);
+    }
     let changes: [fn(&mut Plan); 14] = [
         |plan| plan.fault_points.clear(),
         |plan| plan.intruder = false,

@@ -11,8 +11,10 @@ use crate::{
     cluster::{self, CLIENTS, address},
     coverage,
     durability::SyncedRecords,
+    effects,
     events::{Event, EventLog},
     faults::{Fault, PlannedFault},
+    features::Feature,
     host::Host,
     invariants::Invariants,
     logs,
@@ -21,7 +23,7 @@ use crate::{
     panics,
     plan::{Plan, longest_calm_ms, stream},
     report::{Failure, FailureKind, Report},
-    servers::{BrokerServer, DiskContent, MetadataServer, Server, broker},
+    servers::{BrokerServer, DiskContent, MetadataServer, Server, broker, object_store::Bucket},
     speed,
     triggers::{Logged, Schedule},
     workload::{History, Phase, Progress},
@@ -64,6 +66,7 @@ pub(crate) fn run(plan: &Plan, directory: &Path) -> Result<Report, String> {
         records_during_faults: progress.records_during_faults,
         elections: simulation.invariants.elections(),
         reached: coverage::reached(),
+        effects: effects::counts(),
         events: simulation.events.into_last(),
     })
 }
@@ -112,9 +115,11 @@ fn machines(
         machine.crash(0, SPARE_START_MS);
         machines.push(machine);
     }
+    let bucket = Bucket::default();
     for id in plan.broker_ids() {
         let data_dir = directory.join(format!("broker-{id}"));
-        let settings = broker::load_settings(id, &services, &data_dir, broker::settings_of_plan(plan))?;
+        let mut settings = broker::load_settings(id, &services, &data_dir, broker::settings_of_plan(plan))?;
+        settings.simulated_store = plan.has(Feature::Tiers).then(|| bucket.connect());
         let server = Server::Broker(Box::new(BrokerServer::new(id, plan, settings, synced.clone())));
         machines.push(Machine::new(id, address(id), network, server));
     }
@@ -186,7 +191,7 @@ impl<'a> Simulation<'a> {
 
     fn start_clients(&mut self) -> Result<(), Failure> {
         let clients = clients::run(self.plan.clone(), self.history.clone(), self.synced.clone());
-        let started = self.clients.start(clients);
+        let started = self.clients.start_script(clients);
         started
             .map_err(|error| self.failure(FailureKind::Simulator, format!("cannot start a runtime: {error}")))
     }
@@ -273,6 +278,7 @@ impl<'a> Simulation<'a> {
             Fault::PowerCutInDiskCall { after_calls } => {
                 machine.server.fail_disk(after_calls, DiskFault::PowerCut);
             }
+            Fault::ObjectStore { fault, for_ms } => machine.server.disturb_store(fault, now_ms + for_ms),
             Fault::BitRot => machine.server.damage_record(),
             Fault::LostDatabase { for_ms } => machine.server.disconnect_database(now_ms + for_ms),
             Fault::MoveClock { by_ms } => machine.host.move_clock(by_ms),

@@ -18,11 +18,13 @@ use runtime::{StartError, atomic_file};
 use settings::services_json::join_paths;
 
 use super::{
-    DiskContent, ServerMain,
+    DiskContent, ServerMain, object_store,
     observed_disk::{DiskObserver, ObservedDisk},
 };
 use crate::{
     durability::SyncedRecords,
+    faults::StoreFault,
+    features::Feature,
     machine::Process,
     plan::{Plan, stream},
     records::{PARTITIONS, TOPIC},
@@ -44,6 +46,16 @@ pub(crate) fn settings_of_plan(plan: &Plan) -> Vec<String> {
     if let Some(segment_ms) = plan.segment_ms {
         settings
             .extend([format!("log.roll.ms={segment_ms}"), format!("log.cleaner.backoff.ms={segment_ms}")]);
+    }
+    if plan.has(Feature::Cleanup) {
+        settings.push("log.retention.check.interval.ms=500".to_owned());
+        settings.extend(plan.segment_ms.is_none().then(|| "log.cleaner.backoff.ms=500".to_owned()));
+    }
+    if plan.has(Feature::Tiers) {
+        settings.push("remote.storage.url=s3://simulated".to_owned());
+    }
+    if plan.has(Feature::ShortTombstones) {
+        settings.push("log.cleaner.delete.retention.ms=1000".to_owned());
     }
     if plan.has_bit_rot() {
         // Both readers and the scrubber get a chance to find the damage.
@@ -98,6 +110,8 @@ pub(crate) struct BrokerServer {
     has_other_disk: bool,
     /// When the disk-full fault ends, if one is active.
     full_until_ms: Option<u64>,
+    /// When the fault of the object store ends, if one is active.
+    store_fault_until_ms: Option<u64>,
     /// Determines which data survives a power failure.
     random: Rng,
 }
@@ -112,6 +126,7 @@ impl BrokerServer {
             copy: None,
             has_other_disk: false,
             full_until_ms: None,
+            store_fault_until_ms: None,
             random: stream(plan.seed, id.into()),
         }
     }
@@ -217,7 +232,15 @@ impl BrokerServer {
         self.disk.set_full(true);
     }
 
+    pub(super) fn disturb_store(&mut self, fault: StoreFault, until_ms: u64) {
+        self.store_fault_until_ms = Some(until_ms);
+        self.settings.simulated_store.iter().for_each(|store| object_store::disturb(store, fault));
+    }
+
     pub(super) fn end_faults(&mut self, now_ms: u64) {
+        if self.store_fault_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some() {
+            self.settings.simulated_store.iter().for_each(object_store::repair);
+        }
         if self.full_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some() {
             self.disk.set_full(false);
         }

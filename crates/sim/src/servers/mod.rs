@@ -2,6 +2,7 @@
 
 pub(crate) mod broker;
 mod metadata;
+pub(crate) mod object_store;
 mod observed_disk;
 
 use std::io;
@@ -11,7 +12,7 @@ use metadata_node::simulation::MemoryFault;
 use runtime::StartError;
 
 pub(crate) use self::{broker::BrokerServer, metadata::MetadataServer};
-use crate::machine::Process;
+use crate::{faults::StoreFault, machine::Process};
 
 /// The main function of a process.
 pub(crate) type ServerMain = std::pin::Pin<Box<dyn Future<Output = Result<(), StartError>> + Send>>;
@@ -90,6 +91,13 @@ impl Server {
     pub(crate) fn cancel_disk_fault(&mut self) {
         if let Self::Broker(server) = self {
             server.disk().clear_fault();
+        }
+    }
+
+    /// Disturbs the requests of a broker to the object store.
+    pub(crate) fn disturb_store(&mut self, fault: StoreFault, until_ms: u64) {
+        if let Self::Broker(server) = self {
+            server.disturb_store(fault, until_ms);
         }
     }
 
