@@ -198,7 +198,7 @@ impl Disk for ObservedDisk {
     fn remove(&self, path: &Path) -> io::Result<()> {
         let path = &self.linked_file(path)?;
         self.disk.remove(path)?;
-        // Retention removes nothing during a run, so only a truncation removes a segment.
+        // Retention removes nothing from this topic, so only a truncation removes a segment.
         if let Some(partition) =
             partition_of_segment(path).filter(|_| path.extension() == Some("log".as_ref()))
         {
