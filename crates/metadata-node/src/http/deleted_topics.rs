@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State, http::StatusCode, response::Response};
-use common::{TopicId, TopicName};
+use common::TopicId;
 use http_api::{
     ErrorCode, Problem, TopicInfo, paths,
     query::{ReadQuery, WriteQuery},
@@ -61,13 +61,21 @@ pub(super) async fn restore(
     PathParams(topic_id): PathParams<TopicId>,
     JsonBody(request): JsonBody<RestoreTopicRequest>,
 ) -> ApiResult<Response> {
-    let former_name = former_name(&api, topic_id)?;
+    // If the topic exists, this can be a retry whose result is stored, or this node is behind.
+    let former_name = api.consensus.read(|state| {
+        let deleted = state.deleted_topics().get(topic_id).map(|deleted| &deleted.topic);
+        deleted.or_else(|| state.topic_by_id(topic_id)).map(|topic| topic.topic_name.clone())
+    });
+    let former_name = former_name.ok_or_else(|| not_deleted(topic_id))?;
     let topic_name = match &request.topic_name {
         Some(name) => topic_name(name)?,
         None => former_name,
     };
     let command = Command::RestoreTopic { topic_id, topic_name };
-    topic_response(proposer.propose(command).await?.0, StatusCode::OK, &permissions)
+    match proposer.propose(command).await {
+        Err(problem) if problem.code() == ErrorCode::UnknownTopic => Err(not_deleted(topic_id)),
+        result => topic_response(result?.0, StatusCode::OK, &permissions),
+    }
 }
 
 /// Delete the records of a deleted topic
@@ -88,22 +96,16 @@ pub(super) async fn purge(
     proposer: Proposer,
     PathParams(topic_id): PathParams<TopicId>,
 ) -> ApiResult<StatusCode> {
-    former_name(&api, topic_id)?;
+    if api.consensus.read(|state| state.deleted_topics().get(topic_id).is_none()) {
+        return Err(not_deleted(topic_id));
+    }
     match proposer.propose(Command::PurgeTopics { topic_ids: vec![topic_id] }).await?.0 {
         CommandOutcome::Done { .. } => Ok(StatusCode::NO_CONTENT),
         other => Err(unexpected_outcome(&other)),
     }
 }
 
-/// Returns the former name of a deleted topic.
-fn former_name(api: &Api, topic_id: TopicId) -> ApiResult<TopicName> {
-    let deleted = |state: &metadata_core::State| {
-        state.deleted_topics().get(topic_id).map(|deleted| deleted.topic.topic_name.clone())
-    };
-    api.consensus.read(deleted).ok_or_else(|| {
-        let detail = format!("there is no deleted topic with the id {topic_id}");
-        ProblemResponse::new(
-            Problem::new(ErrorCode::UnknownTopic, detail).with("topicId", topic_id.to_string()),
-        )
-    })
+fn not_deleted(topic_id: TopicId) -> ProblemResponse {
+    let detail = format!("there is no deleted topic with the id {topic_id}");
+    ProblemResponse::new(Problem::new(ErrorCode::UnknownTopic, detail).with("topicId", topic_id.to_string()))
 }

@@ -50,6 +50,10 @@ impl ProblemResponse {
         Self::new(Problem::new(code, detail))
     }
 
+    pub(crate) fn code(&self) -> ErrorCode {
+        self.0.problem.code
+    }
+
     /// Creates the response for when node `this` is not the leader. It names the controller, if
     /// known.
     pub(crate) fn not_controller(this: NodeId, hint: &LeaderHint) -> Self {

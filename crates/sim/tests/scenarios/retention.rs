@@ -1,7 +1,7 @@
 //! Safeguards that keep retention and compaction from removing records.
 
-use http_api::{CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest};
-use metadata_client::api;
+use http_api::{CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
+use metadata_client::{HttpClient, api};
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
@@ -83,6 +83,22 @@ fn nothing_is_removed_while_the_cleanup_is_paused() {
             eventually(topic, async || !has_all_records(&broker, topic).await).await;
         }
         assert!(!reports(&broker, "cleanup").await);
+    });
+}
+
+#[test]
+fn an_undo_whose_response_is_lost_can_be_repeated() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        fill(&broker, "orders", &[]).await;
+        let id = cluster.call(api::topic("orders")).await.topic_id;
+        delete_topic(cluster, "orders").await;
+        let undo = api::restore_topic(id, &RestoreTopicRequest::default());
+        assert_eq!(cluster.call(undo.clone()).await, cluster.call(undo).await);
+
+        let other = api::restore_topic(id, &RestoreTopicRequest::default());
+        let refusal = other.send(&HttpClient::default(), &cluster.url(1)).await.unwrap_err();
+        assert!(refusal.to_string().contains("no deleted topic"), "{refusal}");
     });
 }
 
