@@ -174,11 +174,16 @@ impl Ledger {
 
     /// Finds a rule that lets the log start after a record.
     fn explain_start(&self, offset: Offset, record: &TextRecord, now_ms: i64) -> Option<Effect> {
-        let mut has_left_disks = false;
+        // The deletion of a tier can finish after tiering has been enabled again.
+        let has_left_disks = self.rules_of(record, now_ms).any(|(rules, until_ms)| {
+            rules.deletes
+                && rules.tiering == Tiering::Copying
+                && self.age_ms(record, until_ms) >= LOCAL_RETENTION_MS
+        });
+        let mut is_copied = false;
         self.rules_of(record, now_ms).find_map(|(rules, until_ms)| {
             let age_ms = self.age_ms(record, until_ms);
-            has_left_disks |=
-                rules.deletes && rules.tiering == Tiering::Copying && age_ms >= LOCAL_RETENTION_MS;
+            is_copied |= rules.tiering == Tiering::Copying;
             let covers = |(before, sent_ms): &(Offset, i64)| offset < *before && *sent_ms <= until_ms;
             let is_exceeded =
                 |limit| self.successors(offset, Offset(i64::MAX), until_ms).count() * BATCH_BYTES >= limit;
@@ -189,7 +194,7 @@ impl Ledger {
             } else if rules.deletes && rules.retention_bytes.is_some_and(is_exceeded) {
                 Some(Effect::RecordsRemovedBySize)
             } else {
-                (has_left_disks && rules.tiering == Tiering::Deleting)
+                (is_copied && has_left_disks && rules.tiering == Tiering::Deleting)
                     .then_some(Effect::RecordsRemovedWithTier)
             }
         })

@@ -48,12 +48,12 @@ impl Rules {
 
     pub(super) const COMPACT: Self = Self { deletes: false, compacts: true, ..Self::KEEP };
 
-    /// Returns valid rules that differ in one respect.
+    /// Returns valid rules that differ from these, mostly in one setting.
     pub(super) fn vary(self, has_store: bool) -> Self {
         loop {
             let mut next = self;
             let toggle = |value, one, other| if value == one { other } else { one };
-            match fastrand::u8(0..10) {
+            match fastrand::u8(0..12) {
                 0 => next.deletes = !self.deletes,
                 1 => next.compacts = !self.compacts,
                 2 => next.retention_ms = toggle(self.retention_ms, LONG_MS, fastrand::i64(1_000..6_000)),
@@ -61,6 +61,14 @@ impl Rules {
                 4 => next.compaction_lag_ms = toggle(self.compaction_lag_ms, 0, 3_000),
                 5 => next.tombstone_ms = toggle(self.tombstone_ms, 500, LONG_MS),
                 6 => next.is_protected = !self.is_protected,
+                // Single changes alone would rarely lead back to a topic that is compacted or tiered.
+                7 => {
+                    let tiering = if self.is_tiered() { Tiering::Deleting } else { self.tiering };
+                    next = Self { tiering, is_protected: self.is_protected, ..Self::COMPACT };
+                }
+                8 | 9 if has_store => {
+                    next = Self { tiering: Tiering::Copying, is_protected: self.is_protected, ..Self::KEEP };
+                }
                 _ if has_store => {
                     next.tiering = match (self.tiering, fastrand::bool()) {
                         (Tiering::Copying, true) => Tiering::Frozen,
