@@ -411,7 +411,7 @@ mod tests {
 
     fn hello(node: u64, founders: &BTreeMap<NodeId, String>) -> Hello {
         Hello {
-            version: 2,
+            version: 3,
             cluster_id: ClusterId("c".into()),
             node_id: NodeId(node),
             storage_id: Uuid::from_u128(u128::from(node)),
