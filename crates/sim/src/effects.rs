@@ -1,4 +1,4 @@
-//! Counts how often each feature took effect. A check proves nothing about a feature that never did.
+//! Counts how often each feature took effect. Without an effect, its checks prove nothing.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Changes the settings and the leader of a topic, deletes its records, and deletes and restores it.
+//! Changes the settings and the leader of a topic, deletes records, and undoes its deletion.
 
 use common::{BrokerId, Offset};
 use http_api::{

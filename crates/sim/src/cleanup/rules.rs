@@ -61,7 +61,7 @@ impl Rules {
                 4 => next.compaction_lag_ms = toggle(self.compaction_lag_ms, 0, 3_000),
                 5 => next.tombstone_ms = toggle(self.tombstone_ms, 500, LONG_MS),
                 6 => next.is_protected = !self.is_protected,
-                // Single changes alone would rarely lead back to a topic that is compacted or tiered.
+                // Single changes alone would rarely lead back to compaction or tiering.
                 7 => {
                     let tiering = if self.is_tiered() { Tiering::Deleting } else { self.tiering };
                     next = Self { tiering, is_protected: self.is_protected, ..Self::COMPACT };
