@@ -9,7 +9,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use common::{Offset, PartitionId};
 use kafka_client::{OffsetSpec, Record, TopicPartition};
-use record_batch::Batch;
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 
@@ -27,15 +26,6 @@ const KEYS_MAX: usize = 1_000_000;
 
 /// How often the records are read that have arrived during a comparison.
 const ROUNDS: usize = 3;
-
-/// Whether any offset from `next` to the end of these batches has no record.
-pub(crate) fn has_gaps(mut next: Offset, batches: &[u8]) -> bool {
-    Batch::all(batches).flatten().any(|batch| {
-        let header = batch.header();
-        let expected = std::mem::replace(&mut next, header.next_offset());
-        header.base_offset > expected || header.record_count <= header.last_offset_delta
-    })
-}
 
 /// Compares marked partitions, one at a time. Never returns.
 pub(crate) async fn watch(mirror: &Mirror) {
@@ -161,7 +151,7 @@ fn hash(key: &[u8]) -> u128 {
 
 #[cfg(test)]
 mod tests {
-    use record_batch::BatchBuilder;
+    use record_batch::{Batch, BatchBuilder};
 
     use super::*;
 
@@ -175,9 +165,9 @@ mod tests {
             };
             offsets.map(batch).concat()
         };
-        assert!(!has_gaps(Offset(5), &batches([5, 6])));
-        assert!(has_gaps(Offset(4), &batches([5, 6])));
-        assert!(has_gaps(Offset(5), &batches([5, 7])));
+        assert!(!Batch::has_gaps(Offset(5), &batches([5, 6])));
+        assert!(Batch::has_gaps(Offset(4), &batches([5, 6])));
+        assert!(Batch::has_gaps(Offset(5), &batches([5, 7])));
     }
 
     #[test]

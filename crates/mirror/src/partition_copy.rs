@@ -11,10 +11,11 @@ use common::{LeaderEpoch, Offset};
 use http_api::{ErrorCode, backups::ImportQuery, topics::RaiseLeaderEpochsRequest};
 use kafka_client::{Cluster, ClusterError, OffsetSpec, TopicPartition};
 use metadata_client::{CallError, MetadataClient, api};
+use record_batch::Batch;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use crate::{definition::MirroredTopic, deleted_keys::has_gaps, store::MirrorStore};
+use crate::{definition::MirroredTopic, store::MirrorStore};
 
 /// How far the local leader epochs are raised above the source's, so that a
 /// few elections at the source cause no change here.
@@ -203,7 +204,7 @@ impl PartitionImport {
                 self.leader_epoch = raise_epochs(metadata, &self.topic, batches.last_epoch).await?;
             }
             // The first response cannot lack the tombstone of an earlier record.
-            if self.end > Offset(0) && has_gaps(self.end, &batches.records) {
+            if self.end > Offset(0) && Batch::has_gaps(self.end, &batches.records) {
                 self.mark_unverified(batches.end).await?;
             }
             (records, expected) = (batches.records, batches.end);

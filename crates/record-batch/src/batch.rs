@@ -1,5 +1,7 @@
 //! A batch: header and records.
 
+use common::Offset;
+
 use crate::{
     BatchError, BatchHeader, HEADER_BYTES, Payload, ProducerStamp, RecordStream,
     decompressor::decompression_memory_bytes, header::HEADER_BYTES_OUTSIDE_CRC,
@@ -22,6 +24,15 @@ impl<'a> Batch<'a> {
         let (batch, rest) =
             bytes.split_at_checked(size).ok_or(BatchError::Truncated { needed: size, have: bytes.len() })?;
         Ok((Self { header, bytes: batch }, rest))
+    }
+
+    /// Whether any offset from `next` to the end of the batches in `bytes` has no record, as after
+    /// a compaction.
+    pub fn has_gaps(mut next: Offset, bytes: &'a [u8]) -> bool {
+        Self::all(bytes).flatten().any(|Self { header, .. }| {
+            let expected = std::mem::replace(&mut next, header.next_offset());
+            header.base_offset > expected || header.record_count <= header.last_offset_delta
+        })
     }
 
     /// Iterates over all batches in `bytes`. The iterator ends after the first error.

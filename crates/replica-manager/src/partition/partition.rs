@@ -181,12 +181,15 @@ impl Partition {
         if metadata.partition.leader == Some(me) && !is_older_copy {
             self.continue_after_copied(&state.desired, &mut log);
         }
+        // Only committed records are compacted, and the stored high watermark can be older.
+        let high_watermark = high_watermark.max(log.compacted_until());
         let (replica, effects) =
             Replica::new(me, settings, metadata, &LogView(&log), high_watermark, now.monotonic_ms);
         let (retention, unsynced_records_max) = (retention(&config), unsynced_records_max(&config));
         let is_damaged = !log.missing().is_empty();
         self.clean_mark.update(&log);
         let running = Running {
+            may_be_restored: log.log_start() < log.log_end(),
             log,
             replica,
             retention,

@@ -85,6 +85,9 @@ pub(super) struct Running {
     /// Whether the log lacks committed records although the controllers rely on it, see
     /// [`older_copy`](super::maintenance::older_copy).
     pub(super) is_older_copy: bool,
+    /// Whether the log had records when it was opened, and has not caught up with a leader since.
+    /// Its files may then come from a snapshot of any age.
+    pub(super) may_be_restored: bool,
     pub(super) oldest_transaction: Option<OldestTransaction>,
     /// The offset below which a client has asked to delete the records of a tiered log.
     pub(super) delete_before: Option<Offset>,

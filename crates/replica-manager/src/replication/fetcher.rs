@@ -223,9 +223,11 @@ impl Fetcher {
         self.context.metrics.received(bytes);
         // Truncations and deletions sync the log.
         let blocks = |result: &FetchedPartition| match &result.response {
-            PartitionResponse::Fetched(LeaderResponse::Records { log_start, .. }, records) => {
+            PartitionResponse::Fetched(LeaderResponse::Records { log_start, high_watermark }, records) => {
                 let removes_clean_mark = result.partition.has_clean_mark() && !records.is_empty();
-                removes_clean_mark || *log_start > result.position.log_start
+                // A replica that is behind may have to empty its log.
+                let is_behind = *high_watermark > result.position.fetch_offset;
+                removes_clean_mark || is_behind || *log_start > result.position.log_start
             }
             PartitionResponse::Fetched(..) => true,
             PartitionResponse::Refused(_) => false,

@@ -10,17 +10,24 @@
 //! - A follower knows a high watermark above all records that this leader had when it was elected.
 //!
 //! A partition with a single replica has no better copy and stays available.
+//!
+//! A snapshot of a running broker can pass both checks. It can also have keys whose tombstones were
+//! removed everywhere after the snapshot. A follower therefore copies the whole log again if, after
+//! a start, it finds that records which it lacks have been compacted.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use commit_log::Log;
 use common::Offset;
 use metadata_core::command::DIRECTORY_STAMPS_LEVEL;
-use replica::{FollowerFetch, Replica, ReplicaSettings};
+use record_batch::Batch;
+use replica::{FetchPosition, FollowerFetch, LeaderResponse, Replica, ReplicaSettings};
 
 use crate::partition::{
-    Partition,
-    state::{DesiredState, PartitionState, Running},
+    FetchOutcome, Partition, PartitionError,
+    state::{DesiredState, LogView, PartitionState, Running},
+    tier::range::TierRange,
 };
 
 impl Partition {
@@ -69,6 +76,45 @@ impl Partition {
         );
         self.services.isr_proposals.add(self);
         self.wake_readers();
+    }
+
+    /// Empties a log that may have missed a tombstone. Returns `None` if the response can be
+    /// applied instead. Blocks.
+    pub(in crate::partition) fn rebuild_if_overtaken(
+        self: &Arc<Self>,
+        state: &mut PartitionState,
+        position: &FetchPosition,
+        response: &LeaderResponse,
+        records: &Bytes,
+    ) -> Result<Option<FetchOutcome>, PartitionError> {
+        let LeaderResponse::Records { high_watermark, log_start } = *response else { return Ok(None) };
+        let is_relied_on = state.desired.metadata.relies_on(self.services.settings.broker_id);
+        let tier = TierRange::of(&state.desired);
+        let Running { log, replica: Replica::Follower(follower), may_be_restored, deletion_guard, .. } =
+            state.running()?
+        else {
+            return Ok(None);
+        };
+        if !*may_be_restored || !follower.is_current(position, &LogView(log)) {
+            return Ok(None);
+        }
+        let end = log.log_end();
+        *may_be_restored = log_start < end && end < high_watermark;
+        if !*may_be_restored || !Batch::has_gaps(end, records) {
+            return Ok(None);
+        }
+        if is_relied_on || deletion_guard.limit(self, tier, log_start) < log_start {
+            return Ok(Some(FetchOutcome::NoProgress));
+        }
+        // Earlier fetches cannot add this replica to the ISR: they end below the high watermark.
+        tracing::info!(
+            event = "partition.renewed", partition = %self.name(), log_end = %end,
+            "the leader has compacted records that this replica lacks; fetching all records again",
+        );
+        let emptied = log.reset(log_start);
+        follower.on_truncate(&LogView(log));
+        self.finish_change(state, emptied)?;
+        Ok(Some(FetchOutcome::Progress))
     }
 
     /// Whether the cluster's feature level lets this replica withdraw from the ISR. At an older

@@ -102,6 +102,9 @@ impl Partition {
         records: &Bytes,
     ) -> Result<FetchOutcome, PartitionError> {
         let mut state = self.lock();
+        if let Some(outcome) = self.rebuild_if_overtaken(&mut state, position, response, records)? {
+            return Ok(outcome);
+        }
         let tier = TierRange::of(&state.desired);
         let Running { log, replica: Replica::Follower(follower), deletion_guard, leader_log_start, .. } =
             state.running()?
@@ -201,5 +204,27 @@ mod tests {
         let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(0) };
         assert_eq!(follower.apply_fetch(&position, &response, &batch), Ok(FetchOutcome::Progress));
         assert!(news.notified().now_or_never().is_some());
+    }
+
+    #[test]
+    fn a_reopened_log_is_emptied_once_if_the_leader_has_compacted_the_next_records() {
+        let disk = SimDisk::new();
+        let open = || partition(&disk, &Default::default(), &[], &[BrokerId(2), ME], &[BrokerId(2)]);
+        let end_after = |follower: &Arc<Partition>, offset| {
+            let NextFetch::Fetch { position, .. } = follower.next_fetch() else {
+                panic!("the replica follows")
+            };
+            let batch = BatchBuilder::default().record(0, None, None).build(Offset(offset)).unwrap().into();
+            let response = LeaderResponse::Records { high_watermark: Offset(9), log_start: Offset(0) };
+            follower.remove_clean_mark();
+            follower.apply_fetch(&position, &response, &batch).unwrap();
+            while follower.flush() {}
+            follower.lock().running().unwrap().log.log_end().0
+        };
+        let follower = open();
+        assert_eq!([0, 2].map(|offset| end_after(&follower, offset)), [1, 3]);
+        follower.close().unwrap();
+        let follower = open();
+        assert_eq!([3, 5, 2, 5].map(|offset| end_after(&follower, offset)), [4, 0, 3, 6]);
     }
 }
