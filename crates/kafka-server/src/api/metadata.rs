@@ -34,7 +34,7 @@ use super::{
         topics::{Node, TopicRef, choose_controller, is_listed, wait_for_brokers},
     },
 };
-use crate::Server;
+use crate::{Server, share_groups::dead_letter_configs};
 
 /// How long a client waits for a topic that is created automatically.
 const AUTO_CREATE_WAIT: Duration = Duration::from_secs(5);
@@ -151,7 +151,13 @@ async fn create_missing(context: &RequestContext, names: BTreeSet<&str>) {
     let is_missing = |name: &TopicName| server.image.read(|state| state.topic(name.as_str()).is_none());
     let missing = names.into_iter().filter_map(|name| TopicName::new(name).ok()).filter(is_missing);
     let creations = missing.filter(|name| !name.is_internal()).map(|name| async move {
-        let new_topic = NewTopic { name: name.as_str().to_owned(), ..NewTopic::default() };
+        // A consumer of dead letters may subscribe before the first one is written. An empty prefix
+        // would match all topics.
+        let has_prefix =
+            !server.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX).is_empty();
+        let configs =
+            dead_letter_configs(name.as_str(), &server.config).filter(|_| has_prefix).unwrap_or_default();
+        let new_topic = NewTopic { name: name.as_str().to_owned(), configs, ..NewTopic::default() };
         match create_topics::create(context, &new_topic).await {
             Ok(_) => {}
             Err(error) => {

@@ -28,7 +28,7 @@ mod waiting_fetches;
 pub(crate) use self::{
     acknowledgements::{PendingAcknowledgement, RequestedBatch},
     collector::ShareGroupCollector,
-    dead_letters::DeadLetterTopics,
+    dead_letters::{DeadLetterTopics, dead_letter_configs},
     group_partition::{GroupPartition, OWNER_TIMEOUT, ShareServices},
     group_partitions::GroupPartitions,
     read::AcquireOptions,

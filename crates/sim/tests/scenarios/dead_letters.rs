@@ -297,7 +297,6 @@ fn other_clients_of_the_topic_neither_block_nor_hide_dead_letters() {
         broker
             .call(9, &MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() })
             .await;
-        assert!(find_topic(cluster, "dlq.g").await.unwrap().configs.is_empty(), "no group uses it yet");
 
         let polled = poll(&broker).await;
         produce_undecodable(&broker, "dlq.g").await;

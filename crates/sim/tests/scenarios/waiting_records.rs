@@ -184,3 +184,21 @@ fn a_delay_topic_keeps_the_records_for_which_its_queue_has_no_memory() {
         eventually("the queue has all records", async || ready().await == 600).await;
     });
 }
+
+#[test]
+fn a_group_takes_over_a_topic_for_its_dead_letters_only_if_it_is_unused() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        create(cluster, "dlq.g", &[101]).await;
+        broker.post("/api/v1/topics/dlq.g/records", &json!({"records": [{"value": "foreign"}]})).await;
+        write(&broker, 1).await;
+        reject(&broker, &lease(&broker, 1).await).await;
+        wait_for_explanation(&broker, "does not accept dead letters").await;
+        assert_eq!(cluster.call(api::topic("dlq.g")).await.configs.len(), 1);
+
+        create(cluster, "dlq.unused", &[101]).await;
+        set_group_config(&broker, "errors.deadletterqueue.topic.name", "dlq.unused").await;
+        assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+    });
+}

@@ -15,4 +15,4 @@ mod writer;
 
 pub use letter::DeadLetterOrigin;
 pub use recovery::start_dead_letter_recovery;
-pub(crate) use topics::{DeadLetterTopics, topic_name};
+pub(crate) use topics::{DeadLetterTopics, dead_letter_configs, topic_name};

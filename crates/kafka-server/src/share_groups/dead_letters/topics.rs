@@ -1,11 +1,16 @@
 //! Dead letter topics. A group can name its own. Otherwise, the broker derives the name from a
 //! prefix and the group id.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{BrokerProof, Topic, topic_name::TOPIC_NAME_LENGTH_MAX};
+use coordinator_runtime::ShareStateClient;
 use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode};
+use kafka_wire::messages::{
+    ListOffsetsRequest,
+    list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
+};
 use metadata_client::{CallError, MetadataClient, api};
 use settings::{
     broker_config, group_config,
@@ -58,6 +63,31 @@ fn required_configs() -> impl Iterator<Item = (String, String)> {
     configs.map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
+/// Returns the settings with which brokers create a topic for dead letters, or `None` if they would
+/// not create one with this name.
+pub(crate) fn dead_letter_configs(name: &str, config: &LiveConfig) -> Option<BTreeMap<String, String>> {
+    let prefix = config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
+    let may_create = config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
+    (may_create && name.starts_with(&prefix)).then(|| required_configs().collect())
+}
+
+/// Whether all leaders confirm that a topic has never had a record.
+async fn is_unused(topic: &Topic, brokers: &ShareStateClient) -> bool {
+    for partition in &topic.partitions {
+        let latest =
+            ListOffsetsPartition { partition_index: partition.id.0, timestamp: -1, ..Default::default() };
+        let topics = vec![ListOffsetsTopic { name: topic.topic_name.to_string(), partitions: vec![latest] }];
+        let request = ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() };
+        let Some(leader) = partition.leader else { return false };
+        let response = brokers.call(leader, &request).await.unwrap_or_default();
+        let end = response.topics.first().and_then(|topic| topic.partitions.first());
+        if !end.is_some_and(|end| end.error_code.is_none() && end.offset == 0) {
+            return false;
+        }
+    }
+    true
+}
+
 /// Returns the topic name for a group that has not configured one. Each group has its own, because
 /// all readers of the topic see its records.
 ///
@@ -93,7 +123,11 @@ impl DeadLetterTopics {
     ///
     /// # Errors
     /// Returns the reason why no dead letter can be written. It may be temporary.
-    pub(super) async fn find_or_create(&self, group_id: &str) -> Result<Option<Arc<Topic>>, String> {
+    pub(super) async fn find_or_create(
+        &self,
+        group_id: &str,
+        brokers: &ShareStateClient,
+    ) -> Result<Option<Arc<Topic>>, String> {
         let Some(name) = topic_name(group_id, &self.config, &self.image) else { return Ok(None) };
         let topic = match self.find(&name) {
             Some(topic) => topic,
@@ -103,19 +137,18 @@ impl DeadLetterTopics {
             return Ok(Some(topic));
         }
         // An empty prefix would match the topics of all applications.
-        let is_reserved = self.automatic_prefix().is_some_and(|it| !it.is_empty() && name.starts_with(&it));
-        if !is_reserved || topic.configs.contains_key(ACCEPTS_DEAD_LETTERS) {
+        let has_prefix = !self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX).is_empty();
+        let is_reserved = has_prefix && dead_letter_configs(&name, &self.config).is_some();
+        // The group has no permission for the topic, so it must not change another application's.
+        if !is_reserved
+            || topic.configs.contains_key(ACCEPTS_DEAD_LETTERS)
+            || !is_unused(&topic, brokers).await
+        {
             return Err(format!(
                 "topic `{name}` does not accept dead letters; set `{ACCEPTS_DEAD_LETTERS}=true`"
             ));
         }
         self.adopt(&topic).await.map(Some)
-    }
-
-    /// Returns the prefix of the topics that brokers may create.
-    fn automatic_prefix(&self) -> Option<String> {
-        let may_create = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
-        may_create.then(|| self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX))
     }
 
     /// Adds the missing settings to a topic that a client or an operator has created.
@@ -138,11 +171,11 @@ impl DeadLetterTopics {
 
     async fn create(&self, name: &str) -> Result<Arc<Topic>, String> {
         let prefix = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
-        if !self.automatic_prefix().is_some_and(|prefix| name.starts_with(&prefix)) {
+        let Some(configs) = dead_letter_configs(name, &self.config) else {
             return Err(format!(
                 "topic `{name}` does not exist; create it, or use a name that starts with `{prefix}`"
             ));
-        }
+        };
         let _creating = self.creating.lock().await;
         if let Some(topic) = self.find(name) {
             return Ok(topic);
@@ -153,7 +186,7 @@ impl DeadLetterTopics {
             topic_name: name.to_owned(),
             num_partitions: Some(self.config.get(broker_config::NUM_PARTITIONS).into()),
             replication_factor: Some(replicas.min(replicas_max).into()),
-            configs: required_configs().collect(),
+            configs,
             assignments: None,
         };
         match self.metadata.call(&api::create_topic(&request).sent_by(self.proof)).await {
