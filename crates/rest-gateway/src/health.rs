@@ -204,7 +204,7 @@ fn failed_data_dirs(partitions: &Partitions) -> Vec<Check> {
 }
 
 /// Checks the free space of all data directories. Returns the worst result.
-async fn disk(partitions: &Partitions) -> Check {
+pub(crate) async fn disk(partitions: &Partitions) -> Check {
     let dirs = partitions.services().log_dirs().all();
     let has_several = dirs.len() > 1;
     let available = dirs.into_iter().filter(|dir| dir.error.is_none());

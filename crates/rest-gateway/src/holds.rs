@@ -23,7 +23,7 @@ use runtime::{TaskKind, Tasks, http::NoQueryParams};
 use settings::broker_config::{LOG_CLEANER_BACKOFF_MS, LOG_RETENTION_CHECK_INTERVAL_MS};
 use tokio::time::{Instant, sleep};
 
-use crate::{context::Context, jobs};
+use crate::{context::Context, health, jobs};
 
 /// The bounds of the time between two collections. Within them, it follows that of the cleanup.
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
@@ -32,6 +32,9 @@ const INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// How long the cleanup of a topic waits for its first complete collection. A partition of `__jobs`
 /// that stays offline must not fill the disks.
 const INCOMPLETE_MAX: Duration = Duration::from_secs(3_600);
+
+/// The time after which incomplete collections are logged. A failover takes less.
+const INCOMPLETE_WARNING: Duration = Duration::from_secs(60);
 
 /// List the records that retention and compaction must keep
 ///
@@ -56,8 +59,12 @@ async fn local_report(context: &Context) -> HoldReport {
 /// Starts the task that collects holds. Call this before the broker has metadata.
 pub fn start_hold_collection(tasks: &Tasks, context: &Arc<Context>) {
     context.partitions.services().cleanup_holds().begin_collection();
-    let collector =
-        HoldCollector { context: Arc::clone(context), known: Vec::new(), complete_at: Instant::now() };
+    let collector = HoldCollector {
+        context: Arc::clone(context),
+        known: Vec::new(),
+        complete_at: Instant::now(),
+        is_overdue: false,
+    };
     tasks.spawn(TaskKind::Background, "partition.holds", move |stop| async move {
         let _ = stop.or(collector.run()).await;
     });
@@ -69,6 +76,7 @@ struct HoldCollector {
     known: Vec<(CleanupHold, Instant)>,
     /// When the reports last covered all states.
     complete_at: Instant,
+    is_overdue: bool,
 }
 
 impl HoldCollector {
@@ -85,6 +93,9 @@ impl HoldCollector {
     async fn collect(&mut self) {
         let context = Arc::clone(&self.context);
         let holds = context.partitions.services().cleanup_holds();
+        holds.set_disk_almost_full(
+            holds.is_delayed_by_groups() && health::disk(&context.partitions).await.degraded,
+        );
         holds.begin_collection();
         let metadata = context.image.read(Clone::clone);
         let topics = [JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC].map(|name| metadata.topic(name));
@@ -101,15 +112,29 @@ impl HoldCollector {
         if is_complete {
             self.complete_at = Instant::now();
         }
-        self.merge(&reports, is_complete);
+        let is_overdue = self.complete_at.elapsed() > INCOMPLETE_WARNING;
+        if !std::mem::replace(&mut self.is_overdue, is_overdue) && is_overdue {
+            tracing::warn!(
+                event = "partition.holds_unknown",
+                covered,
+                expected,
+                "partitions of `{JOBS_TOPIC}` or `{SHARE_GROUP_STATE_TOPIC}` are unavailable; retention and \
+                 compaction can wait for them for up to an hour",
+            );
+        }
         let is_usable = is_complete || self.complete_at.elapsed() > INCOMPLETE_MAX;
+        self.merge(&reports, is_complete, is_usable);
         holds.finish_collection(self.known.iter().map(|(hold, _)| *hold), is_usable.then_some(metadata));
     }
 
     /// Adds the reported holds, and removes the earlier ones that have ended.
-    fn merge(&mut self, reports: &BTreeMap<BrokerId, HoldReport>, is_complete: bool) {
+    fn merge(&mut self, reports: &BTreeMap<BrokerId, HoldReport>, is_complete: bool, is_usable: bool) {
         let reported = || reports.values().flat_map(|report| &report.holds);
-        let identity = |hold: &CleanupHold| (hold.topic_id, hold.partition, hold.reason);
+        // A delay topic has one queue, but several groups can have dead letters in a partition.
+        let identity = |hold: &CleanupHold| {
+            let offset = (hold.reason == HoldReason::DeadLetter).then_some(hold.offset);
+            (hold.topic_id, hold.partition, hold.reason, offset)
+        };
         let renewed: BTreeSet<_> = reported().map(identity).collect();
         let context = &self.context;
         self.known.retain(|(hold, reported_at)| match hold.reason {
@@ -118,9 +143,8 @@ impl HoldCollector {
                 !leader.is_some_and(|leader| reports.contains_key(&leader))
                     && reported_at.elapsed() < Duration::from_millis(remaining_ms)
             }
-            HoldReason::DeadLetter | HoldReason::Delayed => {
-                !is_complete && !renewed.contains(&identity(hold))
-            }
+            HoldReason::DeadLetter => !is_usable && !renewed.contains(&identity(hold)),
+            HoldReason::Delayed => !is_complete && !renewed.contains(&identity(hold)),
         });
         let now = Instant::now();
         self.known.extend(reported().map(|hold| (*hold, now)));

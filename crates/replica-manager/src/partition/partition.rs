@@ -220,6 +220,7 @@ impl Partition {
         let now = self.services.now();
         let settings = self.services.replica_settings(&desired.config, &desired.metadata);
         self.work.set(&desired.config);
+        self.services.cleanup_holds().forget_expired(&self.name);
         state.desired = desired.clone();
         let Ok(running) = state.running() else { return };
         let options = log_options(&desired.config, running.log.options().tail_bytes);

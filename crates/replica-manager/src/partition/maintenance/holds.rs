@@ -45,6 +45,7 @@ struct HoldTable {
     is_collected: bool,
     /// The metadata from before the last complete collection. Holds of later topics are unknown.
     covered: Option<State>,
+    is_disk_almost_full: bool,
     of_queues: HeldOffsets,
     of_groups: HeldOffsets,
     /// The reads since the current collection began, which may miss them.
@@ -87,7 +88,10 @@ impl CleanupHolds {
             let offsets = if reason == HoldReason::Delayed { &mut *of_queues } else { &mut *of_groups };
             hold(offsets, (topic_id, partition), offset);
         }
-        delays.retain(|(key, _), _| of_groups.contains_key(key));
+        // A reader that pauses between two cleanups must not start a new delay.
+        delays.retain(|(key, _), delay| {
+            of_groups.contains_key(key) || delay.since.elapsed() < 2 * GROUP_DELAY_MAX
+        });
         if covered.is_some() {
             table.covered = covered;
         }
@@ -101,6 +105,25 @@ impl CleanupHolds {
         hold(&mut table.new_reads, key, from);
         hold(&mut table.of_groups, key, from);
         table.delays.get(&(key, Cleanup::Retention)).map(|delay| delay.end)
+    }
+
+    /// Whether any cleanup waits for a share group.
+    pub fn is_delayed_by_groups(&self) -> bool {
+        !self.lock().delays.is_empty()
+    }
+
+    /// Sets whether a disk is almost full. Share groups then delay no cleanup.
+    pub fn set_disk_almost_full(&self, is_almost_full: bool) {
+        self.lock().is_disk_almost_full = is_almost_full;
+    }
+
+    /// Forgets which records have expired, so that groups skip none that new settings keep.
+    pub(in crate::partition) fn forget_expired(&self, name: &PartitionName) {
+        if let Some(delay) =
+            self.lock().delays.get_mut(&((name.topic_id, name.partition), Cleanup::Retention))
+        {
+            delay.end = Offset(0);
+        }
     }
 
     /// Returns the offset below which retention may delete records, at most `expired_end`.
@@ -135,7 +158,7 @@ impl HoldTable {
             _ => CleanupDelay { since: Instant::now(), first_end: end, end },
         };
         self.delays.insert((key, cleanup), delay);
-        if delay.since.elapsed() < GROUP_DELAY_MAX { held } else { end }
+        if delay.since.elapsed() < GROUP_DELAY_MAX && !self.is_disk_almost_full { held } else { end }
     }
 
     /// A restore creates a delay topic before its queue, and keeps it read-only until both exist.
@@ -165,10 +188,16 @@ mod tests {
         collect(3);
         assert_eq!(holds.limit_retention(&name, Offset(10)), Offset(3));
         tokio::time::advance(GROUP_DELAY_MAX).await;
+        holds.finish_collection([], None);
         collect(9);
         assert_eq!(holds.limit_retention(&name, Offset(99)), Offset(50));
         collect(10);
         assert_eq!(holds.limit_retention(&name, Offset(99)), Offset(10), "the group has caught up");
+        assert_eq!(holds.hold_for_read(&name, Offset(10)), Some(Offset(50)));
+        holds.forget_expired(&name);
+        assert_eq!(holds.hold_for_read(&name, Offset(10)), Some(Offset(0)));
+        holds.set_disk_almost_full(true);
+        assert_eq!(holds.limit_retention(&name, Offset(99)), Offset(50));
         holds.begin_collection();
         assert_eq!(
             holds.limit_retention(&name, Offset(99)),
