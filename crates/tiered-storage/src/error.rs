@@ -17,6 +17,14 @@ pub enum TierError {
         /// A description of the damage.
         reason: String,
     },
+    /// An object that the manifest lists is missing or damaged.
+    #[error("{cause}")]
+    LostObject {
+        /// The offset after its records. Later objects may be intact.
+        end: Offset,
+        /// The error of the read.
+        cause: Box<Self>,
+    },
     /// The store is not the one to which this cluster has copied its records.
     #[error(
         "the store at `remote.storage.url` has neither this cluster's identity `{0}` nor its objects; \
@@ -41,7 +49,10 @@ pub enum TierError {
 impl TierError {
     /// Whether this store lacks the object that was written. A retry does not help.
     pub fn is_loss(&self) -> bool {
-        matches!(self, Self::Storage(StorageError::NotFound { .. }) | Self::Damaged { .. })
+        matches!(
+            self,
+            Self::Storage(StorageError::NotFound { .. }) | Self::Damaged { .. } | Self::LostObject { .. }
+        )
     }
 
     pub(crate) fn damaged(name: &str, reason: impl ToString) -> Self {

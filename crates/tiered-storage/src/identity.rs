@@ -62,8 +62,14 @@ impl TierReader {
         for object in &manifest.objects {
             if object.start.max(offsets.start).max(pointer.start) < object.end.min(offsets.end) {
                 let name = partition.log_object(object);
-                let footer = self.storage().get_range(&name, object.data_bytes..object.bytes).await?;
-                parse_footer(&name, object, &footer)?;
+                let footer = self.storage().get_range(&name, object.data_bytes..object.bytes).await;
+                let parsed = footer.map_err(TierError::from).and_then(|it| parse_footer(&name, object, &it));
+                parsed.map_err(|error| match error {
+                    cause if cause.is_loss() => {
+                        TierError::LostObject { end: object.end, cause: Box::new(cause) }
+                    }
+                    error => error,
+                })?;
             }
         }
         Ok(())

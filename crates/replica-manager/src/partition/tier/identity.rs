@@ -126,11 +126,15 @@ impl Partition {
         let copy_error = running.copy_error.as_deref().filter(|_| is_leader);
         let error =
             copy_error.or_else(|| running.deletion_guard.error().filter(|_| tier.copied().is_some()))?;
-        Some(match tier.copied().filter(|_| error.is_loss()) {
-            Some(pointer) => format!(
+        let lost_end = match error {
+            TierError::LostObject { end, .. } => Some(*end),
+            _ => tier.copied().filter(|_| error.is_loss()).map(|pointer| pointer.end),
+        };
+        Some(match lost_end {
+            Some(end) => format!(
                 "{name}: {error}; give all brokers the same store, or restore this object. If it is lost, \
-                 `dmq topic trim {} --partition {} --before-offset {}` deletes all copied records",
-                name.topic, name.partition, pointer.end
+                 `dmq topic trim {} --partition {} --before-offset {end}` deletes its records and all earlier ones",
+                name.topic, name.partition
             ),
             None => format!("{name}: {error}"),
         })
