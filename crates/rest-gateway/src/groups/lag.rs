@@ -108,12 +108,14 @@ pub(crate) async fn fetch_page(
     let unreachable = |detail: String| Problem::new(ErrorCode::LeaderUnreachable, detail);
     let leader = context.image.read(|state| {
         let index = usize::try_from(partition.0).ok()?;
-        state.topic(topic)?.partitions.get(index)?.leader
+        let topic = state.topic(topic)?;
+        Some((topic.partitions.get(index)?.leader?, topic.topic_id))
     });
-    let leader = leader.and_then(|leader| context.image.url_of(leader));
-    let leader = leader.ok_or_else(|| unreachable(format!("{topic}-{partition} has no leader")))?;
+    let leader = leader.and_then(|(leader, id)| Some((context.image.url_of(leader)?, id)));
+    let (leader, id) = leader.ok_or_else(|| unreachable(format!("{topic}-{partition} has no leader")))?;
     let path = paths::partition_records(topic, partition);
-    let request = HttpRequest::get(format!("{leader}{path}?{query}")).timeout(timeout);
+    let mut request = HttpRequest::get(format!("{leader}{path}?{query}")).timeout(timeout);
+    request.headers.extend(id.to_string().parse().ok().map(|id| (crate::records::EXPECTED_TOPIC_ID, id)));
     let reply = context.records.http.send(request).await;
     let reply = reply.map_err(|error| {
         unreachable(format!("cannot fetch records from the leader of {topic}-{partition}: {error}"))

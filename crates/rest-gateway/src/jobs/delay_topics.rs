@@ -268,7 +268,20 @@ impl Delivery {
         }
     }
 
+    /// Reads only the topic to which the positions belong. Its name can pass to another topic
+    /// before this task is replaced.
     async fn fetch_from(&self, partition: i32, offset: &str) -> Result<FetchedRecords<'_>, Problem> {
+        let DelayTopic { name, id, .. } = &self.topic;
+        let check_id = || {
+            let current = self.context.image.read(|state| Some(state.topic(name.as_str())?.topic_id));
+            if current == Some(*id) { Ok(()) } else { Err(records::replaced_topic(name.as_str())) }
+        };
+        check_id()?;
+        let fetched = self.fetch_by_name(partition, offset).await;
+        check_id().and(fetched)
+    }
+
+    async fn fetch_by_name(&self, partition: i32, offset: &str) -> Result<FetchedRecords<'_>, Problem> {
         let query = format!(
             "offset={offset}&maxRecords={RECORDS_MAX}&maxWaitMs={READ_WAIT_MS}&isolation=readCommitted\
              &format=base64"

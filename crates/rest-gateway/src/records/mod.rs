@@ -48,7 +48,7 @@ pub(super) use large_record::{LargeRecord, RecordPart, codec_of_copy};
 pub(super) use leased::{ConversionError, LeasedRange, RecordMemory, convert_leased};
 pub(super) use problems::offset_after_undecodable;
 pub(super) use produce::{__path_produce, produce};
-pub(super) use read::{__path_read, read};
+pub(super) use read::{__path_read, EXPECTED_TOPIC_ID, read, replaced_topic};
 pub(super) use stream::{__path_stream, stream};
 pub(super) use trace::{__path_trace, describe_client, trace};
 pub(super) use transaction::{__path_write_transaction, write_transaction};

@@ -88,6 +88,9 @@ pub(crate) async fn read(
     let is_forwarded = request_headers.contains_key(headers::FORWARDED_BY);
     loop {
         let topic = gateway.topic(&topic).await?;
+        if request_headers.get(EXPECTED_TOPIC_ID).is_some_and(|id| *id != topic.topic_id.to_string()) {
+            return Err(replaced_topic(topic.topic_name.as_str()).into());
+        }
         let result = match RecordGateway::leader(&topic, partition) {
             Ok(leader) if leader == gateway.broker_id => {
                 read_local(gateway, &topic, partition, &query, &filter)
@@ -117,6 +120,14 @@ pub(crate) async fn read(
             }
         }
     }
+}
+
+/// The header with which a broker names the topic id to which its offset belongs. After a deletion,
+/// the name can refer to another topic.
+pub(crate) const EXPECTED_TOPIC_ID: header::HeaderName = header::HeaderName::from_static("x-topic-id");
+
+pub(crate) fn replaced_topic(name: &str) -> Problem {
+    Problem::new(ErrorCode::LeaderNotAvailable, format!("topic `{name}` has been deleted or replaced; retry"))
 }
 
 fn check(query: ReadRecordsQuery) -> Result<ReadRecordsQuery, Problem> {
@@ -330,8 +341,8 @@ pub(super) async fn forward(
     let mut request =
         request.ok_or_else(unregistered)?.timeout(LEADER_TIMEOUT + Duration::from_millis(max_wait_ms));
     gateway.admit(leader)?;
-    if let Some(accept) = request_headers.get(header::ACCEPT) {
-        request.headers.push((header::ACCEPT, accept.clone()));
+    for name in [header::ACCEPT, EXPECTED_TOPIC_ID] {
+        request.headers.extend(request_headers.get(&name).map(|value| (name.clone(), value.clone())));
     }
     match gateway.send(leader, request).await {
         Ok(HttpResponse { status: StatusCode::NOT_FOUND, body, .. })

@@ -67,3 +67,38 @@ fn each_topic_of_one_name_keeps_its_offsets_until_it_is_purged() {
         .await;
     });
 }
+
+#[test]
+fn each_delay_topic_of_one_name_is_delivered_once() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        let original = create_topic(cluster, "later", 1, &[101]).await;
+        let write = async |values: &[&str]| {
+            sleep_ms(PUSH_MS).await;
+            let records: Vec<_> = values.iter().map(|value| json!({"value": value})).collect();
+            assert_eq!(
+                broker.post("/api/v1/topics/later/records", &json!({"records": records})).await.status,
+                200
+            );
+            sleep_ms(5_000).await;
+        };
+        sleep_ms(PUSH_MS).await;
+        assert_eq!(
+            broker.put("/api/v1/queues/later", br#"{"deliverTo": "orders"}"#.to_vec()).await.status,
+            200
+        );
+        write(&["a"]).await;
+        delete_topic(cluster, "later").await;
+        create_topic(cluster, "later", 1, &[101]).await;
+        write(&["b", "c", "d"]).await;
+        delete_topic(cluster, "later").await;
+        cluster.call(api::restore_topic(original, &RestoreTopicRequest::default())).await;
+        write(&["e", "f", "g"]).await;
+
+        let page: Value =
+            broker.get("/api/v1/topics/orders/partitions/0/records?offset=earliest").await.json().unwrap();
+        let values = page["records"].as_array().unwrap().iter().map(|it| it["value"].as_str().unwrap());
+        assert_eq!(values.collect::<String>(), "abcdefg");
+    });
+}
