@@ -61,8 +61,11 @@ pub(super) struct DelayPositions<'a> {
 impl DelayPositions<'_> {
     /// Reads the next batches of the partition.
     pub(super) fn replay(&mut self, batches: &[u8]) -> Result<(), String> {
-        for batch in Batch::all(batches).flatten().filter(|batch| !batch.header().attributes.is_control()) {
+        for batch in Batch::all(batches).flatten() {
             self.last_batch = (batch.header().leader_epoch, batch.header().max_timestamp_ms);
+            if batch.header().attributes.is_control() {
+                continue;
+            }
             let mut records = batch.stream(RECORD_BYTES_MAX).map_err(|error| error.to_string())?;
             while let Some(record) = records.next() {
                 let record = record.map_err(|error| error.to_string())?;
@@ -90,5 +93,20 @@ impl DelayPositions<'_> {
             .build(offset)
             .map_err(|error| format!("cannot encode the positions in delay topics: {error}"))?;
         Ok(ImportBatches::divide(&batch.into()).pop())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn positions_continue_in_the_epoch_of_an_earlier_restore() {
+        let topics = DelayTopics(BTreeMap::new());
+        let mut positions = topics.positions();
+        positions
+            .replay(&BatchBuilder::end_import(7).leader_epoch(LeaderEpoch(3)).build(Offset(0)).unwrap())
+            .unwrap();
+        assert_eq!(positions.last_batch, (LeaderEpoch(3), 7));
     }
 }

@@ -156,7 +156,7 @@ impl RestorePlan {
                     let advice = "add --resume to keep them and skip the queues in the backup";
                     plan.conflicts.push(format!("the cluster has job queues in topic `{name}`; {advice}"));
                 }
-                Some(_) => plan.conflicts.push(format!("topic `{name}` exists")),
+                Some(_) => plan.conflicts.push(format!("topic `{name}` exists; use --as or --resume")),
                 None => {}
             }
             let objects = topic.partitions.iter().flat_map(|partition| &partition.objects);
@@ -308,7 +308,7 @@ mod tests {
             RestorePlan::of(&manifest(), options, &[existing("a", read_only)], &owners("1", "a", 0), 2)
                 .unwrap()
         };
-        assert_eq!(plan(&options, true).conflicts, ["topic `a` exists"]);
+        assert_eq!(plan(&options, true).conflicts, ["topic `a` exists; use --as or --resume"]);
         options.resume = true;
         let finished = plan(&options, false);
         assert!(finished.conflicts.is_empty());
