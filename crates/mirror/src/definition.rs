@@ -81,6 +81,9 @@ pub struct MirroredTopic {
     pub name: String,
     /// The topic id at the source. Nil if its brokers do not report it.
     pub source_id: Uuid,
+    /// Whether the mirror has created the topic in this cluster, or compared it with the source.
+    #[serde(default)]
+    pub is_copy: bool,
     /// The current phase.
     pub phase: Phase,
     /// When a compacted topic was last fully caught up with the source, in Unix milliseconds.

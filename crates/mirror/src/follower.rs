@@ -23,6 +23,7 @@ use crate::{
     definition::{MirroredTopic, PartitionFailure, Phase, REPLACED_TOPIC, Report},
     groups::{GroupCopier, LogEnds, positions},
     offsets::MirrorOffsets,
+    origin,
     partition_copy::{PartitionPlan, raise_epochs},
     store::{Side, Stored},
     topic_settings::DesiredTopic,
@@ -222,8 +223,12 @@ impl<'a> Follower<'a> {
                     defaults.protect(&mut desired.configs, &BTreeMap::new());
                     existing.into_iter().for_each(|existing| desired.keep_protection(existing));
                     self.update_state(topics, found, &desired, existing, &offsets).await?;
+                    let origin = self.check_origin(topics, &topic, existing).await;
                     let state = topics.get(&topic).map(|state| &state.value);
-                    self.follow_topic(found, state, &desired, existing, &offsets).await
+                    match origin {
+                        Ok(()) => self.follow_topic(found, state, &desired, existing, &offsets).await,
+                        Err(reason) => Err(reason),
+                    }
                 }
             };
             match result {
@@ -242,6 +247,22 @@ impl<'a> Follower<'a> {
         self.earlier_ends = offsets.source_ends;
         self.groups.copy(&|group| positions(group, &names, &offsets.target_ends)).await?;
         Ok(())
+    }
+
+    /// Compares a read-only topic with the source once, unless this mirror has created it.
+    async fn check_origin(
+        &self,
+        topics: &mut Topics,
+        topic: &str,
+        existing: Option<&TopicInfo>,
+    ) -> Result<(), String> {
+        let state = topics.get_mut(topic).filter(|state| !state.value.is_copy);
+        let Some((state, existing)) = state.zip(existing.filter(|it| is_read_only(&it.configs))) else {
+            return Ok(());
+        };
+        Box::pin(origin::check(self.mirror, topic, existing)).await?;
+        state.value.is_copy = true;
+        self.store(topics, topic).await.map_err(|error| error.to_string())
     }
 
     /// Adds the topics that were created at the source.
@@ -283,7 +304,7 @@ impl<'a> Follower<'a> {
                 || offsets.has_records(topic, name, &offsets.source_ends)
         };
         if existing.is_none() {
-            state.value = self.mirror.new_topic(found);
+            state.value = MirroredTopic { is_copy: true, ..self.mirror.new_topic(found) };
         } else if now_ms > state.value.caught_up_ms.saturating_add(CAUGHT_UP_INTERVAL_MS)
             && is_caught_up(&state.value)
         {

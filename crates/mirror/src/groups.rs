@@ -54,8 +54,22 @@ pub(crate) struct GroupCopier<'a> {
 impl<'a> GroupCopier<'a> {
     /// `side` is the cluster that receives the offsets.
     pub(crate) fn new(mirror: &'a Mirror, side: Side) -> Self {
-        let copier = |kind| OffsetCopier { mirror, kind, side, known: None, copied: BTreeMap::new() };
+        let copier = |kind| OffsetCopier {
+            mirror,
+            kind,
+            side,
+            is_dry_run: false,
+            known: None,
+            copied: BTreeMap::new(),
+        };
         Self { consumers: copier(GroupKind::Consumer), shares: copier(GroupKind::Share) }
+    }
+
+    /// Makes [`copy`](Self::copy) change nothing.
+    pub(crate) fn dry_run(mut self) -> Self {
+        self.consumers.is_dry_run = true;
+        self.shares.is_dry_run = true;
+        self
     }
 
     /// Writes the offsets that have changed since the last call. `translate` maps a group's offsets
@@ -88,6 +102,7 @@ struct OffsetCopier<'a> {
     kind: GroupKind,
     /// The cluster that receives the offsets.
     side: Side,
+    is_dry_run: bool,
     /// `None` before the first copy, and after an error.
     known: Option<KnownOffsets>,
     /// The most recently copied offsets.
@@ -175,6 +190,9 @@ impl<'a> OffsetCopier<'a> {
         let ranges: Vec<String> = plan.written.keys().cloned().collect();
         let known = ranges.iter().filter_map(|range| Some((range.clone(), before.get(range)?.clone())));
         let mut copy = GroupCopy { known: known.collect(), is_skipped: plan.is_used };
+        if self.is_dry_run {
+            return Ok(copy);
+        }
         // Store the offsets before committing them, so that the next process recognizes them after
         // a crash.
         self.store_written(&mut copy.known, plan.written).await?;

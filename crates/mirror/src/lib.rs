@@ -27,6 +27,7 @@ mod follower;
 mod groups;
 mod mirror;
 mod offsets;
+mod origin;
 mod partition_copy;
 pub mod permissions;
 pub mod plan;

@@ -140,7 +140,7 @@ async fn check_epoch(
 }
 
 fn diverged(reason: &str) -> String {
-    let advice = "delete the topic here to copy it again";
+    let advice = "save the records that you need, then delete the topic here to copy it again";
     format!("the source has lost records that the mirror has: {reason}; {advice}")
 }
 

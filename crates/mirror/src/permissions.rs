@@ -49,6 +49,8 @@ pub struct MissingPermissions {
     pub obstacles: BTreeSet<String>,
     /// The users in ACLs that have no password in either cluster.
     pub(crate) other_users: BTreeSet<String>,
+    /// The ALLOW ACLs of this cluster that the source lacks. It may have revoked them.
+    pub(crate) only_here: BTreeSet<AclBinding>,
     names: UserNames,
 }
 
@@ -80,6 +82,10 @@ impl MissingPermissions {
             missing.names = Box::pin(UserNames::read(mirror, known.clone())).await?;
         }
         let existing = metadata.call(&api::acls(&AclFilter::default())).await?.acls;
+        let may_be_copy = |acl: &&AclBinding| {
+            acl.permission == Permission::Allow && acl.resource_name.starts_with(&definition.prefix)
+        };
+        missing.only_here = existing.iter().filter(may_be_copy).cloned().collect();
         missing.add_acls(definition, &resources, &existing.into_iter().collect());
         missing.other_users.retain(|user| !known.contains(user));
         let existing = metadata.call(&api::quotas()).await?.quotas;
@@ -95,6 +101,7 @@ impl MissingPermissions {
 
     /// Adds an ACL unless it exists. Returns `false` if it cannot take effect in this cluster.
     fn add_acl(&mut self, acl: AclBinding, existing: &BTreeSet<AclBinding>) -> bool {
+        self.only_here.remove(&acl);
         if let AclPrincipal::User(user) = &acl.principal {
             if let Some(renamed) = self.names.renamed(user.user()) {
                 // Only an operator can rename it, because several subjects can have the same name.

@@ -11,12 +11,16 @@ use http_api::TopicInfo;
 use kafka_client::TopicPartition;
 use metadata_client::api;
 use serde::Serialize;
-use settings::{TopicConfig, topic_config::is_read_only};
+use settings::{
+    TopicConfig,
+    topic_config::{self, is_read_only},
+};
 
 use crate::{
     Mirror, MirrorError, checks,
     definition::{MirroredTopic, Phase},
     offsets::MirrorOffsets,
+    origin,
     store::Stored,
     topic_settings::DesiredTopic,
 };
@@ -64,6 +68,7 @@ impl MirrorPlan {
         let known = source.cluster.refresh_all().await?;
         let here = target.cluster.refresh_all().await?;
         let mut plan = Self::default();
+        plan.conflicts.extend(check_name(mirror).await.err().map(|error| error.to_string()));
         // Compare the brokers too, since different clusters can share the default cluster id.
         if known.cluster_id == here.cluster_id && known.brokers == here.brokers {
             plan.conflicts.push("the source is this cluster".to_owned());
@@ -98,6 +103,9 @@ impl MirrorPlan {
                 DesiredTopic::new(definition, found, &configs.remove(&topic).unwrap_or_default(), brokers);
             let existing = existing.iter().find(|existing| existing.topic_name.as_str() == state.name);
             plan.check(&state.name, &desired, existing, own.get(&topic));
+            if let Some(existing) = existing.filter(|it| is_read_only(&it.configs)) {
+                plan.conflicts.extend(Box::pin(origin::check(mirror, &topic, existing)).await.err());
+            }
             if mirrored.contains(&state.name) {
                 plan.conflicts.push(format!("another mirror copies to topic `{}`", state.name));
             }
@@ -138,6 +146,12 @@ impl MirrorPlan {
         if let Some(reason) = &desired.keeps_records {
             self.warnings.push(format!("topic `{name}` keeps all records until its promotion: {reason}"));
         }
+        let invalid = topic_config::validate(&desired.configs).err();
+        self.conflicts.extend(invalid.map(|error| format!("topic `{name}`: {error}")));
+        if let Some(setting) = desired.stricter_override {
+            self.warnings
+                .push(format!("topic `{name}`: the new `{setting}` removes records that the source keeps"));
+        }
         let config = TopicConfig::new(&desired.configs);
         if config.cleanup_policy.compact {
             let limit = config.delete_retention_ms;
@@ -165,6 +179,11 @@ async fn mirrored_elsewhere(mirror: &Mirror) -> Result<BTreeSet<String>, MirrorE
 /// # Errors
 /// Returns an error if the name is invalid or in use, or if the controller does not respond.
 pub async fn create(mirror: &Mirror) -> Result<(), MirrorError> {
+    check_name(mirror).await?;
+    mirror.store.put_definition(&mirror.name, &mirror.definition, Revision(0)).await
+}
+
+async fn check_name(mirror: &Mirror) -> Result<(), MirrorError> {
     let name = &mirror.name;
     let is_valid = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
     if name.is_empty() || name.len() > NAME_LENGTH_MAX || !name.chars().all(is_valid) || name.starts_with('.')
@@ -176,7 +195,7 @@ pub async fn create(mirror: &Mirror) -> Result<(), MirrorError> {
         let advice = "resume it by omitting --from, or delete it with `dmq mirror stop --delete`";
         return Err(MirrorError::Request(format!("mirror `{name}` exists; {advice}")));
     }
-    mirror.store.put_definition(name, &mirror.definition, Revision(0)).await
+    Ok(())
 }
 
 /// Stores another path for the file with the source's TLS settings and login.

@@ -100,7 +100,9 @@ impl<'a> Promotion<'a> {
         });
         if topics.is_empty() {
             let name = &mirror.name;
-            return Err(MirrorError::Request(format!("mirror `{name}` has no such topic to promote")));
+            return Err(MirrorError::Request(format!(
+                "mirror `{name}` has no such topic to promote, or has already promoted it"
+            )));
         }
         let names = topics.iter().map(|(topic, state)| (topic.clone(), state.name.clone())).collect();
         Ok(Self { mirror, topics, names, patterns: patterns.to_vec() })

@@ -1,6 +1,6 @@
 //! Reads the committed records of one partition up to its current end.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use common::Offset;
 use kafka_client::{
@@ -30,8 +30,18 @@ pub(crate) async fn scan(
     start: Offset,
     visit: &mut dyn FnMut(Record<'_>),
 ) -> Result<Offset, MirrorError> {
-    let mut next = start.max(offset(cluster, partition, OffsetSpec::Earliest).await?);
-    let end = offset(cluster, partition, OffsetSpec::Latest).await?;
+    scan_range(cluster, partition, start..Offset(i64::MAX), visit).await
+}
+
+/// Like [`scan`], but stops after the fetch that reaches the end of `range`.
+pub(crate) async fn scan_range(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    range: Range<Offset>,
+    visit: &mut dyn FnMut(Record<'_>),
+) -> Result<Offset, MirrorError> {
+    let mut next = range.start.max(offset(cluster, partition, OffsetSpec::Earliest).await?);
+    let end = range.end.min(offset(cluster, partition, OffsetSpec::Latest).await?);
     let options =
         ConsumerOptions { isolation_level: IsolationLevel::ReadCommitted, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(cluster.clone(), options);

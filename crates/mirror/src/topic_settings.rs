@@ -30,6 +30,8 @@ pub(crate) struct DesiredTopic {
     pub(crate) unsupported: Vec<String>,
     /// The reason why the copy keeps the records that the source deletes.
     pub(crate) keeps_records: Option<String>,
+    /// A setting of the mirror that removes records which the source keeps.
+    pub(crate) stricter_override: Option<&'static str>,
     is_source_protected: bool,
 }
 
@@ -72,6 +74,7 @@ impl DesiredTopic {
         let source = TopicConfig::new(&desired.configs);
         desired.is_source_protected = source.deletion_protection;
         desired.configs.extend(definition.configs.clone());
+        desired.stricter_override = source.stricter_setting_in(&TopicConfig::new(&desired.configs));
         let stricter = TopicConfig::new(&desired.configs).stricter_setting_in(&source);
         desired.keeps_records = stricter
             .filter(|name| name.starts_with("retention.") || *name == "cleanup.policy")

@@ -257,7 +257,8 @@ impl StartArgs {
                 say!("only brokers that can read {} copy it", file.display());
             }
         }
-        connection.output.emit(&PlanReport(plan.topics))
+        connection.output.emit(&PlanReport(plan.topics))?;
+        if plan.conflicts.is_empty() { Ok(()) } else { Err(Failure::failed("the mirror cannot start")) }
     }
 }
 

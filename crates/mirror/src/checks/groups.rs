@@ -3,16 +3,23 @@
 use explain::text::count;
 use futures_util::{StreamExt as _, stream};
 use kafka_client::group::GroupReaders;
-use kafka_wire::messages::list_groups::ListedGroup;
+use kafka_wire::messages::{DescribeClusterRequest, list_groups::ListedGroup};
 use metadata_client::api;
 use settings::{Configs, group_config};
 
 use super::{CONCURRENT_REQUESTS, Check, CurrentTopics, Selection, or_failure};
-use crate::{Mirror, MirrorError};
+use crate::{
+    Mirror, MirrorError,
+    groups::{GroupCopier, positions},
+    store::Side,
+};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 const DEAD_LETTER_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+
+/// The bit of the operation Describe among the authorized operations (KIP-430).
+const DESCRIBE: i32 = 1 << 8;
 
 /// Returns advice if this cluster does not support the type of a group.
 pub(super) fn missing_type(group: &ListedGroup) -> Option<String> {
@@ -36,7 +43,25 @@ pub(super) async fn check(
         let subject = format!("group {}", group.group_id);
         or_failure(&subject, check_group(selection, current, &group, &subject).await)
     });
-    Ok(groups.buffered(CONCURRENT_REQUESTS).concat().await)
+    let mut checks = groups.buffered(CONCURRENT_REQUESTS).concat().await;
+    let request =
+        DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
+    let described = selection.mirror.source.cluster.any().await?.call(&request).await;
+    // Without this permission, ListGroups silently omits groups.
+    if !described.is_ok_and(|it| it.cluster_authorized_operations & DESCRIBE != 0) {
+        let detail = "the source may hide some; give the mirror's user Describe on the cluster, or add --accept groups";
+        checks.push(Check::failure("groups", detail));
+    }
+    Ok(checks)
+}
+
+/// A group that keeps its offsets in this cluster would skip or repeat records.
+pub(super) async fn check_offsets(selection: &Selection<'_>) -> Result<Vec<Check>, MirrorError> {
+    let translate = |group| positions(group, selection.names, &selection.offsets.target_ends);
+    let copied = GroupCopier::new(selection.mirror, Side::Target).dry_run().copy(&translate).await?;
+    let detail =
+        "it has used this cluster and keeps its offsets here; if that was a test, delete the group here";
+    Ok(copied.skipped.iter().map(|group| Check::warning(&format!("group {group}"), detail)).collect())
 }
 
 async fn check_group(

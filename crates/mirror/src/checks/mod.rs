@@ -85,8 +85,15 @@ impl Selection<'_> {
             Box::pin(queues::check(self, &current)),
         );
         let topics = topics::check(self, &current);
-        [topics, or_failure("settings", settings), or_failure("groups", groups), or_failure("queues", queues)]
-            .concat()
+        let offsets = or_failure("offsets", Box::pin(groups::check_offsets(self)).await);
+        [
+            topics,
+            offsets,
+            or_failure("settings", settings),
+            or_failure("groups", groups),
+            or_failure("queues", queues),
+        ]
+        .concat()
     }
 
     /// Whether a topic of the source is still used there after this promotion.

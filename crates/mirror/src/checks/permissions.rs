@@ -35,6 +35,11 @@ fn check(mirror: &Mirror, missing: &MissingPermissions) -> Vec<Check> {
         let mut denials = missing.acls.iter().filter(|acl| acl.permission == Permission::Deny);
         checks.push(report(denials.any(|acl| acl.operation != Operation::Write), detail));
     }
+    if !missing.only_here.is_empty() {
+        let users = list(&missing.only_here.iter().map(|acl| acl.principal.to_string()).collect());
+        let advice = "remove those that the source has revoked; see `dmq acl list`";
+        checks.push(Check::warning("acls", format!("only here: permissions of {users}; {advice}")));
+    }
     if !missing.users.is_empty() {
         let detail = format!("only at the source: {}; create them with `dmq user add`", list(&missing.users));
         checks.push(Check::warning("users", detail));

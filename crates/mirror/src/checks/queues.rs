@@ -29,9 +29,6 @@ pub(super) async fn check(
         let subject = format!("queue {name}");
         let is_selected = |topic: &String| selection.names.contains_key(topic);
         let target = queue.deliver_to.as_ref().filter(|target| is_selected(target) || is_selected(&name));
-        if target.is_none() && !moves_all {
-            continue;
-        }
         if !queue.jobs.is_empty() || !queue.schedules.is_empty() {
             let work = format!(
                 "{} and {}",
@@ -39,7 +36,14 @@ pub(super) async fn check(
                 count(queue.schedules.len(), "schedule")
             );
             let advice = "wait for the jobs or cancel them, also the dead ones, and move the schedules";
-            checks.push(Check::failure(&subject, format!("{work} would stay at the source; {advice}")));
+            let detail = format!("{work} would stay at the source; {advice}");
+            // While other topics stay, the queue may belong to their applications.
+            let must_move = target.is_some() || moves_all;
+            checks.push(if must_move {
+                Check::failure(&subject, detail)
+            } else {
+                Check::warning(&subject, detail)
+            });
         } else if let Some(target) = target {
             checks.push(match delay_problem(selection, current, &name, &queue, target).await? {
                 Some(problem) => Check::failure(&subject, problem),
@@ -97,7 +101,7 @@ async fn delay_problem(
     if has_unread_records(cluster, &here, copy, &QueueSummary::default()).await? {
         return Ok(Some(format!(
             "a queue here would deliver the records of `{copy}` again; the source has delivered them, so \
-             delete them there with `dmq topic trim`"
+             delete them there with `dmq topic trim`, and here too if the copy keeps them"
         )));
     }
     let has_jobs = job_log::read(cluster, &here).await?.get(copy).is_some_and(|own| !own.jobs.is_empty());

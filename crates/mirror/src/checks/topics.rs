@@ -100,6 +100,15 @@ pub(super) async fn check_settings(
             let detail = format!("its `{setting}` would remove records that the source keeps; {WAIT}");
             checks.push(Check::failure(&format!("topic {topic}"), detail));
         }
+        checks.extend(desired.stricter_override.map(|setting| {
+            let advice = "add --accept retention, or create the mirror again without this setting";
+            Check::failure(
+                "retention",
+                format!(
+                    "the mirror's `{setting}` removes records of `{name}` that the source keeps; {advice}"
+                ),
+            )
+        }));
         let warning = replicas.warning(name, here.replication_factor.unsigned_abs().into(), &here.configs);
         checks.extend(warning.map(|warning| Check::warning("replicas", warning)));
     }

@@ -136,3 +136,19 @@ async fn waiting_records_prevent_a_promotion() {
     expect(&new, "consume orders", 0, &["new"]).await;
     assert_eq!(command(&new, "consume orders").await, "due\nnew\n");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_mirror_removes_no_records_by_mistake() {
+    let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    for (shell, record) in [(&old, "theirs"), (&new, "ours")] {
+        command(shell, "topic create archive -p 1").await;
+        write(shell, "produce archive", record).await;
+    }
+    command(&new, "topic config archive -c read.only=true").await;
+    let start = format!("mirror start old --from {}", addresses(&source));
+    expect(&new, &start, 1, &["the source lacks the last records"]).await;
+    expect(&new, &format!("{start} --prefix old. -c retenton.ms=1d"), 1, &["retenton.ms"]).await;
+    command(&new, &format!("{start} --prefix old. -c retention.ms=30")).await;
+    expect(&new, &format!("{PROMOTE} --dry-run"), 1, &["FAIL  retention"]).await;
+    assert_eq!(command(&new, "consume archive").await, "ours\n");
+}

@@ -431,7 +431,9 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     assert_eq!(kept.get(&partition).map(|committed| committed.offset), Some(Offset(2)));
 
     stop_share_group(&old, &new_shell).await;
-    let promoted = run(&new_shell, &["mirror", "promote", "old", "--quiet", "1s"]).await;
+    let promoted =
+        run(&new_shell, &["mirror", "promote", "old", "--quiet", "1s", "--accept", "retention"]).await;
+    assert!(promoted.stdout.contains("keeps its offsets here"), "{}", promoted.stdout);
     assert_eq!(client(&new).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 1));
     assert!(promoted.stderr.contains("group `billing` has already used this cluster"), "{}", promoted.stderr);
     assert_eq!(client(&new).committed_offsets(GROUP).await.unwrap(), position("orders", 4));

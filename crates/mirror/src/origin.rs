@@ -1,0 +1,70 @@
+//! Checks that a topic which the mirror has not created is a copy of the source's topic.
+//!
+//! The mirror replaces the settings of a copy, and deletes the records that the source has deleted.
+//! A topic that is read-only and has the same name may still be unrelated.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use common::Offset;
+use http_api::TopicInfo;
+use kafka_client::{Cluster, OffsetSpec, TopicPartition};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    Mirror, MirrorError,
+    record_scan::{offset, scan_range},
+};
+
+/// The number of offsets that are compared at the end of each partition.
+const COMPARED_OFFSETS: i64 = 100;
+
+/// Compares the last records of `existing` with those of `topic` at the source. Returns the reason
+/// why the mirror must not use it.
+pub(crate) async fn check(mirror: &Mirror, topic: &str, existing: &TopicInfo) -> Result<(), String> {
+    let name = existing.topic_name.as_str();
+    for id in existing.partitions.iter().map(|partition| partition.id) {
+        let is_copy = is_copy(mirror, &TopicPartition::new(name, id), &TopicPartition::new(topic, id)).await;
+        if !is_copy.map_err(|error| format!("cannot compare topic `{name}` with the source: {error}"))? {
+            return Err(format!(
+                "topic `{name}` exists in this cluster, and the source lacks the last records of its \
+                 partition {id}; use --prefix, or save these records and delete the topic"
+            ));
+        }
+    }
+    Ok(())
+}
+
+async fn is_copy(
+    mirror: &Mirror,
+    here: &TopicPartition,
+    there: &TopicPartition,
+) -> Result<bool, MirrorError> {
+    let end = offset(&mirror.target.cluster, here, OffsetSpec::Latest).await?;
+    let range = Offset(end.0.saturating_sub(COMPARED_OFFSETS))..end;
+    let own = digests(&mirror.target.cluster, here, range.clone()).await?;
+    if own.is_empty() {
+        return Ok(range.start <= offset(&mirror.target.cluster, here, OffsetSpec::Earliest).await?);
+    }
+    let original = digests(&mirror.source.cluster, there, range).await?;
+    // Compaction removes different records in each cluster.
+    let mut shared =
+        own.iter().filter_map(|(offset, digest)| Some(original.get(offset)? == digest)).peekable();
+    Ok(shared.peek().is_some() && shared.all(|is_equal| is_equal))
+}
+
+async fn digests(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    range: Range<Offset>,
+) -> Result<BTreeMap<Offset, [u8; 32]>, MirrorError> {
+    let mut digests = BTreeMap::new();
+    scan_range(cluster, partition, range, &mut |record| {
+        let digest = Sha256::new()
+            .chain_update(record.timestamp_ms.to_be_bytes())
+            .chain_update(record.key.unwrap_or_default())
+            .chain_update(record.value.unwrap_or_default());
+        digests.insert(record.offset, digest.finalize().into());
+    })
+    .await?;
+    Ok(digests)
+}
