@@ -160,7 +160,8 @@ pub(super) fn complete_setting(family: SettingFamily, (name, value): (String, St
     if setting.name != name {
         say!("`{name}` stands for `{}`", setting.name);
     }
-    let number = setting.parse_with_unit(&value);
+    let is_clear = setting.unit() == Some(settings::Unit::Bytes) || !super::time::has_ambiguous_unit(&value);
+    let number = setting.parse_with_unit(&value).filter(|_| is_clear);
     (setting.name.to_owned(), number.map_or(value, |number| number.to_string()))
 }
 

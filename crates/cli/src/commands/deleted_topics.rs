@@ -11,7 +11,7 @@ use http_api::{
 use metadata_client::{MetadataClient, api};
 use serde::Serialize;
 
-use super::utc;
+use super::{trim::is_unused, utc};
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,
@@ -41,7 +41,8 @@ pub(crate) struct RestoreArgs {
 
 impl DeleteArgs {
     /// Deletes the topic.
-    pub(super) async fn run(self, client: &MetadataClient) -> Result<(), Failure> {
+    pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let client = &connection.client()?;
         let name = &self.name;
         if !self.purge {
             client.call(&api::delete_topic(name)).await?;
@@ -49,7 +50,15 @@ impl DeleteArgs {
             return Ok(());
         }
         let deleted = match client.call(&api::topic(name)).await {
-            Ok(topic) => client.call(&api::delete_topic(name)).await.map(|()| topic.topic_id),
+            Ok(topic) => {
+                let earlier = client.call(&api::deleted_topics()).await?;
+                // An empty topic that a client has recreated only blocks the undo.
+                if earlier.iter().any(|it| has_name_or_id(it, name)) && !is_unused(connection, &topic).await?
+                {
+                    return Err(ambiguous(name));
+                }
+                client.call(&api::delete_topic(name)).await.map(|()| topic.topic_id)
+            }
             Err(error) => Err(error),
         };
         let id = match deleted {
@@ -68,17 +77,26 @@ impl DeleteArgs {
     }
 }
 
-/// Purges the records of previously deleted topics that match `name`. Returns whether there were
-/// any.
+/// Purges the records of the deleted topic that matches `name`. Returns whether there was one.
 async fn purge_deleted(client: &MetadataClient, name: &str) -> Result<bool, Failure> {
-    let deleted = client.call(&api::deleted_topics()).await?;
-    let mut is_found = false;
-    for found in deleted.iter().filter(|deleted| has_name_or_id(deleted, name)) {
-        client.call(&api::purge_topic(found.topic.topic_id)).await?;
-        say!("deleted the records of topic `{}` ({})", found.topic.topic_name, found.topic.topic_id);
-        is_found = true;
+    let mut deleted = client.call(&api::deleted_topics()).await?;
+    deleted.retain(|deleted| has_name_or_id(deleted, name));
+    match deleted.as_slice() {
+        [] => Ok(false),
+        [DeletedTopic { topic, .. }] => {
+            client.call(&api::purge_topic(topic.topic_id)).await?;
+            say!("deleted the records of topic `{}` ({})", topic.topic_name, topic.topic_id);
+            Ok(true)
+        }
+        _ => Err(ambiguous(name)),
     }
-    Ok(is_found)
+}
+
+fn ambiguous(name: &str) -> Failure {
+    Failure::failed(format!(
+        "several live or deleted topics have the name `{name}`; purge one by the id that \
+         `dmq topic deleted` shows, and delete a live one without --purge first"
+    ))
 }
 
 fn has_name_or_id(deleted: &DeletedTopic, name: &str) -> bool {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use chrono::{DateTime, FixedOffset, Local, NaiveDate, NaiveTime, TimeDelta, TimeZone, Utc};
 use runtime::clock;
-use settings::parse_duration_ms;
 
 /// The accepted time formats, for error messages.
 pub(super) const TIME_FORMS: &str = "15m (ago), yesterday, or 2026-12-01T10:00 (local time; add Z for UTC)";
@@ -108,6 +107,15 @@ pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
         Some(ms @ 1_000..=3_600_000) => Ok(Duration::from_millis(ms)),
         _ => Err("expected a time from 1s to 1h, such as 30s or 2m".to_owned()),
     }
+}
+
+/// Whether the unit is `M`, which can stand for minutes, months or megabytes.
+pub(super) fn has_ambiguous_unit(text: &str) -> bool {
+    text.trim_end().ends_with('M')
+}
+
+fn parse_duration_ms(text: &str) -> Option<i64> {
+    settings::parse_duration_ms(text).filter(|_| !has_ambiguous_unit(text))
 }
 
 /// Parses an age: `15m`, or a number of seconds.

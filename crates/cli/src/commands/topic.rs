@@ -160,7 +160,7 @@ impl TopicCommand {
                 connection.output.emit(&topic)
             }
             Self::Trim(args) => args.run(connection).await,
-            Self::Delete(args) => args.run(&client).await,
+            Self::Delete(args) => args.run(connection).await,
             Self::Deleted => deleted_topics::list(connection).await,
             Self::Restore(args) => args.run(connection).await,
         }
@@ -269,6 +269,9 @@ pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
 
 /// Parses a time, a size or `forever`. Returns the setting and its value.
 fn parse_retention(text: &str) -> Result<(String, String), String> {
+    if super::time::has_ambiguous_unit(text) {
+        return Err("`M` is ambiguous; use m for minutes, d for days, or MiB".to_owned());
+    }
     let forever = text.eq_ignore_ascii_case("forever").then_some(-1);
     let (name, number) = match (forever.or_else(|| parse_duration_ms(text)), parse_size_bytes(text)) {
         (Some(ms), _) => ("retention.ms", ms),

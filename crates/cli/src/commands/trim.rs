@@ -61,9 +61,7 @@ impl TrimArgs {
             )));
         }
         let partitions = self.find_partitions(&topic)?;
-        let brokers = client.call(&api::brokers()).await?;
-        let addresses = brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(Address::from);
-        let cluster = Cluster::new(addresses, BootstrapArgs::cluster_options(connection));
+        let cluster = connect(connection).await?;
         let plan = self.plan(&cluster, partitions).await?;
         if plan.0.is_empty() {
             say!("No matching records.");
@@ -132,6 +130,20 @@ impl TrimArgs {
 fn explain_denial(failure: Failure, topic: &str) -> Failure {
     let command = |user: &str| format!("acl add {user} delete --topic {topic}");
     failure.explain_denial(&format!("delete records of `{topic}`"), command)
+}
+
+async fn connect(connection: &ConnectionArgs) -> Result<Cluster, Failure> {
+    let brokers = connection.client()?.call(&api::brokers()).await?;
+    let addresses = brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(Address::from);
+    Ok(Cluster::new(addresses, BootstrapArgs::cluster_options(connection)))
+}
+
+/// Whether all leaders confirm that a topic has never had a record.
+pub(super) async fn is_unused(connection: &ConnectionArgs, topic: &TopicInfo) -> Result<bool, Failure> {
+    let name = topic.topic_name.as_str();
+    let partitions: Vec<_> = topic.partitions.iter().map(|it| TopicPartition::new(name, it.id)).collect();
+    let ends = find_offsets(&connect(connection).await?, &partitions, OffsetSpec::Latest).await?;
+    Ok(ends.values().all(|end| *end == Some(Offset(0))))
 }
 
 async fn find_offsets(

@@ -95,3 +95,23 @@ async fn a_simpler_cluster_accepts_the_backup_and_repeats_no_finished_work() {
     let output = refused.stdout + &refused.stderr;
     assert!(refused.exit != 0 && output.contains("queue `later` would deliver"), "{output}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ambiguous_commands_remove_no_records() {
+    let mut cluster = start(&[]).await;
+    let shell = Shell::new(&mut cluster);
+    for line in ["topic create orders", "topic delete orders", "topic create orders"] {
+        command(&shell, line).await;
+    }
+    produce(&shell, "orders", "kept\n").await;
+    for line in [
+        "topic delete orders --purge",
+        "topic config orders -c retention.ms=6M",
+        "topic trim orders --before 1M --execute",
+        "topic create other --retention 500M",
+    ] {
+        assert_ne!(shell.run(&line.split(' ').collect::<Vec<_>>()).await.exit, 0, "{line}");
+    }
+    command(&shell, "topic delete orders").await;
+    assert!(shell.run(&["topic", "delete", "orders", "--purge"]).await.stderr.contains("by the id"));
+}
