@@ -156,6 +156,7 @@ impl Partition {
         let now = self.services.now();
         let mut state = self.lock();
         let tier = TierRange::of(&state.desired);
+        let is_start_unknown = self.may_have_unlisted_copies(&mut state);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
         let (log, leader) = running.serving_leader(&self.services, now)?;
@@ -168,6 +169,11 @@ impl Partition {
         {
             let offsets = PartitionOffsets { diverged: Some(end), ..offsets };
             return Ok(PlannedRead::without_records(self, from, offsets));
+        }
+        if is_start_unknown && from < log_start {
+            // After OFFSET_OUT_OF_RANGE, the consumer would skip these records.
+            self.services.tier_requests.add(self);
+            return Err(PartitionError::OffsetNotAvailable);
         }
         let local_start = positions.log_start();
         if log_start != local_start && from < log_start.max(local_start) {

@@ -183,6 +183,10 @@ impl TieredStorage {
                 return Ok(true);
             }
         }
+        if !plan.tier.is_used() && !plan.tier.is_disabled {
+            partition.set_copied_bytes(0);
+            return Ok(false);
+        }
         if !plan.is_continued && !plan.tier.is_disabled {
             tracing::error!(
                 event = "tier.suspended", partition = %partition.name(), log_start = %plan.log.start,

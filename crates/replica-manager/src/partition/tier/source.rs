@@ -9,7 +9,11 @@ use runtime::blocking;
 use tiered_storage::{LocalLog, OBJECT_BYTES, TierError, TierRetention};
 
 use super::{copy::TierProgress, range::TierRange};
-use crate::partition::{Partition, PartitionError, ReadRecords, options::total_retention, state::LogView};
+use crate::partition::{
+    Partition, PartitionError, ReadRecords,
+    options::total_retention,
+    state::{LogView, PartitionState},
+};
 
 /// The number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -54,6 +58,16 @@ impl TierPlan {
 }
 
 impl Partition {
+    /// Whether the metadata may be older than the records in object storage, and this leader has
+    /// not searched for them yet. The metadata may not even know that the topic is tiered.
+    pub(in crate::partition) fn may_have_unlisted_copies(&self, state: &mut PartitionState) -> bool {
+        let config = &state.desired.config;
+        config.is_cleanup_paused
+            && !config.cleanup_policy.compact
+            && self.services.tier_reader().is_some()
+            && state.running().is_ok_and(|it| it.log.log_start() > Offset(0) && it.copied_bytes.is_none())
+    }
+
     /// Plans the pending work on the object store. Returns `None` if there is none, or if this
     /// broker is not the leader. While the wall clock may be wrong, no record counts as old.
     pub(in crate::partition) fn plan_tiering(&self, progress: &TierProgress) -> Option<TierPlan> {
@@ -61,7 +75,7 @@ impl Partition {
         let confirmed_ms = now.wall.confirmed_ms();
         let mut state = self.lock();
         let mut tier = TierRange::of(&state.desired);
-        if !tier.is_used() || self.name().topic.is_internal() {
+        if !(tier.is_used() || self.may_have_unlisted_copies(&mut state)) || self.name().topic.is_internal() {
             return None;
         }
         let config = Arc::clone(&state.desired.config);
