@@ -7,11 +7,19 @@
 use std::collections::BTreeMap;
 
 use common::{LeaderEpoch, Offset};
+use http_api::TopicInfo;
+use kafka_client::{Cluster, OffsetSpec, TopicPartition};
 use metadata_client::api;
 use record_batch::{Batch, BatchBuilder};
+use settings::topic_config::is_read_only;
 use uuid::Uuid;
 
-use crate::{BackupError, cut::Controllers, import::ImportBatches, manifest::Manifest};
+use crate::{
+    BackupError,
+    cut::Controllers,
+    import::ImportBatches,
+    manifest::{Manifest, PartitionBackup},
+};
 
 /// The prefix of a position key in `__jobs`. It is followed by `QUEUE/TOPIC ID/PARTITION`.
 const POSITION_KEY: [u8; 2] = 4_u16.to_be_bytes();
@@ -26,12 +34,28 @@ pub(super) struct DelayTopics(BTreeMap<Uuid, Uuid>);
 
 impl DelayTopics {
     /// Looks up the new topic ids. Call this after all other topics have been restored.
-    pub(super) async fn find(controllers: &Controllers, manifest: &Manifest) -> Result<Self, BackupError> {
+    ///
+    /// A topic that a client has created under an old name gets no position, because its queue
+    /// would skip its first records.
+    pub(super) async fn find(
+        cluster: &Cluster,
+        controllers: &Controllers,
+        manifest: &Manifest,
+    ) -> Result<Self, BackupError> {
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
-        let existing: BTreeMap<&str, Uuid> =
-            existing.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id.0)).collect();
-        let ids = manifest.topics.iter().filter_map(|topic| Some((topic.id, *existing.get(&*topic.name)?)));
-        Ok(Self(ids.collect()))
+        let existing: BTreeMap<_, _> =
+            existing.iter().map(|topic| (topic.topic_name.as_str(), topic)).collect();
+        let mut ids = BTreeMap::new();
+        for topic in &manifest.topics {
+            if let Some(found) = existing.get(&*topic.name)
+                && (found.topic_id.0 == topic.id
+                    || is_read_only(&found.configs)
+                    || was_restored(cluster, found, &topic.partitions).await?)
+            {
+                ids.insert(topic.id, found.topic_id.0);
+            }
+        }
+        Ok(Self(ids))
     }
 
     /// Begins to collect the positions in a partition of `__jobs`.
@@ -46,6 +70,32 @@ impl DelayTopics {
         let id = self.0.get(&id.parse().ok()?)?;
         Some([POSITION_KEY.as_slice(), format!("{queue}/{id}/{partition}").as_bytes()].concat())
     }
+}
+
+/// Whether an earlier restore has created a writable topic. Each log then begins a new leader epoch
+/// at the end of the backup.
+async fn was_restored(
+    cluster: &Cluster,
+    topic: &TopicInfo,
+    partitions: &[PartitionBackup],
+) -> Result<bool, BackupError> {
+    for stored in partitions {
+        let Some(last) = stored.objects.last() else { continue };
+        let epoch = last.leader_epoch;
+        if !topic.partitions.iter().any(|it| it.id == stored.partition && it.leader_epoch > epoch) {
+            return Ok(false);
+        }
+        let partition = TopicPartition::new(topic.topic_name.as_str(), stored.partition);
+        let epoch_end = cluster.end_of_epoch(&partition, epoch).await?;
+        // Retention can move the end of an epoch to the start of the log.
+        let starts = cluster.offsets([(partition, OffsetSpec::Earliest)]).await?;
+        let latest = starts.into_values().flatten().fold(stored.end, Offset::max);
+        if !epoch_end.is_some_and(|end| (last.end_offset..=latest).contains(&end)) {
+            return Ok(false);
+        }
+    }
+    // Without records in the backup, there is nothing that a queue could deliver again.
+    Ok(partitions.iter().any(|stored| !stored.objects.is_empty()))
 }
 
 /// The latest positions in a partition of `__jobs`.

@@ -106,7 +106,7 @@ pub fn restore<'a>(
         }
         for topic in &plan.topics {
             report(&topic.name);
-            topic::restore(controllers, storage, manifest, topic).await?;
+            topic::restore(&target.cluster, controllers, storage, manifest, topic).await?;
             restored.topics += 1;
             restored.bytes = restored.bytes.saturating_add(topic.bytes);
         }

@@ -8,6 +8,7 @@ use http_api::{
     backups::{ImportQuery, ImportResponse},
     topics::RaiseLeaderEpochsRequest,
 };
+use kafka_client::Cluster;
 use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
 use settings::topic_config::READ_ONLY;
@@ -27,6 +28,7 @@ const CONCURRENT_IMPORTS: usize = 16;
 
 /// Creates a read-only topic and imports all records, or resumes an interrupted import.
 pub(super) async fn restore(
+    cluster: &Cluster,
     controllers: &Controllers,
     storage: &ObjectStorage,
     manifest: &Manifest,
@@ -41,8 +43,11 @@ pub(super) async fn restore(
         epochs.map(|object| object.leader_epoch).max().map_or(LeaderEpoch(0), LeaderEpoch::next);
     let request = RaiseLeaderEpochsRequest { topic_name: topic.name.clone(), leader_epoch };
     controllers.metadata.call(&api::raise_leader_epochs(&request)).await?;
-    let delay_topics =
-        if topic.name == JOBS_TOPIC { Some(DelayTopics::find(controllers, manifest).await?) } else { None };
+    let delay_topics = if topic.name == JOBS_TOPIC {
+        Some(DelayTopics::find(cluster, controllers, manifest).await?)
+    } else {
+        None
+    };
     let imports = stream::iter(&topic.partitions).map(async |partition| {
         let target = ImportTarget::new(controllers, &topic.name, partition.partition);
         PartitionImport {
