@@ -100,11 +100,18 @@ async fn a_simpler_cluster_accepts_the_backup_and_repeats_no_finished_work() {
 async fn ambiguous_commands_remove_no_records() {
     let mut cluster = start(&[]).await;
     let shell = Shell::new(&mut cluster);
-    for line in ["topic create orders", "topic delete orders", "topic create orders"] {
+    for line in [
+        "topic create orders",
+        "topic delete orders",
+        "topic create orders",
+        "job queue mail --create",
+        "job add mail hello",
+    ] {
         command(&shell, line).await;
     }
     produce(&shell, "orders", "kept\n").await;
     for line in [
+        "job delete-queue mail",
         "topic delete orders --purge",
         "topic config orders -c retention.ms=6M",
         "topic trim orders --before 1M --execute",
@@ -112,6 +119,7 @@ async fn ambiguous_commands_remove_no_records() {
     ] {
         assert_ne!(shell.run(&line.split(' ').collect::<Vec<_>>()).await.exit, 0, "{line}");
     }
+    command(&shell, "job delete-queue mail --force").await;
     command(&shell, "topic delete orders").await;
     assert!(shell.run(&["topic", "delete", "orders", "--purge"]).await.stderr.contains("by the id"));
 }

@@ -8,6 +8,7 @@ use std::{
 
 use clap::{Args, Subcommand, ValueEnum};
 use common::TopicName;
+use explain::text::count;
 use http_api::{
     queues::{JobState, JobsQuery, PatchJobRequest, PutJobQuery, PutQueueRequest, PutScheduleRequest},
     records::{JsonBytes, RequestedFormat},
@@ -102,6 +103,9 @@ pub(crate) enum JobCommand {
     DeleteQueue {
         /// Name of the queue
         queue: String,
+        /// Delete the queue even if it has jobs or schedules; they cannot be restored
+        #[arg(long)]
+        force: bool,
     },
     /// Enqueue a job on a schedule
     Schedule(ScheduleArgs),
@@ -268,11 +272,7 @@ impl JobCommand {
                 }
                 Ok(())
             }
-            Self::DeleteQueue { queue } => {
-                call(connection, queues::delete(&queue)).await?;
-                say!("deleted queue `{queue}`");
-                Ok(())
-            }
+            Self::DeleteQueue { queue, force } => delete_queue(connection, &queue, force).await,
             Self::Schedules { queue } => {
                 output.emit(&ScheduleTable(call(connection, queues::schedules(&queue)).await?))
             }
@@ -384,4 +384,23 @@ where
 
 fn parse_topic(text: &str) -> Result<TopicName, String> {
     TopicName::new(text).map_err(|error| error.to_string())
+}
+
+async fn delete_queue(connection: &ConnectionArgs, queue: &str, force: bool) -> Result<(), Failure> {
+    if !force {
+        let found = call(connection, queues::describe(queue)).await?;
+        let jobs = [found.ready, found.scheduled, found.taken, found.dead]
+            .into_iter()
+            .fold(0, usize::saturating_add);
+        let schedules = call(connection, queues::schedules(queue)).await?.len();
+        if jobs > 0 || schedules > 0 {
+            let content = format!("{} and {}", count(jobs, "job"), count(schedules, "schedule"));
+            return Err(Failure::failed(format!(
+                "queue `{queue}` has {content}; add --force to delete them permanently"
+            )));
+        }
+    }
+    call(connection, queues::delete(queue)).await?;
+    say!("deleted queue `{queue}`");
+    Ok(())
 }
