@@ -288,7 +288,10 @@ async fn produce(
         Some(prepared) => prepared,
         None => partition.prepare_on_thread(batch, context.memory.bytes()).await?,
     };
-    partition.produce_prepared(prepared, acks, guard)
+    match partition.produce_prepared(prepared, acks, guard) {
+        Ok(produced) => Ok(produced),
+        Err(error) => Err(partition.confirm_refusal(error, context.arrived).await),
+    }
 }
 
 fn failed_partition(index: i32, code: ErrorCode, error: Option<&PartitionError>) -> PartitionProduceResponse {

@@ -1,17 +1,19 @@
 //! A leader that is replaced during its session has no sign of it. It still sends no stale
 //! responses.
 
-use common::{BrokerId, PartitionId, TopicName};
+use bytes::Bytes;
+use common::{BrokerId, Offset, PartitionId, TopicName};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
 use kafka_wire::{ErrorCode, messages::OffsetFetchRequest};
 use metadata_client::api;
+use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{
     BrokerFixture,
     groups::post_to_group,
-    kafka::{Client, batch, fetch_partition, fetch_request, produce_batch},
+    kafka::{Client, fetch_partition, fetch_request, produce_batch},
     metadata::{PUSH_MS, create_topic},
 };
 
@@ -33,9 +35,19 @@ async fn move_topic(cluster: &SimCluster, name: &str, replicas: &[i32]) {
     .await;
 }
 
+/// A batch of an idempotent producer with one record.
+fn numbered(sequence: i64) -> Bytes {
+    let stamp = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence: sequence.try_into().unwrap() };
+    BatchBuilder::default().producer(stamp).record(0, None, Some(b"v")).build(Offset(0)).unwrap().into()
+}
+
+async fn produce_error(broker: &BrokerFixture, sequence: i64) -> ErrorCode {
+    produce_batch(&mut Client::new(broker).await, numbered(sequence)).await.error_code
+}
+
 /// Writes the next record, commits the offset after it, and enqueues a job with that number.
 async fn advance(broker: &BrokerFixture, end: i64) {
-    let written = produce_batch(&mut Client::new(broker).await, batch(&["v"])).await;
+    let written = produce_batch(&mut Client::new(broker).await, numbered(end - 1)).await;
     assert_eq!((written.error_code, written.base_offset), (ErrorCode::NONE, end - 1));
     let reset = json!({"to": {"offset": end}, "topics": [{"topic": "orders"}], "dryRun": false});
     post_to_group(broker, "offsets", reset).await;
@@ -105,6 +117,14 @@ fn a_replaced_leader_resets_no_consumer() {
 }
 
 #[test]
+fn a_replaced_leader_reports_no_gap_in_sequence_numbers() {
+    scenario(async |cluster| {
+        let broker = replaced_leader(cluster).await;
+        assert_eq!(produce_error(&broker, 2).await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    });
+}
+
+#[test]
 fn a_replaced_owner_does_not_report_a_job_as_unknown() {
     scenario(async |cluster| {
         let broker = replaced_leader(cluster).await;
@@ -125,6 +145,7 @@ fn either_the_followers_or_the_controllers_confirm_a_leader() {
             let separated = Stopwatch::start();
             assert_eq!(committed_offset(&broker).await, Ok(1));
             assert_eq!(fetch_error(&broker, 2).await, ErrorCode::OFFSET_OUT_OF_RANGE);
+            assert_eq!(produce_error(&broker, 2).await, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
             assert_eq!(broker.get("/api/v1/queues/mail/jobs/2").await.status, 404);
             separated.assert_ms(0..=400);
         });

@@ -12,6 +12,7 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
+use commit_log::{ProducerError, RejectedBatch};
 use common::{BrokerId, LeaderEpoch, Offset};
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -66,11 +67,32 @@ impl Partition {
                 if from > range.end && matches!(reader, Reader::Consumer { .. }) => {}
             planned => return planned,
         }
-        let (epoch, _) = self.leader_epoch().ok_or(PartitionError::NotLeader)?;
-        // Boxed, so that this rare case does not enlarge each fetch.
-        Box::pin(self.check_leadership(epoch, arrived)?.confirm()).await?;
+        self.confirm_leadership(arrived).await?;
         // The first attempt may have been made in an earlier leader epoch.
         self.plan_read(reader, from, max_bytes)
+    }
+
+    /// Returns the error to send for a batch that was just refused with `error`.
+    ///
+    /// A replaced leader lacks the producer's latest batches. If it reported a gap in the sequence
+    /// numbers, the producer would renumber a batch that the successor already has (KIP-360).
+    pub async fn confirm_refusal(
+        self: &Arc<Self>,
+        error: PartitionError,
+        arrived: Instant,
+    ) -> PartitionError {
+        match error {
+            PartitionError::Refused(RejectedBatch::Producer(ProducerError::OutOfOrder { .. })) => {
+                self.confirm_leadership(arrived).await.err().unwrap_or(error)
+            }
+            _ => error,
+        }
+    }
+
+    async fn confirm_leadership(self: &Arc<Self>, arrived: Instant) -> Result<(), PartitionError> {
+        let (epoch, _) = self.leader_epoch().ok_or(PartitionError::NotLeader)?;
+        // Boxed, so that this rare case does not enlarge the future of each request.
+        Box::pin(self.check_leadership(epoch, arrived)?.confirm()).await
     }
 }
 

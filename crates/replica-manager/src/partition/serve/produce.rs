@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commit_log::{AppendedBatch, Log, Origin, ProducerError, RejectedBatch, TransactionGuard};
+use commit_log::{AppendedBatch, Log, Origin, TransactionGuard};
 use common::{LeaderEpoch, Offset};
 use record_batch::Batch;
 use replica::{AckStatus, Acks, Leader, Replica};
@@ -107,7 +107,7 @@ impl Partition {
                 return Err(if nothing_appended { error.before_append() } else { error });
             }
         };
-        let appended = results.pop().ok_or(PartitionError::Unknown)?.map_err(|it| self.refusal(it))?;
+        let appended = results.pop().ok_or(PartitionError::Unknown)??;
         let (leader_epoch, log_start) = (leader.leader_epoch(), log.log_start());
         let end = appended.last_offset + 1;
         let condition = ack_condition(log, leader, acks, end);
@@ -115,13 +115,6 @@ impl Partition {
         let ack = condition.map(|condition| state.acks.add(condition, end));
         self.handle_append(&mut state);
         Ok(ProducedBatch { appended, leader_epoch, log_start, ack })
-    }
-
-    /// A leader without a session may have been replaced, and lack the producer's latest batches.
-    /// If it reported a gap, the producer would renumber a batch that the successor already has.
-    fn refusal(&self, rejected: RejectedBatch) -> PartitionError {
-        let is_gap = matches!(rejected, RejectedBatch::Producer(ProducerError::OutOfOrder { .. }));
-        if is_gap && !self.services.has_session() { PartitionError::NotLeader } else { rejected.into() }
     }
 
     /// Returns the error for a producer whose timeout expires before its batch is committed.
@@ -159,7 +152,7 @@ fn has_sequence(batch: &Bytes) -> bool {
 mod tests {
     use std::path::Path;
 
-    use commit_log::disk::sim::SimDisk;
+    use commit_log::{ProducerError, disk::sim::SimDisk};
     use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 
     use super::*;
@@ -239,16 +232,5 @@ mod tests {
         assert!(held_back(&partition) >= 5);
         partition.run_periodic(0);
         assert_eq!(held_back(&partition), 0, "the loss is final");
-    }
-
-    #[test]
-    fn a_leader_without_a_session_reports_no_gap_in_sequence_numbers() {
-        let partition = leader_with(&SimDisk::new(), &[], &[1]);
-        let send = |sequence| partition.produce(batch(sequence, 0), Acks::All);
-        send(0).unwrap();
-        assert!(matches!(send(2), Err(PartitionError::Refused(_))));
-        partition.services().set_session(None);
-        assert!(matches!(send(2), Err(PartitionError::NotLeader)));
-        assert!(send(1).is_ok());
     }
 }
