@@ -49,10 +49,6 @@ impl Plan {
             (Feature::Schedule, random.u8(0..5) == 0 && !self.has_wrong_clocks()),
         ];
         self.features.extend(choices.into_iter().filter_map(|(feature, is_on)| is_on.then_some(feature)));
-        if has_cleanup {
-            // The other half of the plans covers fast producers, which take the most time.
-            self.record_pause_ms = self.record_pause_ms.max(100);
-        }
         let removes_tombstones = has_cleanup || self.has(Feature::ShortTombstones);
         if removes_tombstones && self.steady_brokers().next().is_none() && random.bool() {
             let absence = Fault::Crash { for_ms: random.u64(4_000..=10_000) };
