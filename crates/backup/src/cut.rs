@@ -4,7 +4,7 @@
 //! The order of the steps makes the backup consistent without stopping writes:
 //!
 //! 1. Read the names of the topics, the metadata, the keys, and the offsets of share groups.
-//! 2. Delay the markers of new transactions, and wait for those of earlier ones.
+//! 2. Delay the markers of transactions and the deliveries of delay topics. Wait for earlier ones.
 //! 3. Read the offsets of all consumer groups.
 //! 4. Read the high watermarks. No group offset is above them, because step 3 came first.
 //!    `__jobs` comes before the other topics, because it stores the read positions in delay topics.

@@ -14,7 +14,7 @@ use super::context::Context;
 /// Hold back transaction markers
 ///
 /// The response is sent once the markers of earlier transactions have been written. Producers do
-/// not notice the delay unless they begin another transaction.
+/// not notice the delay unless they begin another transaction. Delay topics pause, too.
 #[utoipa::path(
     post,
     path = http_api::paths::MARKER_HOLD,
@@ -31,5 +31,7 @@ pub(super) async fn post(
     JsonBody(request): JsonBody<HoldMarkersRequest>,
 ) -> Json<HoldMarkersResponse> {
     let limit = Duration::from_millis(request.limit_ms.min(HOLD_MS_MAX));
-    Json(HoldMarkersResponse { complete: context.transactions.hold_markers(limit).await })
+    let (complete, ()) =
+        tokio::join!(context.transactions.hold_markers(limit), context.jobs.delivery_hold.begin(limit));
+    Json(HoldMarkersResponse { complete })
 }

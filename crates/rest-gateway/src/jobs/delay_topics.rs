@@ -375,6 +375,7 @@ impl Delivery {
 
     /// Writes records and finishes their jobs. Records that cannot be written are retried later.
     async fn write_records(&self, jobs: &[TakenJob]) -> Result<(), Problem> {
+        let _delivery = self.context.jobs.delivery_hold.start_delivery().await;
         let results = join_all(jobs.iter().map(|job| self.write(job))).await;
         let (mut written, mut in_doubt) = (Vec::new(), None);
         let mut failed: BTreeMap<(bool, String), Vec<JobId>> = BTreeMap::new();

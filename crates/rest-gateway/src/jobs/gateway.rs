@@ -2,6 +2,7 @@
 
 use coordinator_runtime::JobQueues;
 
+use super::delivery_hold::DeliveryHold;
 use crate::body_reader::BodyReader;
 
 /// Maximum total size of the request bodies in memory, in bytes.
@@ -11,12 +12,13 @@ const MEMORY_MAX: usize = 256 << 20;
 #[derive(Debug)]
 pub struct JobGateway {
     pub(crate) queues: JobQueues,
+    pub(crate) delivery_hold: DeliveryHold,
     pub(super) bodies: BodyReader,
 }
 
 impl JobGateway {
     /// Creates a gateway to the queues that this broker owns, and to those of other brokers.
     pub fn new(queues: JobQueues) -> Self {
-        Self { queues, bodies: BodyReader::new(MEMORY_MAX) }
+        Self { queues, delivery_hold: DeliveryHold::default(), bodies: BodyReader::new(MEMORY_MAX) }
     }
 }

@@ -20,6 +20,7 @@ mod change;
 mod convert;
 mod delay_headers;
 mod delay_topics;
+mod delivery_hold;
 mod enqueue;
 mod gateway;
 mod holds;

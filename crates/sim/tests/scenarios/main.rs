@@ -22,6 +22,7 @@ mod quorum_identity;
 mod quotas;
 mod replaced_leader;
 mod rest;
+mod restores;
 mod retention;
 mod share_groups;
 mod simulator;

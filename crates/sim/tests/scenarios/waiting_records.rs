@@ -27,7 +27,7 @@ const ROUNDS_MS: u64 = 6_000;
 
 const CLEANUPS: [(&str, &str); 2] = [("retention.ms", "1"), ("cleanup.policy", "compact")];
 
-async fn configure(cluster: &SimCluster, topic: &str, (name, value): (&str, &str)) {
+pub(crate) async fn configure(cluster: &SimCluster, topic: &str, (name, value): (&str, &str)) {
     let configs = [(name.to_owned(), Some(value.to_owned()))].into();
     cluster.call(api::alter_topic(topic, &AlterTopicRequest { configs, ..Default::default() })).await;
     sleep_ms(PUSH_MS).await;

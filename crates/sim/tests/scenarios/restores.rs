@@ -1,0 +1,110 @@
+//! A delay topic delivers each record once, also if its cluster is restored from a backup.
+
+use backup::{
+    create::{CreateOptions, create},
+    cut::{Controllers, Source},
+    manifest::Manifest,
+    restore::{RestoreOptions, plan::RestorePlan, restore},
+};
+use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
+use object_storage::SimulatedStorage;
+use runtime::clock::unix_ms;
+use serde_json::{Value, json};
+use sim::{SimCluster, eventually, scenario, sleep_ms};
+
+use crate::{
+    support::{BrokerFixture, metadata::create_topic},
+    waiting_records::configure,
+};
+
+const QUEUE: &str = "/api/v1/queues/later";
+
+/// Starts a broker with the delay topic `later`, which delivers to `due`.
+async fn start(cluster: &SimCluster) -> BrokerFixture {
+    let broker = BrokerFixture::start(cluster, &[]).await;
+    create_topic(cluster, "later", 1, &[101]).await;
+    create_topic(cluster, "due", 1, &[101]).await;
+    configure(cluster, "later", ("segment.ms", "1")).await;
+    assert_eq!(broker.put(QUEUE, br#"{"deliverTo": "due"}"#.to_vec()).await.status, 200);
+    broker
+}
+
+async fn write(broker: &BrokerFixture, delays_ms: impl IntoIterator<Item = u64>) {
+    let record =
+        |ms: u64| json!({"key": "k", "value": format!("v{ms}"), "headers": {"dmq-delay-ms": ms.to_string()}});
+    let records = json!({"records": delays_ms.into_iter().map(record).collect::<Vec<_>>()});
+    assert!(broker.post("/api/v1/topics/later/records", &records).await.status.is_success());
+}
+
+async fn count_records(broker: &BrokerFixture, topic: &str) -> usize {
+    let page = format!("/api/v1/topics/{topic}/partitions/0/records?offset=earliest&maxRecords=1000");
+    broker.get(&page).await.json::<Value>().unwrap()["records"].as_array().unwrap().len()
+}
+
+async fn wait_for_deliveries(broker: &BrokerFixture, count: usize) {
+    eventually("the records are delivered", async || count_records(broker, "due").await >= count).await;
+}
+
+async fn source(cluster: &SimCluster) -> Source {
+    let http = HttpClient::default();
+    let metadata = MetadataClient::new(http.clone(), vec![cluster.url(1)], MetadataClientOptions::default());
+    Source::find(Controllers { metadata, http }).await.unwrap()
+}
+
+/// The backup of a lost cluster, and the only broker of a new one.
+struct Recovery {
+    store: SimulatedStorage,
+    manifest: Manifest,
+    broker: BrokerFixture,
+}
+
+impl Recovery {
+    async fn begin(cluster: &SimCluster) -> Self {
+        let store = SimulatedStorage::new();
+        let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
+        let manifest =
+            create(&source(cluster).await, &store.clone().into(), &options).await.unwrap().manifest;
+        cluster.crash(101).await;
+        cluster.restart_with_database(1, true).await;
+        let settings = ["log.cleaner.backoff.ms=500", "log.cleaner.min.cleanable.ratio=0"];
+        cluster.start_brokers(&[102], &settings).await;
+        Self { store, manifest, broker: BrokerFixture::of(cluster, 102) }
+    }
+
+    async fn restore(&self, options: RestoreOptions) {
+        let target = source(&self.broker.cluster).await;
+        let storage = self.store.clone().into();
+        let plan = Box::pin(RestorePlan::new(&target, &storage, &self.manifest, &options)).await.unwrap();
+        restore(&target, &storage, &self.manifest, &plan, &options, &|_| ()).await.unwrap();
+    }
+}
+
+#[test]
+fn deliveries_during_a_backup_are_not_repeated() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, 2_000..2_900).await;
+        wait_for_deliveries(&broker, 1).await;
+        let recovery = Recovery::begin(cluster).await;
+        let delivered = recovery.manifest.topic("due").unwrap().partitions[0].end.0;
+        assert!(delivered < 900, "the backup overlaps the deliveries");
+        recovery.restore(RestoreOptions::default()).await;
+        wait_for_deliveries(&recovery.broker, 900).await;
+        sleep_ms(3_000).await;
+        assert_eq!(count_records(&recovery.broker, "due").await, 900);
+    });
+}
+
+#[test]
+fn a_delay_topic_that_a_client_has_recreated_is_read_from_its_start() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, 0..3).await;
+        wait_for_deliveries(&broker, 3).await;
+        let recovery = Recovery::begin(cluster).await;
+        create_topic(cluster, "later", 1, &[102]).await;
+        write(&recovery.broker, 3..8).await;
+        recovery.restore(RestoreOptions { resume: true, ..RestoreOptions::default() }).await;
+        wait_for_deliveries(&recovery.broker, 8).await;
+    });
+}
