@@ -6,16 +6,19 @@
 
 use std::collections::BTreeMap;
 
-use common::{LeaderEpoch, Offset};
+use common::{LeaderEpoch, Offset, topic_name::JOBS_TOPIC};
 use http_api::TopicInfo;
 use kafka_client::{Cluster, OffsetSpec, TopicPartition};
 use metadata_client::api;
+use object_storage::ObjectStorage;
 use record_batch::{Batch, BatchBuilder};
-use settings::topic_config::is_read_only;
+use settings::{TopicConfig, topic_config::is_read_only};
 use uuid::Uuid;
 
+use super::{plan::RestorePlan, reader::BatchReader};
 use crate::{
     BackupError,
+    copy::name_of,
     cut::Controllers,
     import::ImportBatches,
     manifest::{Manifest, PartitionBackup},
@@ -58,8 +61,48 @@ impl DelayTopics {
         Ok(Self(ids))
     }
 
+    /// Whether a queue in the backup reads a compacted topic of the plan.
+    pub(super) async fn any_compacted(
+        storage: &ObjectStorage,
+        manifest: &Manifest,
+        plan: &RestorePlan,
+    ) -> Result<bool, BackupError> {
+        let compacted = plan.topics.iter().filter(|topic| {
+            let mut configs = manifest.retention_defaults.clone();
+            configs.extend(topic.configs.clone());
+            topic.name != JOBS_TOPIC && TopicConfig::new(&configs).cleanup_policy.compact
+        });
+        let ids = compacted.filter_map(|topic| Some(manifest.topic(&topic.original_name)?.id));
+        let topics = Self(ids.map(|id| (id, id)).collect());
+        let Some(jobs) = manifest.topic(JOBS_TOPIC).filter(|_| !topics.0.is_empty()) else {
+            return Ok(false);
+        };
+        for partition in &jobs.partitions {
+            if topics.position_records(storage, partition).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the records to append to a partition of `__jobs`, if it needs any.
+    pub(super) async fn position_records(
+        &self,
+        storage: &ObjectStorage,
+        partition: &PartitionBackup,
+    ) -> Result<Option<ImportBatches>, BackupError> {
+        let mut positions = self.positions();
+        let name = name_of(JOBS_TOPIC, partition.partition);
+        let invalid = |reason| BackupError::Request(format!("cannot restore {name}: {reason}"));
+        let mut reader = BatchReader::new(storage, &partition.objects, Offset(0));
+        while let Some(batches) = reader.next().await? {
+            positions.replay(&batches.records).map_err(invalid)?;
+        }
+        positions.into_batch(partition.end).map_err(invalid)
+    }
+
     /// Begins to collect the positions in a partition of `__jobs`.
-    pub(super) fn positions(&self) -> DelayPositions<'_> {
+    fn positions(&self) -> DelayPositions<'_> {
         DelayPositions { topics: self, values: BTreeMap::new(), last_batch: (LeaderEpoch(0), 0) }
     }
 
@@ -100,7 +143,7 @@ async fn was_restored(
 
 /// The latest positions in a partition of `__jobs`.
 #[derive(Debug)]
-pub(super) struct DelayPositions<'a> {
+struct DelayPositions<'a> {
     topics: &'a DelayTopics,
     /// The values, indexed by their new keys.
     values: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -110,7 +153,7 @@ pub(super) struct DelayPositions<'a> {
 
 impl DelayPositions<'_> {
     /// Reads the next batches of the partition.
-    pub(super) fn replay(&mut self, batches: &[u8]) -> Result<(), String> {
+    fn replay(&mut self, batches: &[u8]) -> Result<(), String> {
         for batch in Batch::all(batches).flatten() {
             self.last_batch = (batch.header().leader_epoch, batch.header().max_timestamp_ms);
             if batch.header().attributes.is_control() {
@@ -130,7 +173,7 @@ impl DelayPositions<'_> {
     }
 
     /// Returns a batch at `offset` with the positions for the new topic ids, if there are any.
-    pub(super) fn into_batch(self, offset: Offset) -> Result<Option<ImportBatches>, String> {
+    fn into_batch(self, offset: Offset) -> Result<Option<ImportBatches>, String> {
         if self.values.is_empty() {
             return Ok(None);
         }

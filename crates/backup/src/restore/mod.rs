@@ -28,7 +28,7 @@ use common::topic_name::JOBS_TOPIC;
 use object_storage::ObjectStorage;
 use settings::topic_config::is_read_only;
 
-use self::plan::RestorePlan;
+use self::{jobs::DelayTopics, plan::RestorePlan};
 use crate::{
     BackupError, BackupTask, MetadataKey, cut::Source, import::wait_until_writable, keys, manifest::Manifest,
 };
@@ -104,9 +104,21 @@ pub fn restore<'a>(
             metadata::restore(controllers, storage, manifest, options, &mut restored).await?;
             keys::restore(controllers, storage, manifest, options, &mut restored).await?;
         }
+        // Brokers compact no read-only topic while `__jobs` is read-only. It is created early only
+        // if necessary, because it cannot be deleted to restore another backup.
+        let created_early = match plan.topics.iter().find(|topic| topic.name == JOBS_TOPIC && !topic.exists) {
+            Some(jobs) if DelayTopics::any_compacted(storage, manifest, plan).await? => {
+                topic::create(controllers, &manifest.id, jobs).await?;
+                Some(&jobs.name)
+            }
+            _ => None,
+        };
         for topic in &plan.topics {
             report(&topic.name);
-            topic::restore(&target.cluster, controllers, storage, manifest, topic).await?;
+            if !topic.exists && created_early != Some(&topic.name) {
+                topic::create(controllers, &manifest.id, topic).await?;
+            }
+            topic::import(&target.cluster, controllers, storage, manifest, topic).await?;
             restored.topics += 1;
             restored.bytes = restored.bytes.saturating_add(topic.bytes);
         }

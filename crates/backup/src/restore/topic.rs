@@ -18,7 +18,7 @@ use crate::{
     BackupError,
     copy::name_of,
     cut::Controllers,
-    import::{ImportBatches, ImportTarget},
+    import::ImportTarget,
     manifest::{Manifest, ObjectRef, PartitionBackup},
 };
 
@@ -26,17 +26,14 @@ use crate::{
 /// all of them together, so higher concurrency means fewer round trips.
 const CONCURRENT_IMPORTS: usize = 16;
 
-/// Creates a read-only topic and imports all records, or resumes an interrupted import.
-pub(super) async fn restore(
+/// Imports all records, or resumes an interrupted import.
+pub(super) async fn import(
     cluster: &Cluster,
     controllers: &Controllers,
     storage: &ObjectStorage,
     manifest: &Manifest,
     topic: &PlannedTopic,
 ) -> Result<(), BackupError> {
-    if !topic.exists {
-        create(controllers, &manifest.id, topic).await?;
-    }
     // Clients ignore a leader whose epoch is lower than one they have already seen.
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.objects);
     let leader_epoch =
@@ -76,7 +73,12 @@ pub(super) async fn make_writable(
     marks::remove(controllers, topic).await
 }
 
-async fn create(controllers: &Controllers, backup: &str, topic: &PlannedTopic) -> Result<(), BackupError> {
+/// Creates the topic read-only.
+pub(super) async fn create(
+    controllers: &Controllers,
+    backup: &str,
+    topic: &PlannedTopic,
+) -> Result<(), BackupError> {
     let mut configs = topic.configs.clone();
     configs.insert(READ_ONLY.to_owned(), "true".to_owned());
     let request = CreateTopicRequest {
@@ -129,7 +131,10 @@ impl PartitionImport<'_> {
             )));
         }
         let mut end = log.log_end;
-        let positions = self.delay_positions().await?;
+        let positions = match self.delay_topics {
+            Some(topics) => topics.position_records(self.storage, self.partition).await?,
+            None => None,
+        };
         loop {
             let mut expected = self.import_objects(end).await?;
             if let Some(positions) = positions.as_ref().filter(|positions| positions.end > expected) {
@@ -148,19 +153,6 @@ impl PartitionImport<'_> {
             }
             // A new leader is missing some of the imported records.
         }
-    }
-
-    /// Returns the extra position records to append to a partition of `__jobs`, if it needs any.
-    async fn delay_positions(&self) -> Result<Option<ImportBatches>, BackupError> {
-        let Some(delay_topics) = self.delay_topics else { return Ok(None) };
-        let mut positions = delay_topics.positions();
-        let partition = name_of(self.topic, self.partition.partition);
-        let invalid = |reason| BackupError::Request(format!("cannot restore {partition}: {reason}"));
-        let mut reader = BatchReader::new(self.storage, &self.partition.objects, Offset(0));
-        while let Some(batches) = reader.next().await? {
-            positions.replay(&batches.records).map_err(invalid)?;
-        }
-        positions.into_batch(self.partition.end).map_err(invalid)
     }
 
     /// Imports all records from `end` on. Returns the new end of the log.

@@ -1,5 +1,7 @@
 //! A delay topic delivers each record once, also if its cluster is restored from a backup.
 
+use std::time::Duration;
+
 use backup::{
     create::{CreateOptions, create},
     cut::{Controllers, Source},
@@ -30,8 +32,7 @@ async fn start(cluster: &SimCluster) -> BrokerFixture {
 }
 
 async fn write(broker: &BrokerFixture, delays_ms: impl IntoIterator<Item = u64>) {
-    let record =
-        |ms: u64| json!({"key": "k", "value": format!("v{ms}"), "headers": {"dmq-delay-ms": ms.to_string()}});
+    let record = |ms: u64| json!({"key": "k", "value": format!("v{ms}"), "headers": [{"key": "dmq-delay-ms", "value": ms.to_string()}]});
     let records = json!({"records": delays_ms.into_iter().map(record).collect::<Vec<_>>()});
     assert!(broker.post("/api/v1/topics/later/records", &records).await.status.is_success());
 }
@@ -106,5 +107,26 @@ fn a_delay_topic_that_a_client_has_recreated_is_read_from_its_start() {
         write(&recovery.broker, 3..8).await;
         recovery.restore(RestoreOptions { resume: true, ..RestoreOptions::default() }).await;
         wait_for_deliveries(&recovery.broker, 8).await;
+    });
+}
+
+#[test]
+fn a_delay_topic_is_not_compacted_before_its_queue_is_restored() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        configure(cluster, "later", ("cleanup.policy", "compact")).await;
+        for value in 0..3 {
+            write(&broker, [value]).await;
+            sleep_ms(10).await;
+        }
+        wait_for_deliveries(&broker, 3).await;
+        let recovery = Recovery::begin(cluster).await;
+        recovery.store.set_read_latency(Duration::from_secs(1));
+        recovery.restore(RestoreOptions { read_only: true, ..RestoreOptions::default() }).await;
+        sleep_ms(3_000).await;
+        let stored = async || count_records(&recovery.broker, "later").await;
+        assert_eq!(stored().await, 3);
+        recovery.restore(RestoreOptions { resume: true, ..RestoreOptions::default() }).await;
+        eventually("the topic is compacted", async || stored().await < 3).await;
     });
 }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use common::{Offset, PartitionId, TopicId};
+use common::{Offset, PartitionId, TopicId, topic_name::JOBS_TOPIC};
 use http_api::holds::{CleanupHold, HoldReason};
 use metadata_core::State;
 use runtime::lock::abort_if_poisoned;
@@ -162,9 +162,12 @@ impl HoldTable {
     }
 
     /// A restore creates a delay topic before its queue, and keeps it read-only until both exist.
+    /// The topics of mirrors are read-only, too, and need compaction.
     fn covers(&self, topic_id: TopicId, cleanup: Cleanup) -> bool {
-        let topic = self.covered.as_ref().and_then(|state| state.topic_by_id(topic_id));
-        topic.is_some_and(|topic| cleanup == Cleanup::Compaction || !is_read_only(&topic.configs))
+        let Some(state) = &self.covered else { return false };
+        let restores_queues = state.topic(JOBS_TOPIC).is_some_and(|jobs| is_read_only(&jobs.configs));
+        let includes_read_only = cleanup == Cleanup::Compaction && !restores_queues;
+        state.topic_by_id(topic_id).is_some_and(|topic| includes_read_only || !is_read_only(&topic.configs))
     }
 }
 
