@@ -116,7 +116,12 @@ impl RestoreArgs {
             )));
         };
         let request = RestoreTopicRequest { topic_name: self.new_name };
-        let topic = client.call(&api::restore_topic(found.topic.topic_id, &request)).await?;
+        let topic = match client.call(&api::restore_topic(found.topic.topic_id, &request)).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                return Err(Failure::failed(format!("{error}; choose another name with --as")));
+            }
+            restored => restored?,
+        };
         say!("restored topic `{}`", topic.topic_name);
         connection.output.emit(&topic)
     }

@@ -267,6 +267,9 @@ impl PromoteArgs {
         let mirror = self.source.open(&self.name, controllers).await?;
         let promotion = Promotion::new(&mirror, &self.topics).await.map_err(failure)?;
         let mut checks = promotion.check(self.quiet).await;
+        for subject in self.accept.iter().filter(|it| checks.iter().all(|check| check.subject != **it)) {
+            say!("warning: --accept '{subject}' names none of the checks; copy a name from their list");
+        }
         for check in checks.iter_mut().filter(|check| !check.is_met && self.accept.contains(&check.subject)) {
             check.is_met = true;
             check.is_warning = true;
