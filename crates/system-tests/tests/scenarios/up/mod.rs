@@ -768,7 +768,8 @@ async fn other_machines_can_connect_only_after_a_decision_about_security() {
 
 #[tokio::test]
 async fn each_metadata_node_gets_a_postgres_database() {
-    let server = testkit::postgres::PostgresServer::shared();
+    // Other tests of this process create such databases on the shared server.
+    let server = testkit::postgres::PostgresServer::start().unwrap();
     let names =
         || server.sql("postgres", "SELECT datname FROM pg_database WHERE datname LIKE '%metadata%'").unwrap();
     let directory = TestDirectory::new();
