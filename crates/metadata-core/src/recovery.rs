@@ -27,6 +27,9 @@ use crate::{Event, Record, State, evolve::position};
 /// a year.
 const VERSION_STEP: u64 = 1 << 40;
 
+/// The start of the year 9999, in Unix milliseconds.
+const NEVER_MS: u64 = 253_370_764_800_000;
+
 /// The margin added to a partition's highest known epochs.
 const EPOCH_STEP: i32 = 100_000;
 
@@ -84,6 +87,8 @@ pub struct RecoveredMetadata {
     pub missing_logs: Vec<(TopicName, PartitionId)>,
     /// The topics that have logs but are missing from the metadata. Their logs are left on disk.
     pub unknown_topics: BTreeSet<(TopicName, TopicId)>,
+    /// The topics that are deleted in the copy, but were restored after it. They do not expire.
+    pub restored_topics: Vec<(TopicName, TopicId)>,
 }
 
 impl RecoveredMetadata {
@@ -147,17 +152,10 @@ impl State {
         let mut missing_logs = Vec::new();
         let topics: Vec<Arc<Topic>> = self.topics().cloned().collect();
         for topic in topics {
-            let mut recovered = Vec::with_capacity(topic.partitions.len());
-            for partition in with_new_partitions(&topic, &logs) {
-                let found = logs.remove(&(topic.topic_id, partition.id)).unwrap_or_default();
-                if found.is_empty() {
-                    missing_logs.push((topic.topic_name.clone(), partition.id));
-                }
-                recovered.push(recover_partition(partition, &found));
-            }
-            let topic = Topic { partitions: recovered, ..Topic::clone(&topic) };
-            self.evolve(version, &Event::TopicCreated { topic: Arc::new(topic) });
+            let topic = recover_topic(&topic, &mut logs, &mut missing_logs);
+            self.evolve(version, &Event::TopicCreated { topic });
         }
+        let restored_topics = self.recover_deleted_topics(&mut logs);
         let unknown = logs.into_values().flatten();
         let unknown_topics = unknown.map(|(_, log)| (log.topic_name.clone(), log.topic_id)).collect();
         let responded: BTreeSet<BrokerId> = brokers.iter().map(|broker| broker.broker_id).collect();
@@ -169,7 +167,29 @@ impl State {
             }
         }
         self.check_entities()?;
-        Ok(RecoveredMetadata { state: self, silent_brokers, missing_logs, unknown_topics })
+        Ok(RecoveredMetadata { state: self, silent_brokers, missing_logs, unknown_topics, restored_topics })
+    }
+
+    /// A deletion may have been undone after the copy, so the logs also decide for deleted topics.
+    /// Returns those that were led again, and keeps them until an operator decides.
+    fn recover_deleted_topics(&mut self, logs: &mut LogsByPartition<'_>) -> Vec<(TopicName, TopicId)> {
+        let mut restored = Vec::new();
+        let topics: Vec<_> = self.deleted_topics.iter().cloned().collect();
+        for mut deleted in topics {
+            let id = deleted.topic.topic_id;
+            let was_led_again = |partition: &Partition| {
+                let mut found = logs.get(&(id, partition.id)).into_iter().flatten();
+                found.any(|(_, log)| log.last_epoch.max(log.leads_in) > Some(partition.leader_epoch))
+            };
+            if deleted.topic.partitions.iter().any(was_led_again) {
+                deleted.restorable_until_ms = NEVER_MS;
+                restored.push((deleted.topic.topic_name.clone(), id));
+            }
+            // The topic may have been purged, so missing logs are not reported.
+            deleted.topic = recover_topic(&deleted.topic, logs, &mut Vec::new());
+            self.deleted_topics.insert(deleted);
+        }
+        restored
     }
 
     /// Replaces the registrations of all brokers. Each process has to register again, and is not
@@ -211,6 +231,23 @@ fn new_broker(logs: &BrokerLogs) -> Broker {
         remote_storage: false,
         status: BrokerStatus::Offline,
     }
+}
+
+/// Takes the logs of a topic from `logs`, and adds its partitions without any to `missing_logs`.
+fn recover_topic(
+    topic: &Topic,
+    logs: &mut LogsByPartition<'_>,
+    missing_logs: &mut Vec<(TopicName, PartitionId)>,
+) -> Arc<Topic> {
+    let mut partitions = Vec::with_capacity(topic.partitions.len());
+    for partition in with_new_partitions(topic, logs) {
+        let found = logs.remove(&(topic.topic_id, partition.id)).unwrap_or_default();
+        if found.is_empty() {
+            missing_logs.push((topic.topic_name.clone(), partition.id));
+        }
+        partitions.push(recover_partition(partition, &found));
+    }
+    Arc::new(Topic { partitions, ..topic.clone() })
 }
 
 /// Returns the partitions of a topic, including those that were added after the copy and have logs.
@@ -401,5 +438,30 @@ mod tests {
         let state = State::from_records(state.records().map(Ok::<_, Infallible>)).unwrap();
         let recovered = State::from_copy(state.records()).unwrap().recover(MetadataVersion(2), 0, &[]);
         assert_eq!(recovered.unwrap().state.quorum_id(), Some(first));
+    }
+
+    #[test]
+    fn a_topic_that_was_restored_after_the_copy_keeps_its_new_records() {
+        let recover = |brokers: &[BrokerLogs]| {
+            let mut state = copy();
+            let deleted = Event::TopicDeleted {
+                topic_name: name("orders"),
+                topic_id: TOPIC,
+                restorable_until_ms: Some(50),
+            };
+            state.evolve(MetadataVersion(9), &deleted);
+            let recovered = state.recover(MetadataVersion(9), 5_000, brokers).unwrap();
+            recovered.state.check_invariants().unwrap();
+            assert!(recovered.unknown_topics.is_empty());
+            (recovered.state.deleted_topics().get(TOPIC).unwrap().clone(), recovered.restored_topics)
+        };
+        let (deleted, restored) = recover(&[broker(1, &[(0, 4, 10)])]);
+        assert_eq!((deleted.restorable_until_ms, restored.len()), (50, 0));
+
+        let (deleted, restored) = recover(&[broker(1, &[(0, 4, 10)]), broker(3, &[(0, 7, 90), (1, 0, 5)])]);
+        assert_eq!((deleted.restorable_until_ms, restored.len()), (NEVER_MS, 1));
+        let isrs: Vec<_> = deleted.topic.partitions.iter().map(|partition| partition.isr.clone()).collect();
+        assert_eq!(isrs, [[BrokerId(3)], [BrokerId(3)]]);
+        assert!(deleted.topic.partitions[0].leader_epoch > LeaderEpoch(7));
     }
 }

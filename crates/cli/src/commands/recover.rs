@@ -185,11 +185,10 @@ impl RecoverArgs {
     /// Prints everything that differs from the previous cluster. Fails if records may be lost.
     fn report(&self, recovered: &RecoveredMetadata, unreadable: &[String]) -> Result<(), Failure> {
         for (topic, id) in &recovered.unknown_topics {
-            if recovered.state.deleted_topics().get(*id).is_some() {
-                say!("topic `{topic}` ({id}) is deleted; `dmq topic restore` brings it back");
-            } else {
-                say!("topic `{topic}` ({id}) is not in the metadata; its logs stay on the disks");
-            }
+            say!("topic `{topic}` ({id}) is not in the metadata; its logs stay on the disks");
+        }
+        for (topic, id) in &recovered.restored_topics {
+            say!("topic `{topic}` was restored after the copy; bring it back with `dmq topic restore {id}`");
         }
         for (topic, partition) in &recovered.missing_logs {
             say!("{topic}-{partition}: no log was found");
