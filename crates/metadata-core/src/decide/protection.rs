@@ -14,8 +14,16 @@ use settings::{
 
 use crate::{Rejection, State};
 
+const PROTECTION: &str = "deletion.protection";
+
 /// Checks new settings of a topic.
 pub(super) fn check_topic_change(state: &State, before: &Topic, after: &Topic) -> Result<(), Rejection> {
+    // AlterConfigs and `dmq cluster apply --prune` remove each setting that they do not name.
+    if TopicConfig::new(&before.configs).deletion_protection && !after.configs.contains_key(PROTECTION) {
+        let name = &before.topic_name;
+        let reason = format!("would be removed from topic `{name}`; keep it, or set it to `false`");
+        return Err(rejection(PROTECTION, &reason));
+    }
     let stored = state.broker_configs();
     let none = Configs::new();
     for of_broker in iter::once(&none).chain(stored.brokers().map(|(_, configs)| configs)) {
@@ -51,7 +59,7 @@ fn check_defaults(state: &State, before: &[&Configs], after: &[&Configs]) -> Res
         return Ok(());
     }
     // Parsing the settings of all topics would delay the controller.
-    for topic in state.topics().filter(|it| it.configs.contains_key("deletion.protection") || has_tier(it)) {
+    for topic in state.topics().filter(|it| it.configs.contains_key(PROTECTION) || has_tier(it)) {
         let conflict =
             find_conflict(topic, &TopicConfig::of(topic, &before), &TopicConfig::of(topic, &after));
         if let Some((name, reason)) = conflict {
