@@ -185,7 +185,9 @@ impl RecoverArgs {
     /// Prints everything that differs from the previous cluster. Fails if records may be lost.
     fn report(&self, recovered: &RecoveredMetadata, unreadable: &[String]) -> Result<(), Failure> {
         for (topic, id) in &recovered.unknown_topics {
-            say!("topic `{topic}` ({id}) is not in the metadata; its logs stay on the disks");
+            say!(
+                "topic `{topic}` ({id}) is not in the metadata; its logs stay on the disks unless it was deleted"
+            );
         }
         for (topic, id) in &recovered.restored_topics {
             say!("topic `{topic}` was restored after the copy; bring it back with `dmq topic restore {id}`");

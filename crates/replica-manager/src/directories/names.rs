@@ -71,6 +71,12 @@ pub(super) fn renamed_partition(name: &str) -> Option<PartitionId> {
     partition.parse().ok().filter(|partition: &PartitionId| partition.0 >= 0)
 }
 
+/// Returns the topic name, possibly shortened, in a result of [`renamed_dir_name`].
+pub(super) fn renamed_topic(name: &str) -> Option<TopicName> {
+    let (dir, _) = name.rsplit_once('.')?;
+    TopicName::new(dir.rsplit_once('-')?.0).ok()
+}
+
 /// Whether [`renamed_dir_name`] could have returned this name. The suffix alone would also match
 /// an operator's directory such as `do-not-delete`.
 fn is_renamed(name: &str, reason: RenameReason) -> bool {

@@ -16,7 +16,7 @@ use super::{
     log_dirs::ReplicaId,
     names::{
         DirKind, PARTITION_METADATA, RenameReason, dir_kind, parse_partition_metadata, partition_metadata,
-        renamed_dir_name, renamed_partition, replica_dir_name,
+        renamed_dir_name, renamed_partition, renamed_topic, replica_dir_name,
     },
     roots::Roots,
 };
@@ -212,6 +212,18 @@ impl ReplicaDirs {
     pub(super) fn replicas(&self) -> impl Iterator<Item = (&TopicName, PartitionId, TopicId, PathBuf)> {
         self.replicas.iter().map(|((topic, partition), dir)| {
             (topic, *partition, dir.topic_id, dir.root.join(replica_dir_name(topic, *partition)))
+        })
+    }
+
+    /// Returns the replicas of deleted topics that are still on disk, with their directories. Long
+    /// names are shortened.
+    pub(super) fn restorable_replicas(
+        &self,
+    ) -> impl Iterator<Item = (TopicName, PartitionId, TopicId, PathBuf)> {
+        let live: BTreeSet<_> = self.replicas().map(|(_, partition, id, _)| (id, partition)).collect();
+        let renamed = self.restorable.iter().filter(move |(replica, _)| !live.contains(*replica));
+        renamed.filter_map(|((topic_id, partition), dir)| {
+            Some((renamed_topic(dir.file_name()?.to_str()?)?, *partition, *topic_id, dir.clone()))
         })
     }
 

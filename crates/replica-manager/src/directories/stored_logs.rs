@@ -30,10 +30,12 @@ pub struct StoredLogs {
 pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<StoredLogs> {
     let mut found = StoredLogs::default();
     let dirs = ReplicaDirs::open(roots)?;
-    for (topic, partition, topic_id, dir) in dirs.replicas() {
+    let live = dirs.replicas().map(|(topic, partition, id, dir)| (topic.clone(), partition, id, dir));
+    // A topic that is deleted here can exist in the copy of the metadata.
+    for (topic, partition, topic_id, dir) in live.chain(dirs.restorable_replicas()) {
         let log = match partitions.get_by_id(topic_id, partition) {
             Some(replica) => replica.stored_log().ok_or_else(|| "the log is not open".to_owned()),
-            None => inspect(&dir, topic, partition, topic_id),
+            None => inspect(&dir, &topic, partition, topic_id),
         };
         match log {
             Ok(log) => found.logs.push(log),
@@ -77,7 +79,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        directories::names::{PARTITION_METADATA, partition_metadata},
+        directories::names::{PARTITION_METADATA, RenameReason, partition_metadata, renamed_dir_name},
         partition::PartitionSettings,
     };
 
@@ -85,7 +87,7 @@ mod tests {
     fn logs_are_found_without_metadata() {
         let root = tempfile::tempdir().unwrap();
         let topic_id = TopicId(Uuid::from_u128(7));
-        for name in ["orders-0", "orders-1"] {
+        for name in ["orders-0", "orders-1", &renamed_dir_name("orders-2", RenameReason::Deleted)] {
             let dir = root.path().join(name);
             fs::create_dir(&dir).unwrap();
             fs::write(dir.join(PARTITION_METADATA), partition_metadata(topic_id)).unwrap();
@@ -109,7 +111,10 @@ mod tests {
         assert_eq!(found.unreadable, [""; 0]);
         let positions: Vec<_> =
             found.logs.iter().map(|log| (log.partition.0, log.last_epoch, log.log_end)).collect();
-        assert_eq!(positions, [(0, None, Offset(0)), (1, Some(LeaderEpoch(3)), Offset(6))]);
+        assert_eq!(
+            positions,
+            [(0, None, Offset(0)), (1, Some(LeaderEpoch(3)), Offset(6)), (2, None, Offset(0))]
+        );
         assert!(found.logs.iter().all(|log| log.topic_id == topic_id && log.leads_in.is_none()));
     }
 }
