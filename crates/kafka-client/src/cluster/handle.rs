@@ -144,6 +144,22 @@ impl Cluster {
         }
     }
 
+    /// Like [`topic`](Self::topic), but requests the metadata again if it lacks `partition`, which
+    /// may have been added since.
+    pub(crate) async fn topic_with(
+        &self,
+        topic: &str,
+        partition: PartitionId,
+    ) -> Result<Arc<TopicMetadata>, ClusterError> {
+        let known_generation = self.generation();
+        let known = self.topic(topic).await?;
+        if known.partition(partition).is_some() {
+            return Ok(known);
+        }
+        self.refresh([topic], known_generation).await?;
+        self.topic(topic).await
+    }
+
     /// Returns a topic's metadata. If it is not cached, requests it without retrying.
     ///
     /// # Errors
@@ -171,7 +187,7 @@ impl Cluster {
         let mut retries = self.retries();
         loop {
             let known_generation = self.generation();
-            let known = self.topic(topic).await?;
+            let known = self.topic_with(topic, partition).await?;
             let Some(PartitionMetadata { leader, error_code, .. }) = known.partition(partition) else {
                 let partitions = known.partitions.len();
                 return Err(ClusterError::UnknownPartition {

@@ -159,7 +159,7 @@ async fn start_offsets(
     for (topic_partition, start) in starts {
         match start {
             StartAt::Offset(offset) => {
-                let topic = cluster.topic(&topic_partition.topic).await?;
+                let topic = cluster.topic_with(&topic_partition.topic, topic_partition.partition).await?;
                 if topic.partition(topic_partition.partition).is_none() {
                     let TopicPartition { topic: name, partition } = topic_partition;
                     let partitions = topic.partitions.len();

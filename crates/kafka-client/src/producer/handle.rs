@@ -93,9 +93,10 @@ impl Producer {
         let permits = u32::try_from(size).ok().filter(|_| size <= request_bytes_max);
         let permits = permits.ok_or(ProduceError::TooLarge { size_bytes: size, request_bytes_max })?;
         let memory = buffer.memory.acquire_many(permits).await;
+        let mut has_looked_up = false;
         loop {
             let appended = self.state.accumulator().append(topic, partition, record, size, options, buffer);
-            if let Some(appended) = appended {
+            if let Some(appended) = appended.filter(|appended| appended.is_ok() || has_looked_up) {
                 let (delivery, wake_sender) = appended?;
                 // The batch now owns the memory and will release it. The semaphore is never closed.
                 if let Ok(memory) = memory {
@@ -106,7 +107,10 @@ impl Producer {
                 }
                 return Ok(delivery);
             }
-            let metadata = self.state.cluster.topic(topic).await?;
+            // Boxed, so that this rare case does not enlarge the future of each record.
+            let metadata =
+                Box::pin(self.state.cluster.topic_with(topic, partition.unwrap_or_default())).await?;
+            has_looked_up = true;
             self.state.accumulator().register(metadata);
         }
     }

@@ -10,7 +10,7 @@ use crate::{
     support::{
         BrokerFixture,
         groups::{post_to_group, set_group_config},
-        metadata::{PUSH_MS, create_topic},
+        metadata::{PUSH_MS, add_partitions, create_topic},
     },
 };
 
@@ -200,5 +200,26 @@ fn a_group_takes_over_a_topic_for_its_dead_letters_only_if_it_is_unused() {
         create(cluster, "dlq.unused", &[101]).await;
         set_group_config(&broker, "errors.deadletterqueue.topic.name", "dlq.unused").await;
         assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+    });
+}
+
+#[test]
+fn a_delayed_record_reaches_a_new_partition_at_once() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create(cluster, "orders", &[101]).await;
+        create(cluster, "due", &[101]).await;
+        assert_eq!(
+            broker.put("/api/v1/queues/orders", br#"{"deliverTo": "due"}"#.to_vec()).await.status,
+            200
+        );
+        write(&broker, 1).await;
+        add_partitions(cluster, "due", 2).await;
+        add_partitions(cluster, "orders", 2).await;
+        sleep_ms(PUSH_MS).await;
+        let records = json!({"records": [{"value": "new", "partition": 1}]});
+        assert_eq!(broker.post("/api/v1/topics/orders/records", &records).await.status, 200);
+        let page = broker.get("/api/v1/topics/due/partitions/1/records?offset=0&maxWaitMs=3000").await;
+        assert_eq!(page.json::<Value>().unwrap()["records"][0]["value"], "new");
     });
 }
