@@ -63,7 +63,19 @@ pub(super) fn due_ms(record: &ReadRecord, now_ms: i64) -> Result<i64, String> {
     let delay_ms =
         number(DELAY_MS, -DELAY_MS_MAX..=DELAY_MS_MAX, "a delay of up to ten years in whole milliseconds");
     let start_ms = if record.timestamp < 0 { now_ms } else { record.timestamp };
-    delay_ms.map_or(Ok(0), |delay_ms| Ok(start_ms.saturating_add(delay_ms?)))
+    match (delay_ms, record.headers.iter().find(|header| resembles_time(&header.key))) {
+        (Some(delay_ms), _) => Ok(start_ms.saturating_add(delay_ms?)),
+        (None, Some(RecordHeader { key, .. })) => Err(format!(
+            "header `{key:.40}` is unknown; write the record again with `{DELAY_MS}` or `{DELIVER_AT}`"
+        )),
+        (None, None) => Ok(0),
+    }
+}
+
+fn resembles_time(name: &str) -> bool {
+    let mut letters = name.to_ascii_lowercase();
+    letters.retain(|letter| letter.is_ascii_alphabetic());
+    letters.contains("dmqdelay") || letters.contains("dmqdeliver")
 }
 
 pub(super) fn is_time(header: &RecordHeader) -> bool {
@@ -102,6 +114,8 @@ mod tests {
             (DELAY_MS, r#"{"base64": "AAAAAAA27oA="}"#),
             (DELAY_MS, r#""1800000000000""#),
             (DELAY_MS, "null"),
+            ("Dmq-Delay-Ms", r#""5""#),
+            ("dmq_delay", r#""5""#),
             (DELIVER_AT, r#""1800000000""#),
             (DELIVER_AT, r#""2027-01-15T08:00:00Z""#),
         ] {
