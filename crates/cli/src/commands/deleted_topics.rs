@@ -1,15 +1,20 @@
 //! `dmq topic delete`, `dmq topic deleted` and `dmq topic restore`.
 
-use std::io::{self, Write};
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
 
 use clap::Args;
-use common::TopicId;
+use common::{BrokerId, BrokerStatus, Partition, Topic, TopicId};
 use http_api::{
-    ErrorCode,
+    ErrorCode, StorageStatus, paths,
+    query::{Consistency, ReadQuery},
     topics::{DeletedTopic, RestoreTopicRequest},
 };
-use metadata_client::{MetadataClient, api};
+use metadata_client::{Call, CallError, MetadataClient, api};
 use serde::Serialize;
+use tokio::time::{sleep, timeout};
 
 use super::{trim::is_unused, utc};
 use crate::{
@@ -17,6 +22,10 @@ use crate::{
     exit::Failure,
     output::{Render, Table, say},
 };
+
+/// How long to wait for the brokers to learn of a restored topic, and how often to ask them.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
+const BROKER_PAUSE: Duration = Duration::from_millis(20);
 
 /// The topic to delete.
 #[derive(Debug, Args)]
@@ -122,9 +131,43 @@ impl RestoreArgs {
             }
             restored => restored?,
         };
+        if !matches!(timeout(BROKER_TIMEOUT, wait_for_brokers(&client)).await, Ok(Ok(()))) {
+            say!(
+                "warning: not all brokers have confirmed; check `dmq cluster status` before you start consumers"
+            );
+        }
         say!("restored topic `{}`", topic.topic_name);
         connection.output.emit(&topic)
     }
+}
+
+/// Waits until the brokers have the latest metadata. Until then, a coordinator can return the
+/// offsets of another topic with the same name.
+async fn wait_for_brokers(client: &MetadataClient) -> Result<(), CallError> {
+    let latest = api::quotas().query(&ReadQuery { consistency: Consistency::Linearizable });
+    let version = client.call(&latest).await?.metadata_version;
+    let status: Call<StorageStatus> = Call::read(paths::STORAGE_STATUS);
+    for broker in client.call(&api::brokers()).await?.iter().filter(|it| it.status != BrokerStatus::Offline) {
+        while status.send(client.http(), &broker.url()).await?.metadata_version < version {
+            sleep(BROKER_PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a deleted topic cannot be restored without `broker`. A drain does not move such topics.
+pub(super) async fn check_other_replicas(client: &MetadataClient, broker: BrokerId) -> Result<(), Failure> {
+    let deleted = client.call(&api::deleted_topics()).await?;
+    let needs_broker =
+        |partition: &Partition| partition.isr.iter().chain(&partition.eligible_leader_replicas).eq([&broker]);
+    let Some(found) = deleted.iter().find(|it| it.topic.partitions.iter().any(needs_broker)) else {
+        return Ok(());
+    };
+    let Topic { topic_name, topic_id, .. } = &*found.topic;
+    Err(Failure::failed(format!(
+        "broker {broker} has the last complete replica of the deleted topic `{topic_name}`; restore the topic \
+         and drain the broker again, or run `dmq topic delete {topic_id} --purge`"
+    )))
 }
 
 /// Lists the deleted topics.

@@ -58,8 +58,13 @@ async fn a_broker_is_drained_and_removed() {
     let stored = client.call(&api::broker_configs(None).query(&LINEARIZABLE)).await.unwrap();
     assert!(stored.configs.is_empty(), "{:?}", stored.configs);
 
+    assert_eq!(run(&metadata, &["topic", "create", "single", "-p", "8", "-r", "1"]).await.exit, 0);
+    assert_eq!(run(&metadata, &["topic", "delete", "single"]).await.exit, 0);
     assert_eq!(run(&metadata, &["broker", "drain", "104"]).await.exit, 0);
     cluster.terminate("broker-104").await;
+    let refused = run(&metadata, &["broker", "remove", "104"]).await;
+    assert!(refused.stderr.contains("replica of the deleted topic `single`"), "{}", refused.stderr);
+    assert_eq!(run(&metadata, &["topic", "delete", "single", "--purge"]).await.exit, 0);
     let removed = run(&metadata, &["broker", "remove", "104"]).await;
     assert_eq!(removed.exit, 0, "{}", removed.stderr);
     assert_eq!(replicas(&metadata).await, [(101, 8), (102, 8), (103, 8)]);
