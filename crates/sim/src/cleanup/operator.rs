@@ -53,6 +53,11 @@ impl CheckedTopic<'_> {
         let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
         let result = self.client.decide(api::alter_topic(self.name, &request)).await.map(drop);
         tracing::info!("{} changes to {next:?}: {result:?}", self.name);
+        let has_copies = result.as_ref().is_err_and(|problem| problem.detail.contains("object storage"));
+        if has_copies && current.needs_empty_tier(next) {
+            self.rules_number.set(self.ledger.borrow_mut().begin_rules(current));
+            return Ok(());
+        }
         let change = format!("the change from {current:?} to {next:?} ({result:?})");
         check_protection(&change, is_forbidden, result.is_ok())?;
         if let Some(number) = number {

@@ -18,6 +18,8 @@ pub(super) enum Tiering {
     Frozen,
     /// The copies are deleted.
     Deleting,
+    /// Like `Off`, but the deletion of the copies may be incomplete.
+    Abandoned,
 }
 
 /// The settings of a topic at one time.
@@ -73,7 +75,7 @@ impl Rules {
                     next.tiering = match (self.tiering, fastrand::bool()) {
                         (Tiering::Copying, true) => Tiering::Frozen,
                         (Tiering::Copying | Tiering::Frozen, false) => Tiering::Deleting,
-                        (Tiering::Deleting, false) => Tiering::Off,
+                        (Tiering::Deleting, false) => Tiering::Abandoned,
                         _ => Tiering::Copying,
                     };
                 }
@@ -87,6 +89,11 @@ impl Rules {
 
     fn is_tiered(self) -> bool {
         matches!(self.tiering, Tiering::Copying | Tiering::Frozen)
+    }
+
+    /// Whether a change to `next` is refused if copies remain, because they cannot be compacted.
+    pub(super) fn needs_empty_tier(self, next: Self) -> bool {
+        next.tiering == Tiering::Abandoned && next.compacts && !self.compacts
     }
 
     /// Whether the protection must refuse a change to `next`.
