@@ -89,9 +89,12 @@ pub fn create<'a>(
     options: &'a CreateOptions,
 ) -> BackupTask<'a, CreatedBackup> {
     Box::pin(async move {
-        let id = names::backup_id(options.now_ms, Uuid::new_v4().as_fields().0);
+        let random = Uuid::new_v4().as_fields().0;
+        // The ids define the order of the backups, so they must grow even if a clock was wrong.
+        let last_ms = manifest::ids(storage).await?.last().and_then(|id| names::started_ms(id));
+        let id = names::backup_id(options.now_ms.max(last_ms.map_or(0, |ms| ms.saturating_add(1))), random);
         // This mark prevents the deletion of objects that no manifest references yet.
-        let running = names::running_mark(&id);
+        let running = names::running_mark(&names::backup_id(options.now_ms, random));
         storage.put(&running, Bytes::from_static(b"{}")).await?;
         let created = write(source, storage, options, &id).await;
         let ended = storage.delete(&running).await;
@@ -332,7 +335,7 @@ async fn previous(storage: &ObjectStorage, cut: &Cut) -> Result<BTreeMap<String,
 /// A compacted topic is recopied in full after `delete.retention.ms`. Otherwise, its backups would
 /// keep all values that were ever replaced or deleted.
 fn can_continue(last: &PartitionBackup, topic: &CutTopic, now_ms: u64) -> bool {
-    let age_ms = i64::try_from(now_ms.saturating_sub(last.copied_since_ms)).unwrap_or(i64::MAX);
+    let age_ms = i64::try_from(now_ms.abs_diff(last.copied_since_ms)).unwrap_or(i64::MAX);
     !topic.config.cleanup_policy.compact || age_ms < topic.config.delete_retention_ms
 }
 

@@ -17,6 +17,7 @@ use uuid::Uuid;
 
 use crate::{
     BackupError, BackupTask,
+    ages::BackupAges,
     manifest::{self, Manifest, manifest_name},
     names::{self, BACKUPS, OBJECTS, RUNNING},
 };
@@ -32,6 +33,8 @@ const CONCURRENT_DELETIONS: usize = 16;
 pub struct ExpiredBackups {
     /// The ids of the deleted backups.
     pub backups: Vec<String>,
+    /// The number of backups that were kept because a wrong clock may have made them old.
+    pub postponed: usize,
     /// The deleted objects except the manifests, sorted by name.
     pub objects: Vec<ObjectInfo>,
     /// The number of objects that were left alone because they are not part of a backup.
@@ -99,18 +102,18 @@ impl NewestBackups {
 }
 
 /// Deletes the backups that are older than `keep_ms`, except each cluster's latest complete backup
-/// and any that hold the newest copy of a topic.
+/// and any that hold the newest copy of a topic. An unusual pause between backups does not count.
 ///
 /// # Errors
 /// Returns [`BackupError`], also for an address without backups. The call can be repeated.
 pub fn expire(storage: &ObjectStorage, keep_ms: u64, now_ms: u64) -> BackupTask<'_, ExpiredBackups> {
     Box::pin(async move {
-        let backups = find_old_backups(storage, keep_ms, now_ms).await?;
+        let (old, ages) = find_old_backups(storage, keep_ms, now_ms).await?;
         // Delete the manifests first, since a backup without a manifest does not exist.
-        for id in &backups {
+        for id in &old.backups {
             storage.delete(&manifest_name(id)).await?;
         }
-        let expired = find_unneeded_objects(storage, backups, now_ms).await?;
+        let expired = find_unneeded_objects(storage, old, &ages).await?;
         let deletions = stream::iter(&expired.objects).map(|object| storage.delete(&object.name));
         deletions.buffer_unordered(CONCURRENT_DELETIONS).try_collect::<Vec<()>>().await?;
         Ok(expired)
@@ -123,8 +126,8 @@ pub fn expire(storage: &ObjectStorage, keep_ms: u64, now_ms: u64) -> BackupTask<
 /// Returns the same errors as [`expire`].
 pub fn plan_expiry(storage: &ObjectStorage, keep_ms: u64, now_ms: u64) -> BackupTask<'_, ExpiredBackups> {
     Box::pin(async move {
-        let backups = find_old_backups(storage, keep_ms, now_ms).await?;
-        find_unneeded_objects(storage, backups, now_ms).await
+        let (old, ages) = find_old_backups(storage, keep_ms, now_ms).await?;
+        find_unneeded_objects(storage, old, &ages).await
     })
 }
 
@@ -132,7 +135,7 @@ async fn find_old_backups(
     storage: &ObjectStorage,
     keep_ms: u64,
     now_ms: u64,
-) -> Result<Vec<String>, BackupError> {
+) -> Result<(ExpiredBackups, BackupAges), BackupError> {
     let ids = manifest::ids(storage).await?;
     if ids.is_empty() {
         let message = "there is no backup at this address, so nothing was deleted; use the same address \
@@ -140,30 +143,39 @@ async fn find_old_backups(
         return Err(BackupError::Request(message.to_owned()));
     }
     let mut newest = NewestBackups::default();
-    let mut old = Vec::new();
+    let mut backups = Vec::new();
     for id in ids.into_iter().rev() {
         let manifest = Manifest::read(storage, &id).await?;
-        let is_needed = newest.contain(&manifest);
-        if !is_needed && now_ms.saturating_sub(manifest.created_ms) > keep_ms {
-            old.push(id);
+        backups.push((id, manifest.created_ms, newest.contain(&manifest)));
+    }
+    let ages = BackupAges::new(backups.iter().map(|(_, created_ms, _)| *created_ms), now_ms);
+    let mut old = ExpiredBackups::default();
+    for ((id, created_ms, is_needed), age_ms) in backups.into_iter().zip(ages.all()) {
+        if is_needed || (now_ms.saturating_sub(keep_ms)..=now_ms).contains(&created_ms) {
+            continue;
+        }
+        if age_ms > keep_ms {
+            old.backups.push(id);
+        } else {
+            old.postponed += 1;
         }
     }
-    Ok(old)
+    Ok((old, ages))
 }
 
 /// Finds the objects that are not needed without the given backups.
 async fn find_unneeded_objects(
     storage: &ObjectStorage,
-    backups: Vec<String>,
-    now_ms: u64,
+    old: ExpiredBackups,
+    ages: &BackupAges,
 ) -> Result<ExpiredBackups, BackupError> {
     let mut listed = storage.list(OBJECTS).await?;
     listed.extend(storage.list(BACKUPS).await?);
     let foreign_objects = listed.extract_if(.., |object| !names::is_part_of_backup(&object.name)).count();
-    let mut expired = ExpiredBackups { backups, foreign_objects, ..ExpiredBackups::default() };
+    let mut expired = ExpiredBackups { foreign_objects, ..old };
     for mark in storage.list(RUNNING).await? {
         match names::parse_running_mark(&mark.name) {
-            Some((id, started_ms)) if now_ms.saturating_sub(started_ms) <= RUNNING_MS_MAX => {
+            Some((id, started_ms)) if ages.since(started_ms) <= RUNNING_MS_MAX => {
                 expired.running = Some(id.to_owned());
             }
             Some(_) => expired.objects.push(mark),

@@ -17,7 +17,10 @@ use crate::{
     cut::Controllers,
     manifest::{Manifest, StoredFile, StoredKeys},
     names,
-    restore::{RestoreOptions, RestoredBackup},
+    restore::{
+        RestoreOptions, RestoredBackup,
+        history::{BackupPart, RestoreHistory},
+    },
 };
 
 /// An upper bound on the revisions that a quorum commits per millisecond.
@@ -48,12 +51,13 @@ pub(crate) async fn write(
     Ok(Some(StoredKeys { revision, count: keys.len(), file }))
 }
 
-/// Restores the keys that the cluster lacks.
+/// Restores the keys that the cluster lacks, unless it has had them before.
 pub(crate) async fn restore(
     controllers: &Controllers,
     storage: &ObjectStorage,
     manifest: &Manifest,
     options: &RestoreOptions,
+    history: &RestoreHistory,
     restored: &mut RestoredBackup,
 ) -> Result<(), BackupError> {
     let Some(StoredKeys { revision, file, .. }) = &manifest.keys else { return Ok(()) };
@@ -62,6 +66,9 @@ pub(crate) async fn restore(
     if file.encrypted && options.key.is_none() {
         let advice = "run the command again with --resume and --key-file";
         restored.failures.push(format!("the keys of `dmq kv` are encrypted; {advice}"));
+        return Ok(());
+    }
+    if history.skips(BackupPart::Keys) {
         return Ok(());
     }
     let mut keys: Vec<KeyInfo> = file.read(storage, options.key.as_ref()).await?;
@@ -82,7 +89,8 @@ pub(crate) async fn restore(
         |error: serde_json::Error| BackupError::File { file: file.name.clone(), reason: error.to_string() };
     let writes = stream::iter(batches(keys).map_err(invalid)?)
         .map(async |batch| metadata.call(&api::kv::batch(&batch)).await.map(drop));
-    Ok(writes.buffer_unordered(CONCURRENT_BATCHES).try_collect().await?)
+    writes.buffer_unordered(CONCURRENT_BATCHES).try_collect::<()>().await?;
+    history.add(controllers, BackupPart::Keys).await
 }
 
 /// Returns a revision that the lost cluster cannot have reached since its backup. Revisions must

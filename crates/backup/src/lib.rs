@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`manifest`] | the description of a backup, which is written last |
 //! | `names` | the names of all objects, which tell them from the files of other programs |
+//! | `ages` | keeps a wrong clock from expiring backups |
 //! | [`cut`] | finds the end of the backup in each partition without stopping writes |
 //! | `compaction_pause` | keeps compaction from removing records below the cut |
 //! | [`copy`] | copies the new records of a partition |
@@ -15,6 +16,7 @@
 //! The source can be any cluster that implements the Kafka protocol. `OVERVIEW.md` describes the
 //! rules and the failures that they prevent. `docs/backup.md` is the guide for operators.
 
+mod ages;
 mod compaction_pause;
 pub mod copy;
 pub mod create;

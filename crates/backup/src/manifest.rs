@@ -27,7 +27,7 @@ pub struct Manifest {
     /// The format version.
     pub format: u16,
     /// The id: a Unix timestamp in milliseconds followed by a random part. Later backups have
-    /// higher ids.
+    /// higher ids, even if their clock shows an earlier time.
     pub id: String,
     /// The time of the backup, in Unix milliseconds.
     pub created_ms: u64,

@@ -140,7 +140,10 @@ async fn nothing_is_deleted_while_a_backup_is_created() {
     let expired = expire(&storage, 0, 10 * DAY_MS).await.unwrap();
     assert!(expired.running.is_some());
     assert!(simulated.names().contains(&object_name(ORPHAN)));
+    let expired = expire(&storage, 0, 400 * DAY_MS).await.unwrap();
+    assert!(expired.running.is_some(), "the clock is wrong");
     // The mark of a backup that failed long ago has no effect.
+    store(&storage, 20, &[3]).await;
     expire(&storage, 0, 30 * DAY_MS).await.unwrap();
     assert!(!simulated.names().contains(&object_name(ORPHAN)));
 }
@@ -215,4 +218,13 @@ async fn a_plan_changes_nothing_and_names_what_is_deleted() {
     assert_eq!(simulated.names(), before);
     assert_eq!(expire(&storage, 0, 100 * DAY_MS).await.unwrap(), plan);
     assert_eq!(before.len() - simulated.names().len(), plan.backups.len() + plan.objects.len());
+}
+
+#[tokio::test]
+async fn a_wrong_clock_expires_nothing() {
+    let (_, storage) = stored().await;
+    assert_eq!(expire(&storage, 30 * DAY_MS, 400 * DAY_MS).await.unwrap().postponed, 2);
+    store(&storage, 400, &[3]).await;
+    expire(&storage, 30 * DAY_MS, 400 * DAY_MS).await.unwrap();
+    assert_eq!(days(&storage).await, [1, 5, 9, 400]);
 }

@@ -14,11 +14,7 @@ use metadata_client::api;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 
-use super::{
-    RestoreOptions,
-    permissions::{UNKNOWN_ACLS, had_permissions},
-    plan::RestorePlan,
-};
+use super::{RestoreOptions, history::BackupPart, permissions::UNKNOWN_ACLS, plan::RestorePlan};
 use crate::{BackupError, cut::Controllers, manifest::Manifest};
 
 /// The alternative if the ACLs of the backup cannot be read.
@@ -47,9 +43,9 @@ pub(super) async fn plan(
     if options.without_acls || plan.topics.iter().all(|topic| topic.exists) {
         return Ok(());
     }
-    // A full restore includes all ACLs, unless it resumes in a cluster that had them before.
+    // A full restore includes all ACLs, unless the cluster had them before.
     let is_full = options.topics.is_empty() && !lacks_key;
-    if is_full && !(options.resume && had_permissions(controllers, manifest).await?) {
+    if is_full && !plan.history.skips(BackupPart::Permissions) {
         return Ok(());
     }
     if lacks_key {

@@ -93,7 +93,14 @@ fn finished_records(plan: &RestorePlan, line: &GroupOffset) -> Option<FinishedRe
 }
 
 /// Marks records as finished. Retries while their leader changes or loads the state of the group.
-async fn finish(controllers: &Controllers, group: &str, records: FinishedRecords) -> Result<(), CallError> {
+///
+/// # Errors
+/// Returns an error if the leader refuses the request, or does not respond in time.
+pub async fn finish(
+    controllers: &Controllers,
+    group: &str,
+    records: FinishedRecords,
+) -> Result<(), CallError> {
     let find_leader = api::partition_leader(&records.topic, records.partition);
     let call = api::finish_records(group, records);
     let deadline = Instant::now() + LEADER_TIMEOUT;

@@ -17,7 +17,7 @@ use metadata_core::kv::limits::RESTORE_KEYS;
 use serde::{Deserialize, Serialize};
 use serde_json::value::to_raw_value;
 
-use super::plan::PlannedTopic;
+use super::{history::BackupPart, plan::PlannedTopic};
 use crate::{BackupError, cut::Controllers};
 
 /// The origin of a topic that is being restored.
@@ -99,22 +99,30 @@ pub(super) async fn remove(controllers: &Controllers, topic: &PlannedTopic) -> R
     Ok(())
 }
 
-/// Records that the users and ACLs of a backup are restored. This mark is never removed.
-pub(super) async fn write_permissions(controllers: &Controllers, backup: &str) -> Result<(), BackupError> {
+/// Records that a part of a backup from `origin` is restored. This mark is never removed.
+pub(super) async fn write_part(
+    controllers: &Controllers,
+    origin: &str,
+    part: BackupPart,
+) -> Result<(), BackupError> {
     let value = to_raw_value(&true).map_err(|error| BackupError::Request(error.to_string()))?;
     let request = PutKeyRequest { value, if_revision: None, session: None, ttl_ms: None, max_wait_ms: None };
-    controllers.metadata.call(&api::kv::put(&permissions_key(backup), &request)).await?;
+    controllers.metadata.call(&api::kv::put(&part_key(origin, part), &request)).await?;
     Ok(())
 }
 
-/// Whether the users and ACLs of a backup have been restored.
-pub(super) async fn has_permissions(controllers: &Controllers, backup: &str) -> Result<bool, BackupError> {
-    Ok(!list(controllers, permissions_key(backup)).await?.is_empty())
+/// Whether a part of a backup from `origin` has been restored.
+pub(super) async fn has_part(
+    controllers: &Controllers,
+    origin: &str,
+    part: BackupPart,
+) -> Result<bool, BackupError> {
+    Ok(!list(controllers, part_key(origin, part)).await?.is_empty())
 }
 
 /// Topic names contain no `/`, so this is never the mark of a topic.
-fn permissions_key(backup: &str) -> String {
-    format!("{RESTORE_KEYS}{backup}/permissions")
+fn part_key(origin: &str, part: BackupPart) -> String {
+    format!("{RESTORE_KEYS}{origin}/{}", part.name())
 }
 
 async fn list(controllers: &Controllers, prefix: String) -> Result<Vec<KeyInfo>, BackupError> {

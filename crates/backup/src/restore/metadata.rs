@@ -12,7 +12,11 @@ use object_storage::ObjectStorage;
 use serde::de::DeserializeOwned;
 use settings::broker_config;
 
-use super::{RestoreOptions, RestoredBackup, fit, permissions};
+use super::{
+    RestoreOptions, RestoredBackup, fit,
+    history::{BackupPart, RestoreHistory},
+    permissions,
+};
 use crate::{BackupError, cut::Controllers, manifest::Manifest};
 
 /// Restores the metadata. Fails if the topics would be unsafe without a refused change.
@@ -21,6 +25,7 @@ pub(super) async fn restore(
     storage: &ObjectStorage,
     manifest: &Manifest,
     options: &RestoreOptions,
+    history: &RestoreHistory,
     restored: &mut RestoredBackup,
 ) -> Result<(), BackupError> {
     let Some(file) = &manifest.metadata else {
@@ -33,12 +38,16 @@ pub(super) async fn restore(
         return Ok(());
     }
     let records = manifest.metadata(storage, options.key.as_ref()).await?;
-    restored
-        .skipped_metadata
-        .extend(permissions::restore(controllers, manifest, &records, options.resume).await?);
+    restored.skipped_metadata.extend(permissions::restore(controllers, &records, history).await?);
+    if history.skips(BackupPart::Settings) {
+        return Ok(());
+    }
     let mut target = MetadataTarget::new(controllers, restored).await?;
     for record in records {
         target.restore(record).await?;
+    }
+    if restored.failures.is_empty() {
+        history.add(controllers, BackupPart::Settings).await?;
     }
     Ok(())
 }

@@ -4,6 +4,8 @@
 //! - `fit`: adapts the plan to a cluster that differs from the original one.
 //! - `topic`: creates a read-only topic and imports its records.
 //! - `marks`: identifies the topics of unfinished restores.
+//! - [`history`]: finds the keys, permissions and settings that must not return.
+//! - `dead_letters`: finds dead letters that name an unrelated topic.
 //! - `reader`: reads the records from the objects.
 //! - `groups`: sets the committed offsets of groups.
 //! - `jobs`: lets restored queues resume reading their delay topics.
@@ -11,9 +13,11 @@
 //! - `permissions`: restores users and ACLs in a safe order.
 //! - `denials`: finds the DENY ACLs of topics that are restored without the other ACLs.
 
+mod dead_letters;
 mod denials;
 mod fit;
-mod groups;
+pub mod groups;
+pub mod history;
 mod jobs;
 mod marks;
 mod metadata;
@@ -51,6 +55,10 @@ pub struct RestoreOptions {
     pub read_only: bool,
     /// Do not add DENY ACLs to topics that are restored without the metadata.
     pub without_acls: bool,
+    /// The parts to restore even if the cluster has had them, and may have deleted some since.
+    pub revive: Vec<history::BackupPart>,
+    /// Restore dead letters even if other topics have the names of their topics.
+    pub accepts_dead_letters: bool,
     /// The key that decrypts the metadata.
     pub key: Option<MetadataKey>,
     /// The current time, in Unix milliseconds.
@@ -101,8 +109,8 @@ pub fn restore<'a>(
         permissions::deny(controllers, &plan.denials).await?;
         if options.topics.is_empty() {
             // Restore the metadata first, so that cluster-wide settings apply to the new topics.
-            metadata::restore(controllers, storage, manifest, options, &mut restored).await?;
-            keys::restore(controllers, storage, manifest, options, &mut restored).await?;
+            metadata::restore(controllers, storage, manifest, options, &plan.history, &mut restored).await?;
+            keys::restore(controllers, storage, manifest, options, &plan.history, &mut restored).await?;
         }
         // Brokers compact no read-only topic while `__jobs` is read-only. It is created early only
         // if necessary, because it cannot be deleted to restore another backup.

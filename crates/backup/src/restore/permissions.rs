@@ -12,8 +12,8 @@ use http_api::{acls::AlterAclsRequest, users::SetCredentialRequest};
 use metadata_client::{CallError, api};
 use metadata_core::Record;
 
-use super::marks;
-use crate::{BackupError, cut::Controllers, manifest::Manifest};
+use super::history::{BackupPart, RestoreHistory};
+use crate::{BackupError, cut::Controllers};
 
 /// The number of ACLs that are created with one request.
 const ACLS_PER_REQUEST: usize = 500;
@@ -33,15 +33,13 @@ enum PermissionChange {
 /// Restores the permissions. Returns descriptions of the parts that were omitted on purpose.
 pub(super) async fn restore(
     controllers: &Controllers,
-    manifest: &Manifest,
     records: &[Record],
-    resume: bool,
+    history: &RestoreHistory,
 ) -> Result<Vec<String>, BackupError> {
-    if !records.iter().any(|record| matches!(record, Record::Acl { .. } | Record::User { .. })) {
+    if history.skips(BackupPart::Permissions)
+        || !records.iter().any(|record| matches!(record, Record::Acl { .. } | Record::User { .. }))
+    {
         return Ok(Vec::new());
-    }
-    if resume && had_permissions(controllers, manifest).await? {
-        return Ok(vec!["users and ACLs, because this cluster may have changed them since".to_owned()]);
     }
     let users = controllers.metadata.call(&api::users()).await?;
     let with_login = users.iter().filter(|user| !user.credentials.is_empty() || !user.tokens.is_empty());
@@ -51,7 +49,7 @@ pub(super) async fn restore(
         let sent = change.send(controllers).await;
         sent.map_err(|error| BackupError::Request(format!("cannot restore users and ACLs: {error}")))?;
     }
-    marks::write_permissions(controllers, &manifest.id).await?;
+    history.add(controllers, BackupPart::Permissions).await?;
     Ok(skipped)
 }
 
@@ -62,18 +60,6 @@ pub(super) async fn deny(controllers: &Controllers, denials: &[AclBinding]) -> R
         sent.map_err(|error| BackupError::Request(format!("cannot restore users and ACLs: {error}")))?;
     }
     Ok(())
-}
-
-/// Whether the permissions were restored before, or the backup is from this cluster. Those that are
-/// missing now have been revoked.
-pub(super) async fn had_permissions(
-    controllers: &Controllers,
-    manifest: &Manifest,
-) -> Result<bool, BackupError> {
-    let existing = controllers.metadata.call(&api::latest_topics()).await?;
-    let ids: BTreeSet<_> = existing.iter().map(|topic| topic.topic_id.0).collect();
-    let is_same_cluster = manifest.topics.iter().any(|topic| ids.contains(&topic.id));
-    Ok(is_same_cluster || marks::has_permissions(controllers, &manifest.id).await?)
 }
 
 /// Returns the changes in an order that is safe to interrupt. Roles come before passwords, because

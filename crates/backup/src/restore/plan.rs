@@ -9,7 +9,11 @@ use metadata_client::api;
 use object_storage::ObjectStorage;
 use settings::{TopicConfig, broker_config, topic_config};
 
-use super::{RestoreOptions, denials, fit, marks::TopicOwners};
+use super::{
+    RestoreOptions, dead_letters, denials, fit,
+    history::{BackupPart, RestoreHistory},
+    marks::TopicOwners,
+};
 use crate::{
     BackupError,
     cut::Source,
@@ -29,6 +33,7 @@ pub struct RestorePlan {
     pub conflicts: Vec<String>,
     /// Ways in which the result will differ from the backup.
     pub warnings: Vec<String>,
+    pub(crate) history: RestoreHistory,
 }
 
 /// A topic to restore.
@@ -81,13 +86,20 @@ impl RestorePlan {
             }
         }
         let is_encrypted = manifest.metadata.as_ref().is_some_and(|metadata| metadata.encrypted);
-        let restores_settings = options.topics.is_empty() && (!is_encrypted || options.key.is_some());
+        let is_full = options.topics.is_empty() && (!is_encrypted || options.key.is_some());
+        if is_full {
+            plan.history =
+                Box::pin(RestoreHistory::read(controllers, storage, manifest, options, &existing)).await?;
+            plan.warnings.extend(plan.history.warning());
+        }
+        let restores_settings = is_full && !plan.history.skips(BackupPart::Settings);
         let current = controllers.metadata.call(&api::broker_configs(None)).await?.configs;
         let current = broker_config::topic_defaults(&[&current]);
         let known = target.cluster.refresh_all().await?;
         let defaults = BrokerDefaults::read(&target.cluster, &known).await?;
         plan.keep_retention(manifest, defaults, current, restores_settings);
         Box::pin(fit::plan(controllers, manifest, options, &existing, &mut plan)).await?;
+        Box::pin(dead_letters::plan(storage, manifest, options, &existing, &mut plan)).await?;
         Box::pin(denials::plan(controllers, storage, manifest, options, &mut plan)).await?;
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =

@@ -14,7 +14,7 @@ use backup::{
     cut::{Controllers, Source},
     expire::{ExpiredBackups, expire, plan_expiry},
     manifest::{self, Manifest},
-    restore::{RestoreOptions, plan::RestorePlan, restore},
+    restore::{RestoreOptions, history::BackupPart, plan::RestorePlan, restore},
     verify::verify,
 };
 use clap::{Args, Subcommand};
@@ -137,6 +137,12 @@ pub(crate) struct RestoreArgs {
     /// Do not add Deny ACLs to topics that are restored without the other ACLs
     #[arg(long)]
     no_acls: bool,
+    /// Also restore the `keys`, `permissions` or `settings` that this cluster has deleted or lost
+    #[arg(long, value_name = "PART", value_delimiter = ',', conflicts_with = "topics")]
+    revive: Vec<BackupPart>,
+    /// Restore dead letters even if a redrive would write to topics that are not their originals
+    #[arg(long)]
+    accept_dead_letters: bool,
     /// Show what would be restored, and any conflicts
     #[arg(long)]
     dry_run: bool,
@@ -263,6 +269,8 @@ impl RestoreArgs {
             resume: self.resume,
             read_only: self.read_only,
             without_acls: self.no_acls,
+            revive: self.revive,
+            accepts_dead_letters: self.accept_dead_letters,
             key: self.storage.key()?,
             now_ms: clock::unix_ms(),
         };
@@ -431,6 +439,7 @@ struct ExpiryReport {
     backups: Vec<String>,
     objects: Vec<String>,
     bytes: u64,
+    postponed_backups: usize,
     foreign_objects: usize,
     running_backup: Option<String>,
 }
@@ -442,6 +451,7 @@ impl ExpiryReport {
             backups: expired.backups,
             bytes: expired.objects.iter().map(|object| object.bytes).fold(0, u64::saturating_add),
             objects: expired.objects.into_iter().map(|object| object.name).collect(),
+            postponed_backups: expired.postponed,
             foreign_objects: expired.foreign_objects,
             running_backup: expired.running,
         }
@@ -458,6 +468,15 @@ impl Render for ExpiryReport {
         let backups = count(self.backups.len(), "backup");
         let objects = count(self.objects.len(), "object");
         writeln!(out, "{verb} {backups} and {objects} ({})", byte_size(self.bytes))?;
+        if self.postponed_backups > 0 {
+            let reason = "a clock was wrong, or no backup was created for unusually long";
+            let advice = "check the clock, then wait or use a shorter --keep";
+            writeln!(
+                out,
+                "kept {} of uncertain age: {reason}; {advice}",
+                count(self.postponed_backups, "backup")
+            )?;
+        }
         if self.foreign_objects > 0 {
             writeln!(
                 out,

@@ -101,7 +101,9 @@ async fn back_up_slowly(
     now_ms: u64,
     meanwhile: impl Future<Output = ()>,
 ) -> Manifest {
-    let (storage, listed) = (ObjectStorage::from(simulated.clone()), simulated.requests() + 2);
+    let storage = ObjectStorage::from(simulated.clone());
+    // Before its cut, a backup lists the ids and writes its mark.
+    let listed = simulated.requests() + 3;
     let options = CreateOptions { now_ms, ..CreateOptions::default() };
     simulated.set_read_latency(Duration::from_secs(3));
     let mut backup = pin!(create(source, &storage, &options));
@@ -493,7 +495,8 @@ async fn jobs_and_keys_of_a_lost_cluster_are_restored() {
     run(&shell, &["kv", "put", "app/mode", "2"]).await;
     run(&shell, &["backup", "restore", url]).await;
     let store = new.client().call(&api::kv::snapshot()).await.unwrap();
-    let keys: Vec<_> = store.keys.iter().map(|it| (&*it.key, it.value.get(), it.ttl_ms)).collect();
+    let keys = store.keys.iter().filter(|it| !it.key.starts_with("_restores/"));
+    let keys: Vec<_> = keys.map(|it| (&*it.key, it.value.get(), it.ttl_ms)).collect();
     assert_eq!(keys, [("app/cache", "1", Some(3_600_000)), ("app/db", "1", None), ("app/mode", "2", None)]);
     let token = new.client().call(&api::kv::add("later", 1)).await.unwrap().revision;
     assert!(token.0 > last_token.0 + 1_000_000, "the old cluster can have continued for a while");

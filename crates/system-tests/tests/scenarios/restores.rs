@@ -6,6 +6,7 @@ use testkit::{Cluster, DEADLINE, Storage, wait_until};
 
 use crate::{
     dmq,
+    lost_cluster::revoke_acls,
     rest::Rest,
     shell::{Shell, produce, records, run},
 };
@@ -66,6 +67,7 @@ async fn a_simpler_cluster_accepts_the_backup_and_repeats_no_finished_work() {
     command(&shell, "topic create mails -p 1 -c deletion.protection=true").await;
     command(&shell, "topic create later -p 1 -c remote.storage.enable=true -c min.insync.replicas=2").await;
     command(&shell, "cluster config -c log.remote.storage.enable=true").await;
+    command(&shell, "kv put revoked 1").await;
     produce(&shell, "mails", "open\nredriven\ndead\n").await;
     let poll = json!({"topics": ["mails"], "maxWaitMs": 20_000, "leaseMs": 600_000});
     let lease = &rest.post(0, "groups/g/poll", &poll).await["lease"];
@@ -88,6 +90,15 @@ async fn a_simpler_cluster_accepts_the_backup_and_repeats_no_finished_work() {
     let configs = new.client().call(&metadata_client::api::topic("mails")).await.unwrap().configs;
     assert!(!configs.contains_key("retention.bytes"), "the limit did not apply to the protected topic");
     produce(&shell, "later", "writable\n").await;
+
+    let letters = format!("backup restore {url} --topic dlq.g --as letters");
+    let refused = shell.run(&letters.split(' ').collect::<Vec<_>>()).await;
+    assert!(refused.exit == 1 && refused.stderr.contains("original: `mails`"), "{}", refused.stderr);
+    command(&shell, &format!("{letters} --accept-dead-letters")).await;
+
+    command(&shell, "kv delete revoked").await;
+    run(&shell, &["backup", "restore", url, "--resume"]).await;
+    assert_ne!(shell.run(&["kv", "get", "revoked"]).await.exit, 0, "keys are restored once");
 
     assert_eq!(rest.send(0, Method::PUT, "queues/later", &json!({"deliverTo": "mails"})).await.0, 200);
     command(&shell, "topic delete later --purge").await;
@@ -122,4 +133,45 @@ async fn ambiguous_commands_remove_no_records() {
     command(&shell, "job delete-queue mail --force").await;
     command(&shell, "topic delete orders").await;
     assert!(shell.run(&["topic", "delete", "orders", "--purge"]).await.stderr.contains("by the id"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_into_the_original_cluster_revives_only_what_is_named() {
+    let mut cluster = start(&[]).await;
+    let shell = Shell::new(&mut cluster);
+    // This backup has a time in the future, and lacks everything that follows.
+    command(&shell, "topic create orders -p 1").await;
+    let id = run(&shell, &["backup", "create", "all", "-o", "json"]).await.json()[0]["id"].clone();
+    let id = id.as_str().unwrap();
+    let backups = shell.directory().join("all/backups");
+    let future = "9000000000000-00000000";
+    let manifest = std::fs::read_to_string(backups.join(id).join("manifest.json")).unwrap();
+    std::fs::rename(backups.join(id), backups.join(future)).unwrap();
+    std::fs::write(backups.join(future).join("manifest.json"), manifest.replace(id, future)).unwrap();
+    for line in [
+        "kv put revoked 1",
+        "allow alice produce orders",
+        "cluster config -c log.retention.ms=7654321",
+        "backup create all",
+        "kv delete revoked",
+        "cluster config --reset log.retention.ms",
+        "topic delete orders --purge",
+    ] {
+        command(&shell, line).await;
+    }
+    assert_eq!(revoke_acls(&cluster).await, 1);
+    for (options, expected) in [
+        ("", [false; 3]),
+        (" --resume", [false; 3]),
+        (" --resume --revive keys", [true, false, false]),
+        (" --resume --revive permissions,settings", [true; 3]),
+    ] {
+        command(&shell, &format!("backup restore all{options}")).await;
+        let found = [
+            shell.run(&["kv", "get", "revoked"]).await.exit == 0,
+            revoke_acls(&cluster).await == 1,
+            run(&shell, &["cluster", "config"]).await.stdout.contains("7654321"),
+        ];
+        assert_eq!(found, expected, "{options}");
+    }
 }

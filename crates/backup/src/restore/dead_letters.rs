@@ -1,0 +1,46 @@
+//! Finds dead letters that a redrive would write to an unrelated topic. A dead letter identifies
+//! its topic only by the name.
+
+use std::collections::BTreeSet;
+
+use http_api::TopicInfo;
+use object_storage::ObjectStorage;
+use settings::TopicConfig;
+
+use super::{RestoreOptions, plan::RestorePlan};
+use crate::{BackupError, create::GroupOffset, manifest::Manifest};
+
+/// Adds a conflict if the plan has dead letters, and this cluster has another topic with the name
+/// of one that a share group of the backup reads.
+pub(super) async fn plan(
+    storage: &ObjectStorage,
+    manifest: &Manifest,
+    options: &RestoreOptions,
+    existing: &[TopicInfo],
+    plan: &mut RestorePlan,
+) -> Result<(), BackupError> {
+    let mut created = plan.topics.iter().filter(|topic| !topic.exists && topic.bytes > 0);
+    let Some(letters) = created.find(|topic| TopicConfig::new(&topic.configs).accepts_dead_letters) else {
+        return Ok(());
+    };
+    let offsets = manifest.groups.read::<GroupOffset>(storage, None).await?;
+    let offsets = offsets.iter().filter(|line| line.share && line.finished.is_empty());
+    let consumed: BTreeSet<&str> = offsets.map(|line| line.topic.as_str()).collect();
+    let others = existing.iter().filter(|topic| {
+        let name = topic.topic_name.as_str();
+        consumed.contains(name)
+            && manifest.topic(name).is_none_or(|original| original.id != topic.topic_id.0)
+            && !plan.topics.iter().any(|planned| planned.name == name)
+    });
+    let others: Vec<_> = others.map(|topic| format!("`{}`", topic.topic_name)).collect();
+    if !others.is_empty() && !options.accepts_dead_letters {
+        plan.conflicts.push(format!(
+            "a redrive of restored dead letters, such as those in `{}`, can write to topics that only \
+             have the name of their original: {}; add --accept-dead-letters if these are restored copies, \
+             or if you will not redrive",
+            letters.name,
+            others.join(", ")
+        ));
+    }
+    Ok(())
+}
