@@ -92,6 +92,9 @@ pub struct MirroredTopic {
     /// promotion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted_at: Vec<Offset>,
+    /// The topic id in this cluster at the promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promoted_id: Option<Uuid>,
     /// The end offset of each source partition when the switch back began. Empty until then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned_at: Vec<Offset>,

@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use common::{Offset, PartitionId};
-use kafka_client::{OffsetSpec, Record, TopicPartition};
+use kafka_client::{Cluster, OffsetSpec, Record, TopicPartition};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 
@@ -65,8 +65,10 @@ async fn verify(
     let mut next_hash = Some(0);
     while let Some(first) = next_hash {
         let mut keys = LiveKeys::new(first, KEYS_MAX);
-        compare(mirror, &here, &there, &mut keys).await?;
-        revived += keys.offsets.len();
+        compare((&mirror.target.cluster, &here), (&mirror.source.cluster, &there), &mut keys).await?;
+        // Retention has removed earlier records, not a tombstone.
+        let start = offset(&mirror.source.cluster, &there, OffsetSpec::Earliest).await?;
+        revived += keys.offsets.values().filter(|offset| **offset >= start).count();
         next_hash = keys.end;
     }
     mirror.target.cluster.refresh_all().await?;
@@ -83,26 +85,41 @@ async fn verify(
     mirror.store.update_topic(&mirror.name, topic, store).await.map(drop)
 }
 
-/// Leaves those keys in `keys` that have a value here, and no record at the source.
-async fn compare(
+/// Returns the source offsets of up to `limit` values whose keys have no record in this cluster.
+pub(crate) async fn find_at_source(
     mirror: &Mirror,
     here: &TopicPartition,
     there: &TopicPartition,
+    is_compared: &dyn Fn(&Offset) -> bool,
+    limit: usize,
+) -> Result<Vec<Offset>, MirrorError> {
+    let mut found = Vec::new();
+    let mut next_hash = Some(0);
+    while let Some(first) = next_hash.filter(|_| found.len() < limit) {
+        let mut keys = LiveKeys::new(first, KEYS_MAX);
+        compare((&mirror.source.cluster, there), (&mirror.target.cluster, here), &mut keys).await?;
+        next_hash = keys.end;
+        found.extend(keys.offsets.into_values().filter(is_compared).take(limit - found.len()));
+    }
+    found.sort_unstable();
+    Ok(found)
+}
+
+/// Leaves those keys in `keys` that have a value in the copy, and no record in the original.
+async fn compare(
+    (receiver, copy): (&Cluster, &TopicPartition),
+    (sender, original): (&Cluster, &TopicPartition),
     keys: &mut LiveKeys,
 ) -> Result<(), MirrorError> {
-    let Mirror { source, target, .. } = mirror;
-    let mut next_here = scan(&target.cluster, here, Offset(0), &mut |record| keys.apply(&record)).await?;
-    let mut next_there = Offset(0);
+    let mut next_copy = scan(receiver, copy, Offset(0), &mut |record| keys.apply(&record)).await?;
+    let mut next_original = Offset(0);
     for _ in 0..ROUNDS {
         if keys.offsets.is_empty() {
             break;
         }
-        next_there = scan(&source.cluster, there, next_there, &mut |record| keys.remove(&record)).await?;
-        next_here = scan(&target.cluster, here, next_here, &mut |record| keys.remove(&record)).await?;
+        next_original = scan(sender, original, next_original, &mut |record| keys.remove(&record)).await?;
+        next_copy = scan(receiver, copy, next_copy, &mut |record| keys.remove(&record)).await?;
     }
-    // Retention has removed these records, not a tombstone.
-    let start = offset(&source.cluster, there, OffsetSpec::Earliest).await?;
-    keys.offsets.retain(|_, offset| *offset >= start);
     Ok(())
 }
 

@@ -246,7 +246,7 @@ impl<'a> OffsetCopier<'a> {
 }
 
 /// Whether the error is a permanent rejection of one group, which need not affect the others.
-fn is_refusal(error: &MirrorError) -> bool {
+pub(crate) fn is_refusal(error: &MirrorError) -> bool {
     matches!(error, MirrorError::Cluster(ClusterError::Refused { code, .. }) if !code.is_retriable())
 }
 

@@ -10,7 +10,8 @@
 //! | `follower` | follows the topics, settings and groups of the source |
 //! | `copier`, `partition_copy` | copy the records |
 //! | `deleted_keys` | finds keys whose tombstones the mirror has missed |
-//! | `checks` | the conditions of a promotion for groups, queues, topics and permissions |
+//! | `dead_letters` | finds the dead letters of a group, and the redriven ones among them |
+//! | `checks` | the conditions of a promotion and of a switch back |
 //! | [`runner`] | selects the process that copies |
 //! | [`permissions`] | compares and copies ACLs and quotas |
 //! | [`plan`], [`status`], [`promote`], [`switch_back`] | the operations of `dmq mirror` |
@@ -20,6 +21,7 @@
 
 mod checks;
 mod copier;
+mod dead_letters;
 pub mod definition;
 mod deleted_keys;
 mod error;

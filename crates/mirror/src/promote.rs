@@ -2,7 +2,7 @@
 //!
 //! 1. Check that the source is idle and that all records are copied.
 //! 2. Wait until no process copies the topics, and check again.
-//! 3. Make a final copy of the consumer group and share group offsets.
+//! 3. Make a final copy of the consumer group and share group offsets, and of the redrives.
 //! 4. Store each partition's end offset, for a later switch back to the source.
 //! 5. End the import: abort open transactions and forget the producers of the source.
 //! 6. Make the topics writable, and wait until their leaders know this.
@@ -34,6 +34,7 @@ pub use crate::checks::Check;
 use crate::{
     Mirror, MirrorError,
     checks::{self, Selection},
+    dead_letters,
     definition::{MirroredTopic, Phase, matches_pattern},
     groups::{GroupCopier, positions},
     offsets::{MirrorOffsets, read},
@@ -273,7 +274,10 @@ impl<'a> Promotion<'a> {
             Some(group) => Err(MirrorError::Request(format!(
                 "this cluster does not support share group `{group}`; run `dmq cluster upgrade finalize`"
             ))),
-            None => Ok(copied.skipped),
+            None => {
+                Box::pin(dead_letters::copy_progress(self.mirror, &self.names, &offsets.target_ends)).await?;
+                Ok(copied.skipped)
+            }
         }
     }
 
@@ -373,6 +377,7 @@ impl<'a> Promotion<'a> {
             // Keep the ends that an interrupted promotion stored before it wrote to the topic.
             if state.promoted_at.is_empty() && state.phase != Phase::Copying {
                 state.promoted_at.clone_from(&ends);
+                state.promoted_id = Some(here.topic_id.0);
             }
         };
         if store.update_topic(mirror, topic, store_ends).await?.phase == Phase::Copying {

@@ -10,6 +10,9 @@
 //! After an interruption, the source's records beyond the stored progress are compared with the
 //! local ones. The offset in each produce response is checked against the expected one, to detect
 //! other clients writing to the source.
+//!
+//! Conditions that make copying harmful are checked before the first write. The others are checked
+//! when all records are copied, and decide whether clients can return.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,14 +25,17 @@ use kafka_client::{
     CommittedOffset, CommittedOffsets, Consumer, ConsumerOptions, Delivery, FetchedRecords, IsolationLevel,
     NewRecord, OffsetSpec, Producer, ProducerOptions, RecordHeader, StartAt, TopicPartition,
 };
+use record_batch::Batch;
 use tokio::time::{Instant, timeout};
 
 use crate::{
     Mirror, MirrorError,
+    checks::{Check, ReturnedTopics, or_failure},
     definition::{MirroredTopic, MissingRecords, Phase, matches_pattern},
+    deleted_keys,
     groups::GroupCopier,
     offsets::read,
-    record_scan::unreadable,
+    record_scan::{offset, unreadable},
     returned_records::last_equal_positions,
     store::Side,
 };
@@ -40,6 +46,9 @@ const GROUPS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The maximum size of a request to the source.
 const REQUEST_BYTES: usize = 16 << 20;
+
+/// The number of deleted keys that are listed for a partition.
+const LISTED_KEYS: usize = 100;
 
 /// The result of a copy to the source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -87,6 +96,8 @@ struct ReturnedPartition {
     foreign: Range<Offset>,
     /// The offsets in this cluster that were deleted before they were copied back.
     deleted: Vec<Range<Offset>>,
+    /// Whether compaction has removed records that were written after the promotion.
+    has_gaps: bool,
 }
 
 /// Copies promoted topics back to the source.
@@ -94,6 +105,11 @@ pub struct SwitchBack<'a> {
     mirror: &'a Mirror,
     /// The partitions, keyed by local name.
     partitions: BTreeMap<TopicPartition, ReturnedPartition>,
+    topics: ReturnedTopics<'a>,
+    /// The copied topics, keyed by their names at the source.
+    promoted: BTreeMap<String, MirroredTopic>,
+    /// The subjects of the checks that may fail.
+    accepted: &'a [String],
     consumer: Consumer,
     producer: Producer,
     groups: GroupCopier<'a>,
@@ -104,17 +120,28 @@ pub struct SwitchBack<'a> {
 
 impl<'a> SwitchBack<'a> {
     /// Selects the topics. `patterns` are names at the source; empty means all promoted topics.
+    /// `accepted` are the subjects of the checks that may fail.
     ///
     /// # Errors
     /// Returns an error if no topic matches, if the source lacks records from before the promotion,
-    /// or if one of the clusters does not respond.
-    pub async fn new(mirror: &'a Mirror, patterns: &[String]) -> Result<Self, MirrorError> {
+    /// if a check fails, or if one of the clusters does not respond.
+    pub async fn new(
+        mirror: &'a Mirror,
+        patterns: &[String],
+        accepted: &'a [String],
+    ) -> Result<Self, MirrorError> {
         let mut promoted = BTreeMap::new();
         for (topic, state) in mirror.store.topics(&mirror.name).await? {
             let is_selected = patterns.iter().any(|pattern| matches_pattern(pattern, &topic));
             if state.value.phase == Phase::Promoted && (patterns.is_empty() || is_selected) {
                 promoted.insert(topic, state.value);
             }
+        }
+        if let Some(pattern) =
+            patterns.iter().find(|it| !promoted.keys().any(|topic| matches_pattern(it, topic)))
+        {
+            let reason = format!("mirror `{}` has no matching promoted topic for `{pattern}`", mirror.name);
+            return Err(MirrorError::Request(format!("{reason}; see `dmq mirror status`")));
         }
         if promoted.is_empty() {
             let reason = format!("mirror `{}` has no matching promoted topic", mirror.name);
@@ -126,9 +153,15 @@ impl<'a> SwitchBack<'a> {
             let reason = format!("topic `{topic}` was deleted and created again at the source");
             return Err(MirrorError::Request(format!("{reason}; select the other topics with --topic")));
         }
+        let names = promoted.values().map(|state| state.name.clone()).collect();
+        let mut topics = ReturnedTopics::new(mirror, names, patterns.is_empty());
+        let mut failures = Box::pin(topics.find_delay_topics()).await;
+        promoted.retain(|_, state| !topics.delay_topics.contains(&state.name));
+        failures.extend(check_ids(mirror, &promoted).await?);
+        require("nothing was copied", failures, accepted)?;
         let mut partitions = BTreeMap::new();
-        for (topic, state) in promoted {
-            partitions.extend(find_partitions(mirror, &topic, &state).await?);
+        for (topic, state) in &promoted {
+            partitions.extend(find_partitions(mirror, topic, state).await?);
         }
         let isolation_level = IsolationLevel::ReadCommitted;
         let options = ConsumerOptions { isolation_level, ..ConsumerOptions::default() };
@@ -142,7 +175,18 @@ impl<'a> SwitchBack<'a> {
         let producer = Producer::new(mirror.source.cluster.clone(), options);
         let groups = GroupCopier::new(mirror, Side::Source);
         let (returned, stored) = (ReturnedRecords::default(), BTreeMap::new());
-        let mut back = Self { mirror, partitions, consumer, producer, groups, returned, stored };
+        let mut back = Self {
+            mirror,
+            partitions,
+            topics,
+            promoted,
+            accepted,
+            consumer,
+            producer,
+            groups,
+            returned,
+            stored,
+        };
         // Store the progress now, so that the next run compares only what follows other clients'
         // records.
         back.store_progress().await?;
@@ -172,7 +216,7 @@ impl<'a> SwitchBack<'a> {
     ///
     /// # Errors
     /// Returns an error if another client writes to the source, or if one of the clusters does not
-    /// respond. Create a new [`SwitchBack`] to continue.
+    /// respond, or if a check fails. Create a new [`SwitchBack`] to continue.
     pub async fn run(
         mut self,
         follow: bool,
@@ -186,21 +230,58 @@ impl<'a> SwitchBack<'a> {
                 self.write(&records?).await?;
             }
             if is_idle || Instant::now() >= next_groups {
+                require("copying has stopped", check_ids(self.mirror, &self.promoted).await?, self.accepted)?;
                 self.store_progress().await?;
                 self.copy_groups().await?;
                 next_groups = Instant::now() + GROUPS_INTERVAL;
                 report(self.returned.clone());
             }
             if is_idle && !follow && self.is_complete().await {
-                return Ok(self.returned);
+                let failures = Box::pin(self.check()).await?;
+                require("clients cannot return to the source yet", failures, self.accepted)?;
+                // A transaction may have ended, or a queue may have delivered, before its check.
+                if self.is_complete().await {
+                    return Ok(self.returned);
+                }
             }
         }
+    }
+
+    /// Returns the reasons why the source differs, although all readable records are copied.
+    async fn check(&self) -> Result<Vec<Check>, MirrorError> {
+        let mut failures = self.topics.check().await?;
+        let cluster = &self.mirror.target.cluster;
+        let specs = || self.partitions.keys().map(|here| (here.clone(), OffsetSpec::Latest));
+        let ends = cluster.offsets_as(IsolationLevel::ReadUncommitted, specs()).await?;
+        let stable = cluster.offsets_as(IsolationLevel::ReadCommitted, specs()).await?;
+        for (here, partition) in &self.partitions {
+            if stable.get(here) < ends.get(here) {
+                let detail = format!(
+                    "the records after an open transaction in partition {} are not copied; end or abort it",
+                    here.partition
+                );
+                failures.push(Check::failure(&format!("transactions {}", here.topic), detail));
+            }
+            let subject = format!("keys {}", here.topic);
+            if partition.has_gaps && !self.accepted.contains(&subject) {
+                failures
+                    .extend(or_failure(&subject, partition.check_keys(self.mirror, here, &subject).await));
+            }
+        }
+        Ok(failures)
     }
 
     /// Writes records to the source, except those that it already has.
     async fn write(&mut self, records: &FetchedRecords) -> Result<(), MirrorError> {
         let here = TopicPartition::new(&*records.topic, records.partition);
         let Some(partition) = self.partitions.get_mut(&here) else { return Ok(()) };
+        partition.has_gaps |= match Batch::split_first(records.batches()) {
+            // The batch that ends the import never had a record.
+            Ok((first, rest)) if first.header().next_offset() <= partition.start + 1 => {
+                Batch::has_gaps(partition.start + 1, rest)
+            }
+            _ => Batch::has_gaps(records.from, records.batches()),
+        };
         let mut new = Vec::new();
         let visited = records.for_each_record(|record| {
             let offset = partition.map.push(record.offset);
@@ -288,6 +369,36 @@ impl<'a> SwitchBack<'a> {
     }
 }
 
+/// Returns an error that begins with `outcome`, unless all failures are accepted.
+fn require(outcome: &str, mut failures: Vec<Check>, accepted: &[String]) -> Result<(), MirrorError> {
+    failures.retain(|check| !accepted.contains(&check.subject));
+    let Some(Check { subject, .. }) = failures.first() else { return Ok(()) };
+    let lines: Vec<_> = failures.iter().map(|it| format!("FAIL  {}: {}", it.subject, it.detail)).collect();
+    let advice =
+        format!("resolve this and run the command again, or accept each, as in --accept '{subject}'");
+    Err(MirrorError::Request(format!("{outcome}\n{}\n{advice}", lines.join("\n"))))
+}
+
+/// Returns a failure for each local topic in which the offsets of the promotion have no meaning.
+async fn check_ids(
+    mirror: &Mirror,
+    promoted: &BTreeMap<String, MirroredTopic>,
+) -> Result<Vec<Check>, MirrorError> {
+    let known = mirror.target.cluster.refresh_all().await?;
+    let failures = promoted.values().filter_map(|state| {
+        let id = known.topics.get(state.name.as_str())?.id;
+        let reason = match state.promoted_id {
+            Some(promoted) if promoted == id => return None,
+            Some(_) => "it was deleted and created again here",
+            None => "its promotion stored no id, so it may have been created again here",
+        };
+        let advice = "select the other topics with --topic, unless it has the offsets of the promoted topic";
+        let detail = format!("{reason}, and its first records would be skipped; {advice}");
+        Some(Check::failure(&format!("topic {}", state.name), detail))
+    });
+    Ok(failures.collect())
+}
+
 /// Determines which of a topic's records the source already has. Returns the partitions, keyed by
 /// local name.
 async fn find_partitions(
@@ -342,6 +453,7 @@ async fn find_partitions(
             progress,
             map: OffsetMap::new((start, source_start), progress),
             known_end: *end,
+            has_gaps: false,
             foreign: *end..*end,
             deleted: deleted.map(|range| range.start..range.end).collect(),
         };
@@ -393,6 +505,37 @@ impl OwnedRecord {
 }
 
 impl ReturnedPartition {
+    /// Fails if the source has keys whose tombstones expired here before they were copied back.
+    async fn check_keys(
+        &self,
+        mirror: &Mirror,
+        here: &TopicPartition,
+        subject: &str,
+    ) -> Result<Vec<Check>, MirrorError> {
+        // Retention may have removed the values before `first` here, not a tombstone.
+        let log_start = offset(&mirror.target.cluster, here, OffsetSpec::Earliest).await?;
+        let first =
+            if log_start > self.start { self.source_start + (log_start - self.start - 1) } else { log_start };
+        let is_compared = |offset: &Offset| {
+            *offset >= first
+                && !(self.start..self.source_start).contains(offset)
+                && !self.foreign.contains(offset)
+        };
+        let found =
+            deleted_keys::find_at_source(mirror, here, &self.source, &is_compared, LISTED_KEYS).await?;
+        if found.is_empty() {
+            return Ok(Vec::new());
+        }
+        let offsets: Vec<_> = found.iter().map(Offset::to_string).collect();
+        let detail = format!(
+            "partition {} of the source has keys that no longer exist here, at offsets {}; their tombstones \
+             may have expired before they were copied, so write them here again",
+            here.partition,
+            offsets.join(", ")
+        );
+        Ok(vec![Check::failure(subject, detail)])
+    }
+
     /// Advances the progress to the source's end offset and to the first local record that the
     /// source lacks.
     async fn find_progress(&mut self, mirror: &Mirror, here: &TopicPartition) -> Result<(), MirrorError> {

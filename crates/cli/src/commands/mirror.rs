@@ -70,6 +70,9 @@ pub(crate) enum MirrorCommand {
         /// Keep copying until Ctrl-C instead of exiting when the source has caught up
         #[arg(long)]
         follow: bool,
+        /// Ignore failed checks with this subject, such as 'queue mail'; can be repeated
+        #[arg(long, value_name = "SUBJECT")]
+        accept: Vec<String>,
         #[command(flatten)]
         source: SourceArgs,
     },
@@ -190,9 +193,9 @@ impl MirrorCommand {
                 connection.output.emit(&StatusList(found))
             }
             Self::Promote(args) => Box::pin(args.run(controllers, connection)).await,
-            Self::Back { name, topics, follow, source } => {
+            Self::Back { name, topics, follow, accept, source } => {
                 let mirror = source.open(&name, controllers).await?;
-                Box::pin(switch_back(&mirror, &topics, follow)).await
+                Box::pin(switch_back(&mirror, &topics, &accept, follow)).await
             }
             Self::Stop { name, delete } => {
                 let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;
@@ -325,8 +328,13 @@ fn parse_subject(text: &str) -> Result<String, String> {
 }
 
 /// Writes the new records of promoted topics to the source, and lists the differences that remain.
-async fn switch_back(mirror: &Mirror, topics: &[String], follow: bool) -> Result<(), Failure> {
-    let back = SwitchBack::new(mirror, topics).await.map_err(failure)?;
+async fn switch_back(
+    mirror: &Mirror,
+    topics: &[String],
+    accepted: &[String],
+    follow: bool,
+) -> Result<(), Failure> {
+    let back = SwitchBack::new(mirror, topics, accepted).await.map_err(failure)?;
     for (TopicPartition { topic, partition }, Range { start, end }) in back.source_only() {
         say!("{topic}-{partition}: offsets {start} to {end} exist only at the source; groups skip them");
     }
@@ -341,7 +349,8 @@ async fn switch_back(mirror: &Mirror, topics: &[String], follow: bool) -> Result
         last = returned;
     };
     let returned = back.run(follow, report).await.map_err(failure)?;
-    say!("the source has {which}; this command wrote {}", count(returned.records, "record"));
+    let limit = if accepted.is_empty() { "" } else { ", apart from the accepted differences" };
+    say!("the source has {which}{limit}; this command wrote {}", count(returned.records, "record"));
     Ok(())
 }
 

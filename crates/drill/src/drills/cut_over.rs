@@ -73,7 +73,7 @@ pub(crate) async fn move_and_return(run: &mut DrillRun<'_>) -> Result<(), DrillE
     run.add_timing("the other cluster is complete after", stopped.elapsed());
     let moved = topic.compare(run, &old, &new, CopiedOffsets::Equal).await?;
     let written = topic.write(&new).await?;
-    let back = SwitchBack::new(&mirror, &[]).await.map_err(DrillError::failed)?;
+    let back = SwitchBack::new(&mirror, &[], &[]).await.map_err(DrillError::failed)?;
     let returned = Box::pin(back.run(false, |_| ())).await.map_err(DrillError::failed)?;
     progress!("{} of {written} new records were copied back", returned.records);
     let stored = topic.compare(run, &new, &old, CopiedOffsets::InOrder).await?;

@@ -10,13 +10,10 @@ use settings::{Configs, group_config};
 use super::{CONCURRENT_REQUESTS, Check, CurrentTopics, Selection, or_failure};
 use crate::{
     Mirror, MirrorError,
+    dead_letters::{DeadLetters, TOPIC_SETTING, default_topic},
     groups::{GroupCopier, positions},
     store::Side,
 };
-
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-
-const DEAD_LETTER_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 
 /// The bit of the operation Describe among the authorized operations (KIP-430).
 const DESCRIBE: i32 = 1 << 8;
@@ -106,6 +103,10 @@ async fn check_share_group(
     let mut progress = source.cluster.share_lags(group).await?;
     progress.retain(|partition, _| selection.names.contains_key(&partition.topic));
     let mut checks = Vec::new();
+    let letters = DeadLetters::find(&source.cluster, &current.known, group).await?;
+    if let Some(letters) = letters.as_ref().filter(|it| selection.names.contains_key(&it.topic)) {
+        checks.extend(Box::pin(check_redrives(selection.mirror, letters, group)).await?);
+    }
     if progress.is_empty() {
         return Ok(checks);
     }
@@ -126,7 +127,10 @@ async fn check_share_group(
     }
     let mut expected = source.cluster.group_settings(group).await?;
     let own = controllers.metadata.call(&api::group_configs(group)).await?.configs;
-    if let Some(topic) = check_dead_letters(selection, current, group, &mut expected).await? {
+    if let Some(DeadLetters { topic, .. }) = &letters {
+        expect_dead_letter_topic(selection.mirror, group, topic, &mut expected).await?;
+    }
+    if let Some(topic) = letters.map(|it| it.topic).filter(|topic| selection.leaves_behind(topic, current)) {
         let detail = format!("its dead letters would stay at the source; also mirror and promote `{topic}`");
         checks.push(Check::failure(subject, detail));
     }
@@ -141,29 +145,34 @@ async fn check_share_group(
     Ok(checks)
 }
 
-/// Returns the group's dead-letter topic if it does not move. If the group needs a setting to find
-/// the copy, adds it to `expected`.
-async fn check_dead_letters(
-    selection: &Selection<'_>,
-    current: &CurrentTopics,
+/// Adds a setting to `expected` if the group needs it to find the copy of its dead-letter topic.
+async fn expect_dead_letter_topic(
+    mirror: &Mirror,
     group: &str,
+    topic: &str,
     expected: &mut Configs,
-) -> Result<Option<String>, MirrorError> {
-    let Mirror { source, target, definition, .. } = selection.mirror;
-    let default = async |cluster: &kafka_client::Cluster| {
-        let prefix = cluster.broker_setting(DEAD_LETTER_PREFIX).await?;
-        Ok::<_, MirrorError>(prefix.map(|prefix| format!("{prefix}{group}")))
-    };
-    let topic = match expected.get(DEAD_LETTER_TOPIC) {
-        Some(topic) => Some(topic.clone()),
-        None => default(&source.cluster).await?,
-    };
-    let Some(topic) = topic.filter(|topic| current.known.topics.contains_key(topic.as_str())) else {
+) -> Result<(), MirrorError> {
+    let name = format!("{}{topic}", mirror.definition.prefix);
+    if default_topic(&mirror.target.cluster, group, std::iter::once(name.as_str())).await?.is_none() {
+        expected.insert(TOPIC_SETTING.to_owned(), name);
+    }
+    Ok(())
+}
+
+/// Fails if a redrive in this cluster would repeat records, or write them to the wrong topic.
+async fn check_redrives(
+    mirror: &Mirror,
+    letters: &DeadLetters<'_>,
+    group: &str,
+) -> Result<Option<Check>, MirrorError> {
+    let risk = if !mirror.definition.prefix.is_empty() && letters.has_waiting().await? {
+        "they name their topics without the prefix, so a redrive here would write to other topics"
+    } else if letters.progress().await?.iter().any(|progress| progress.later > 0) {
+        "some were redriven before older ones, and would be listed again"
+    } else {
         return Ok(None);
     };
-    let name = format!("{}{topic}", definition.prefix);
-    if default(&target.cluster).await?.as_ref() != Some(&name) {
-        expected.insert(DEAD_LETTER_TOPIC.to_owned(), name);
-    }
-    Ok(selection.leaves_behind(&topic, current).then_some(topic))
+    let subject = format!("dead-letters {group}");
+    let advice = format!("redrive all of `{}` at the source, or add --accept '{subject}'", letters.topic);
+    Ok(Some(Check::failure(&subject, format!("{risk}; {advice}"))))
 }

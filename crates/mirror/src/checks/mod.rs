@@ -6,12 +6,13 @@ mod job_log;
 mod permissions;
 mod queues;
 mod topics;
+mod way_back;
 
 use std::collections::BTreeMap;
 
 use kafka_client::cluster::Metadata;
 
-pub(crate) use self::{permissions::of_permissions, topics::of_state};
+pub(crate) use self::{permissions::of_permissions, topics::of_state, way_back::ReturnedTopics};
 use crate::{
     Mirror, MirrorError,
     definition::{MirroredTopic, Phase},
@@ -40,7 +41,7 @@ impl Check {
         Self { subject: subject.to_owned(), is_met, is_warning: false, detail }
     }
 
-    fn failure(subject: &str, detail: impl Into<String>) -> Self {
+    pub(crate) fn failure(subject: &str, detail: impl Into<String>) -> Self {
         Self::new(subject, false, detail.into())
     }
 
@@ -104,7 +105,7 @@ impl Selection<'_> {
     }
 }
 
-fn or_failure(subject: &str, checks: Result<Vec<Check>, MirrorError>) -> Vec<Check> {
+pub(crate) fn or_failure(subject: &str, checks: Result<Vec<Check>, MirrorError>) -> Vec<Check> {
     checks.unwrap_or_else(|error| {
         vec![Check::failure(
             subject,

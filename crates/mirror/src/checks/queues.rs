@@ -18,7 +18,7 @@ pub(super) async fn check(
     current: &CurrentTopics,
 ) -> Result<Vec<Check>, MirrorError> {
     let Mirror { source, definition, .. } = selection.mirror;
-    check_visibility(selection, current).await?;
+    check_visibility(&source.cluster, &current.known, selection.names.keys().map(String::as_str)).await?;
     let moves_all = current
         .known
         .topics
@@ -58,23 +58,26 @@ pub(super) async fn check(
     Ok(checks)
 }
 
-/// Fails if the source is a DistributedMQ cluster that hides its queues from the mirror's user.
-async fn check_visibility(selection: &Selection<'_>, current: &CurrentTopics) -> Result<(), MirrorError> {
-    let source = &selection.mirror.source.cluster;
-    let known = &current.known.topics;
-    let Some(topic) = selection.names.keys().find(|topic| known.contains_key(topic.as_str())) else {
+/// Fails if this is a DistributedMQ cluster that hides its queues from the user.
+pub(super) async fn check_visibility<'a>(
+    cluster: &Cluster,
+    known: &Metadata,
+    mut topics: impl Iterator<Item = &'a str>,
+) -> Result<(), MirrorError> {
+    let known = &known.topics;
+    let Some(topic) = topics.find(|topic| known.contains_key(*topic)) else {
         return Ok(());
     };
     // Other brokers do not have this setting.
     if known.contains_key(JOBS_TOPIC)
-        || !source.topic_configs(topic).await?.values.contains_key("flush.policy")
+        || !cluster.topic_configs(topic).await?.values.contains_key("flush.policy")
     {
         return Ok(());
     }
-    match source.look_up(JOBS_TOPIC).await {
+    match cluster.look_up(JOBS_TOPIC).await {
         Err(ClusterError::Topic { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => Ok(()),
         Err(error) => Err(error.into()),
-        Ok(_) => Err(MirrorError::Request("the source has just created its first queue".to_owned())),
+        Ok(_) => Err(MirrorError::Request("the first queue has just been created".to_owned())),
     }
 }
 
@@ -109,7 +112,7 @@ async fn delay_problem(
         .then(|| format!("queue `{copy}` of this cluster would deliver copied records again; delete it")))
 }
 
-async fn has_unread_records(
+pub(super) async fn has_unread_records(
     cluster: &Cluster,
     known: &Metadata,
     topic: &str,

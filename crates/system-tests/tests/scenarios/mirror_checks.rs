@@ -2,6 +2,7 @@
 
 use common::{Offset, PartitionId};
 use kafka_client::TopicPartition;
+use serde_json::json;
 use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
 
 use crate::{
@@ -9,6 +10,7 @@ use crate::{
     lost_cluster::{SHARE_GROUP, share_position},
     mirrors::addresses,
     producing::client,
+    rest::Rest,
     scripts::run_with_dmq,
     shell::{Shell, produce, run},
 };
@@ -100,6 +102,17 @@ async fn changes_while_the_mirror_is_stopped_are_noticed() {
     expect(&new, &format!("{PROMOTE} --topic deleted"), 1, &[revived]).await;
     expect(&new, &format!("{PROMOTE} --topic updated --topic guarded"), 0, &[]).await;
     assert_eq!(command(&new, "consume guarded").await, "first\nsecond\n");
+
+    // The same happens on the way back.
+    let tombstone = r#"{"key": "ann", "value": null}"#;
+    compact_briefly(&new, "updated", tombstone, "ann").await;
+    let back = "mirror back old --topic updated";
+    expect(&new, back, 1, &["FAIL  keys updated", "at offsets 0;"]).await;
+    write(&new, "produce updated --json", tombstone).await;
+    command(&new, back).await;
+    command(&new, "topic delete updated").await;
+    command(&new, "topic create updated -p 1").await;
+    expect(&new, back, 1, &["nothing was copied", "created again here"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,6 +148,12 @@ async fn waiting_records_prevent_a_promotion() {
     write(&new, "produce later -H dmq-delay-ms=1", "new").await;
     expect(&new, "consume orders", 0, &["new"]).await;
     assert_eq!(command(&new, "consume orders").await, "due\nnew\n");
+
+    write(&new, "produce later -H dmq-delay-ms=3600000", "waiting").await;
+    expect(&new, "mirror back old", 1, &["FAIL  queue later"]).await;
+    run(&new, &["mirror", "back", "old", "--accept", "queue later"]).await;
+    assert_eq!(command(&old, "consume later").await, "");
+    assert_eq!(command(&old, "consume orders").await, "due\nnew\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -151,4 +170,29 @@ async fn a_mirror_removes_no_records_by_mistake() {
     command(&new, &format!("{start} --prefix old. -c retention.ms=30")).await;
     expect(&new, &format!("{PROMOTE} --dry-run"), 1, &["FAIL  retention"]).await;
     assert_eq!(command(&new, "consume archive").await, "ours\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dead_letters_move_only_if_a_redrive_stays_correct() {
+    let ((mut source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    let rest = Rest::new(&mut source);
+    command(&old, "topic create mails -p 1").await;
+    produce(&old, "mails", "first\nsecond\nthird\n").await;
+    // The topic of this group has a hash in its name.
+    let poll = json!({"topics": ["mails"], "maxWaitMs": 20_000});
+    let lease = &rest.post(0, "groups/a_b/poll", &poll).await["lease"];
+    rest.post(0, "groups/a_b/ack", &json!({"lease": lease, "reject": true})).await;
+    expect(&old, "group dead list a_b", 0, &["0:2 "]).await;
+    command(&old, "group dead redrive a_b 0:1 --execute").await;
+    let from = addresses(&source);
+    command(&new, &format!("mirror start old --from {from}")).await;
+    command(&new, &format!("mirror start eu --from {from} --prefix eu.")).await;
+    expect(&new, "mirror promote eu --quiet 1s --dry-run", 1, &["without the prefix"]).await;
+    expect(&new, &format!("{PROMOTE} --topic mails"), 1, &["promote `dlq.a-b--"]).await;
+    expect(&new, PROMOTE, 1, &["FAIL  dead-letters a_b", "listed again"]).await;
+    command(&old, "group dead redrive a_b 0:0 --execute").await;
+    expect(&new, PROMOTE, 0, &[]).await;
+    command(&new, "group dead redrive a_b --execute").await;
+    assert_eq!(command(&new, "consume mails").await, "first\nsecond\nthird\nsecond\nfirst\nthird\n");
+    expect(&new, "mirror back old", 1, &["that were redriven here"]).await;
 }

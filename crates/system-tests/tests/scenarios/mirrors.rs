@@ -359,6 +359,20 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
     assert!(back.stderr.contains("offsets 6 to 8 were deleted here"), "{}", back.stderr);
     assert!(run(&old_shell, &["consume", "orders"]).await.stdout.ends_with("d\ne\nh\n"));
+    Box::pin(check_open_transaction(&new, &new_shell)).await;
+}
+
+/// The way back is not complete while a transaction hides an acknowledged record.
+async fn check_open_transaction(cluster: &Cluster, shell: &Shell) {
+    let options = TransactionOptions::new("open");
+    let producer = TransactionalProducer::init(client(cluster), ProducerOptions::default(), options);
+    let mut producer = producer.await.unwrap();
+    producer.begin().await.unwrap();
+    let record = NewRecord { timestamp_ms: 1_000, key: None, value: Some(b"open"), headers: &[] };
+    producer.send("orders", Some(PartitionId(0)), &record).await.unwrap().acked().await.unwrap();
+    produce(shell, "orders", "hidden\n").await;
+    let back = shell.run(&["mirror", "back", "old"]).await;
+    assert!(back.exit == 1 && back.stderr.contains("FAIL  transactions orders"), "{}", back.stderr);
 }
 
 /// Commits an offset of a group at the source, and waits until the mirror has copied it.

@@ -1,0 +1,154 @@
+//! Finds the dead letters of share groups, and copies the marks of the redriven ones.
+//!
+//! A group marks a redriven dead letter as finished, but does not list that topic among its
+//! offsets. The Kafka protocol shows the first unfinished offset, and counts later finished ones.
+
+use std::collections::BTreeMap;
+
+use common::{Offset, PartitionId, hex};
+use http_api::group_reading::FinishedRecords;
+use kafka_client::{Cluster, OffsetSpec, TopicPartition, cluster::Metadata};
+use kafka_wire::messages::{
+    DescribeShareGroupOffsetsRequest,
+    describe_share_group_offsets::{
+        DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
+    },
+};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    Mirror, MirrorError,
+    groups::LogEnds,
+    record_scan::{offset, scan, unreadable},
+};
+
+pub(crate) const TOPIC_SETTING: &str = "errors.deadletterqueue.topic.name";
+
+const PREFIX_SETTING: &str = "errors.deadletterqueue.topic.name.prefix";
+
+const GROUP_HEADER: &[u8] = b"__dlq.errors.group";
+
+/// The dead-letter topic of a group.
+pub(crate) struct DeadLetters<'a> {
+    cluster: &'a Cluster,
+    group: &'a str,
+    pub(crate) topic: String,
+    partitions: Vec<PartitionId>,
+}
+
+/// The redriven dead letters of a partition.
+pub(crate) struct RedriveProgress {
+    pub(crate) partition: PartitionId,
+    /// All earlier dead letters are redriven.
+    pub(crate) start: Offset,
+    /// The number of later ones that are redriven.
+    pub(crate) later: i64,
+}
+
+/// Returns the one of `topics` that a cluster uses for a group without [`TOPIC_SETTING`].
+pub(crate) async fn default_topic<'a>(
+    cluster: &Cluster,
+    group: &str,
+    topics: impl Iterator<Item = &'a str>,
+) -> Result<Option<String>, MirrorError> {
+    let Some(prefix) = cluster.broker_setting(PREFIX_SETTING).await? else { return Ok(None) };
+    // Brokers append a hash to an id that they must change or shorten.
+    let hash: Vec<u8> = Sha256::digest(group).into_iter().take(8).collect();
+    let suffix = format!("--{}", hex::encode(&hash));
+    let names = topics.filter_map(|topic| topic.strip_prefix(&prefix));
+    let names = names.filter(|name| *name == group || name.ends_with(&suffix));
+    Ok(names.max_by_key(|name| *name != group).map(|name| format!("{prefix}{name}")))
+}
+
+impl<'a> DeadLetters<'a> {
+    /// Returns `None` if the topic does not exist.
+    pub(crate) async fn find(
+        cluster: &'a Cluster,
+        known: &Metadata,
+        group: &'a str,
+    ) -> Result<Option<Self>, MirrorError> {
+        let settings = cluster.group_settings(group).await?;
+        let topic = match settings.get(TOPIC_SETTING).map(|name| name.trim()) {
+            None | Some("") => default_topic(cluster, group, known.topics.keys().map(|it| &**it)).await?,
+            Some(name) => Some(name.to_owned()),
+        };
+        Ok(topic.and_then(|topic| {
+            let partitions = known.topics.get(topic.as_str())?.partition_ids().collect();
+            Some(Self { cluster, group, topic, partitions })
+        }))
+    }
+
+    /// Returns the progress in the partitions that have records.
+    pub(crate) async fn progress(&self) -> Result<Vec<RedriveProgress>, MirrorError> {
+        let Self { cluster, group, topic, partitions } = self;
+        let topics = Some(vec![DescribeShareGroupOffsetsRequestTopic {
+            topic_name: topic.clone(),
+            partitions: partitions.iter().map(|id| id.0).collect(),
+        }]);
+        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: (*group).to_owned(), topics }];
+        let coordinator = cluster.connection(cluster.coordinator(group).await?).await?;
+        let response = coordinator.call(&DescribeShareGroupOffsetsRequest { groups }).await;
+        let groups = response.map_err(kafka_client::ClusterError::from)?.groups;
+        let states: Vec<_> =
+            groups.into_iter().flat_map(|it| it.topics).flat_map(|it| it.partitions).collect();
+        let mut progress = Vec::new();
+        for &id in partitions {
+            let partition = TopicPartition::new(topic.clone(), id);
+            let end = offset(cluster, &partition, OffsetSpec::Latest).await?;
+            if offset(cluster, &partition, OffsetSpec::Earliest).await? >= end {
+                continue;
+            }
+            let state = states.iter().find(|it| it.partition_index == id.0 && it.error_code.is_none());
+            let (start, later) = match state.map(|it| (it.start_offset, it.lag)) {
+                Some((..0, _)) => (0, 0),
+                Some((start, lag @ 0..)) => (start, end.0.saturating_sub(start).saturating_sub(lag).max(0)),
+                _ => return Err(unreadable(&partition, "it is unknown which dead letters are redriven")),
+            };
+            progress.push(RedriveProgress { partition: id, start: Offset(start), later });
+        }
+        Ok(progress)
+    }
+
+    /// Whether the group has dead letters from the first unfinished offsets on.
+    pub(crate) async fn has_waiting(&self) -> Result<bool, MirrorError> {
+        let mut is_found = false;
+        for RedriveProgress { partition, start, .. } in self.progress().await? {
+            scan(self.cluster, &TopicPartition::new(self.topic.clone(), partition), start, &mut |record| {
+                let mut headers = record.headers.iter();
+                is_found |=
+                    headers.any(|it| it.key == GROUP_HEADER && it.value == Some(self.group.as_bytes()));
+            })
+            .await?;
+        }
+        Ok(is_found)
+    }
+}
+
+/// Marks the copies of redriven dead letters, up to the first one that is not redriven. `names`
+/// maps source topic names to local names, and `ends` contains the local log end offsets.
+pub(crate) async fn copy_progress(
+    mirror: &Mirror,
+    names: &BTreeMap<String, String>,
+    ends: &LogEnds,
+) -> Result<(), MirrorError> {
+    let source = &mirror.source.cluster;
+    let known = source.refresh_all().await?;
+    for group in source.share_group_ids().await? {
+        let letters = match DeadLetters::find(source, &known, &group).await {
+            // The checks have reported this, and the operator has accepted it.
+            Err(error) if crate::groups::is_refusal(&error) => None,
+            found => found?,
+        };
+        let Some(letters) = letters else { continue };
+        let Some(name) = names.get(&letters.topic) else { continue };
+        for RedriveProgress { partition, start, .. } in letters.progress().await? {
+            let end = ends.get(&TopicPartition::new(name.clone(), partition)).copied().flatten();
+            if let Some(Offset(next @ 1..)) = end.min(Some(start)) {
+                let ranges = vec![[Offset(0), Offset(next - 1)]];
+                let records = FinishedRecords { topic: name.clone(), partition, ranges };
+                backup::restore::groups::finish(&mirror.controllers, &group, records).await?;
+            }
+        }
+    }
+    Ok(())
+}
