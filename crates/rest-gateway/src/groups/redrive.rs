@@ -21,6 +21,7 @@ use runtime::{
     Permissions,
     http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
 };
+use settings::topic_config::is_read_only;
 use tokio::sync::MutexGuard;
 use uuid::Uuid;
 
@@ -78,6 +79,14 @@ pub(crate) async fn redrive(
     let Some(queue) = queue else {
         return Ok(Json(RedriveResponse { dry_run, dead_letters: Vec::new(), next: None }));
     };
+    // An unfinished copy lacks the marks of earlier redrives, and can name unrelated topics.
+    if is_read_only(&queue.topic.configs) {
+        let name = &queue.topic.topic_name;
+        let advice = "finish its promotion or restore, or reset `read.only`";
+        let detail =
+            format!("dead letter topic `{name}` is read-only and may be an unfinished copy; {advice}");
+        return Err(Problem::new(ErrorCode::ReadOnlyTopic, detail).into());
+    }
     let LetterPage { letters, mut foreign, next } = select(&queue, &request).await?;
     let next = next.map(|cursor| cursor.to_string());
     if dry_run {

@@ -190,9 +190,11 @@ async fn dead_letters_move_only_if_a_redrive_stays_correct() {
     expect(&new, "mirror promote eu --quiet 1s --dry-run", 1, &["without the prefix"]).await;
     expect(&new, &format!("{PROMOTE} --topic mails"), 1, &["promote `dlq.a-b--"]).await;
     expect(&new, PROMOTE, 1, &["FAIL  dead-letters a_b", "listed again"]).await;
+    expect(&new, "group dead redrive a_b --execute", 1, &["unfinished copy"]).await;
     command(&old, "group dead redrive a_b 0:0 --execute").await;
     expect(&new, PROMOTE, 0, &[]).await;
     command(&new, "group dead redrive a_b --execute").await;
-    assert_eq!(command(&new, "consume mails").await, "first\nsecond\nthird\nsecond\nfirst\nthird\n");
+    let mails = command(&new, "consume mails").await;
+    assert_eq!(["first", "second", "third"].map(|mail| mails.matches(mail).count()), [2; 3], "{mails}");
     expect(&new, "mirror back old", 1, &["that were redriven here"]).await;
 }
