@@ -1,8 +1,12 @@
 //! All ACLs of a cluster, indexed for fast authorization checks.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+};
 
-use common::CowMap;
+use common::{CowMap, TopicName};
 
 use crate::{
     binding::{AclBinding, AclPrincipal, PatternType, Permission, ResourcePattern, ResourceType, WILDCARD},
@@ -25,6 +29,8 @@ pub struct Acls {
     by_principal: CowMap<AclPrincipal, PrincipalRules>,
     /// The number of ACLs per pattern, for `allow.everyone.if.no.acl.found`.
     patterns: CowMap<ResourcePattern, usize>,
+    /// The ACLs for [`AclPrincipal::DeniedOn`], by the topic that they protect.
+    inherited: CowMap<String, CowMap<AclBinding, ()>>,
     len: usize,
     /// The sum of the bindings' digests.
     digest: u64,
@@ -133,6 +139,11 @@ impl Acls {
         });
         let count = self.patterns.get(&pattern).copied().unwrap_or(0);
         self.patterns.insert(pattern, count + 1);
+        if binding.source_topic().is_some() {
+            let mut of_topic = self.inherited.remove(&binding.resource_name).unwrap_or_default();
+            of_topic.insert(binding.clone(), ());
+            self.inherited.insert(binding.resource_name.clone(), of_topic);
+        }
         self.len += 1;
         self.digest = self.digest.wrapping_add(digest(binding));
         true
@@ -158,6 +169,12 @@ impl Acls {
             Some(count) if count > 1 => self.patterns.insert(pattern, count - 1),
             _ => self.patterns.remove(&pattern),
         };
+        if let Some(of_topic) = self.inherited.get_mut(&binding.resource_name) {
+            of_topic.remove(binding);
+            if of_topic.is_empty() {
+                self.inherited.remove(&binding.resource_name);
+            }
+        }
         self.len -= 1;
         self.digest = self.digest.wrapping_sub(digest(binding));
         true
@@ -187,6 +204,24 @@ impl Acls {
                 None => Vec::new(),
             },
         }
+    }
+
+    /// The ACLs that extend the DENY ACLs of other topics to `topic`.
+    pub fn inherited_denials<'a>(&'a self, topic: &str) -> impl Iterator<Item = &'a AclBinding> + use<'a> {
+        self.inherited.get(topic).into_iter().flat_map(|of_topic| of_topic.keys())
+    }
+
+    /// Returns the ACLs to add before the topic `copy` gets records of `source`. They include the
+    /// sources of `source`, so they stay complete when `source` is deleted.
+    pub fn missing_denials(&self, source: &TopicName, copy: &str, operation: Operation) -> Vec<AclBinding> {
+        let indirect = self.inherited_denials(source.as_str()).filter_map(|acl| {
+            let common = if acl.operation == Operation::All { operation } else { acl.operation };
+            let resource_name = copy.to_owned();
+            operation.denies(common).then(|| AclBinding { resource_name, operation: common, ..acl.clone() })
+        });
+        let all: BTreeSet<_> =
+            indirect.chain([AclBinding::inherited_denial(source, copy, operation)]).collect();
+        all.into_iter().filter(|acl| acl.source_topic() != Some(copy) && !self.contains(acl)).collect()
     }
 
     /// The ACLs that apply to a user and a resource: those for the user itself, for all users and
@@ -256,6 +291,11 @@ impl Acls {
             && rebuilt.digest == self.digest
             && self.patterns.iter().eq(patterns.iter().map(|(pattern, count)| (*pattern, count)))
             && rebuilt.iter().eq(self.iter())
+            && rebuilt
+                .inherited
+                .values()
+                .flat_map(CowMap::keys)
+                .eq(self.inherited.values().flat_map(CowMap::keys))
     }
 }
 

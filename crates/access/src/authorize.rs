@@ -2,11 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use common::PrincipalName;
+use common::{
+    PrincipalName,
+    topic_name::{
+        CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
+    },
+};
 
 use crate::{
     acls::{AclRef, Acls},
-    binding::{PatternType, Permission, ResourceType, WILDCARD},
+    binding::{AclBinding, PatternType, Permission, ResourceType, WILDCARD},
     operation::Operation,
     subject::{Identity, Subject},
 };
@@ -59,6 +64,13 @@ pub enum Reason<'a> {
 /// 3. If an ALLOW applies, the operation is allowed. Read, Write, Delete and Alter include
 ///    Describe, and AlterConfigs includes DescribeConfigs.
 /// 4. All other requests are denied, except with [`Policy::allow_everyone_if_no_acl_found`].
+///
+/// Unlike in Kafka, a DENY also applies to copies of the data:
+///
+/// - A topic inherits the DENY ACLs of its sources, see
+///   [`DeniedOn`](crate::AclPrincipal::DeniedOn).
+/// - Internal topics hold the data of all users. Read needs an ALLOW with their exact name, and is
+///   denied to users who must not see a part of this data.
 pub fn authorize<'a>(
     policy: &Policy,
     acls: &'a Acls,
@@ -86,17 +98,68 @@ pub fn explain<'a>(
     if policy.super_users.contains(user.name) {
         return Decision { is_allowed: true, reason: Reason::SuperUser };
     }
+    let decision = decide_by_name(policy, acls, user, operation, resource_type, name);
+    if !decision.is_allowed || resource_type != ResourceType::Topic {
+        return decision;
+    }
+    let inherited = acls.inherited_denials(name).filter(|acl| acl.operation.denies(operation));
+    for source in inherited.filter_map(AclBinding::source_topic) {
+        let of_source = decide_by_name(policy, acls, user, operation, resource_type, source);
+        let applies = matches!(of_source.reason, Reason::Acl(_)) || reads_internal_topic(operation, source);
+        if applies && !of_source.is_allowed {
+            return of_source;
+        }
+    }
+    decision
+}
+
+fn reads_internal_topic(operation: Operation, topic: &str) -> bool {
+    operation == Operation::Read && INTERNAL_TOPICS.contains(&topic)
+}
+
+/// Returns a DENY that hides a part of the data in an internal topic from the user.
+fn denial_of_content<'a>(acls: &'a Acls, user: Identity<'a>, topic: &str) -> Option<AclRef<'a>> {
+    let (resource_type, operation) = match topic {
+        JOBS_TOPIC => (ResourceType::Topic, Operation::Read),
+        CONSUMER_OFFSETS_TOPIC | SHARE_GROUP_STATE_TOPIC => (ResourceType::Group, Operation::Describe),
+        TRANSACTION_STATE_TOPIC => (ResourceType::TransactionalId, Operation::Describe),
+        _ => return None,
+    };
+    acls.of_type(user, resource_type).find(|acl| {
+        let is_internal = resource_type == ResourceType::Topic
+            && acl.pattern_type() == PatternType::Literal
+            && INTERNAL_TOPICS.contains(&acl.resource_name());
+        acl.permission() == Permission::Deny && acl.applies(operation, user.host) && !is_internal
+    })
+}
+
+/// Decides without the DENY ACLs that a topic inherits.
+fn decide_by_name<'a>(
+    policy: &Policy,
+    acls: &'a Acls,
+    user: Identity<'a>,
+    operation: Operation,
+    resource_type: ResourceType,
+    name: &'a str,
+) -> Decision<'a> {
+    let is_internal = resource_type == ResourceType::Topic && reads_internal_topic(operation, name);
+    let is_exact =
+        |acl: AclRef<'_>| acl.pattern_type() == PatternType::Literal && acl.resource_name() == name;
     let mut allow = None;
     for acl in acls.of_resource(user, resource_type, name).filter(|acl| acl.applies(operation, user.host)) {
         match acl.permission() {
             Permission::Deny => return Decision { is_allowed: false, reason: Reason::Acl(acl) },
+            Permission::Allow if is_internal && !is_exact(acl) => {}
             Permission::Allow => allow = allow.or(Some(acl)),
         }
     }
     if let Some(acl) = allow {
+        if is_internal && let Some(denial) = denial_of_content(acls, user, name) {
+            return Decision { is_allowed: false, reason: Reason::Acl(denial) };
+        }
         return Decision { is_allowed: true, reason: Reason::Acl(acl) };
     }
-    if acls.mention(resource_type, name) {
+    if is_internal || acls.mention(resource_type, name) {
         return Decision { is_allowed: false, reason: Reason::NoMatchingAcl };
     }
     Decision { is_allowed: policy.allow_everyone_if_no_acl_found, reason: Reason::NoAclForResource }

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr, sync::Arc};
 
-use common::{PrincipalName, principal::InvalidPrincipalName};
+use common::{PrincipalName, TopicName, principal::InvalidPrincipalName};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use utoipa::ToSchema;
@@ -70,6 +70,31 @@ pub enum AclPrincipal {
     User(PrincipalName),
     /// All users with a role.
     Role(RoleName),
+    /// All users to whom a DENY forbids the same operation on this topic: `DeniedOn:payroll`. It
+    /// protects the copies of the topic's records, and is valid only in a DENY for one topic.
+    DeniedOn(SourceTopic),
+}
+
+/// A topic whose DENY ACLs also apply to another topic.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SourceTopic {
+    /// The text form of the principal.
+    principal: Arc<str>,
+}
+
+/// Precedes the topic in the text form of [`AclPrincipal::DeniedOn`].
+pub const DENIED_ON: &str = "DeniedOn:";
+
+impl SourceTopic {
+    /// Wraps the name of a topic.
+    pub fn new(name: &TopicName) -> Self {
+        Self { principal: format!("{DENIED_ON}{name}").into() }
+    }
+
+    /// Returns the name of the topic.
+    pub fn name(&self) -> &str {
+        self.principal.strip_prefix(DENIED_ON).unwrap_or_default()
+    }
 }
 
 /// The text form of [`AclPrincipal::Everyone`].
@@ -81,6 +106,10 @@ impl FromStr for AclPrincipal {
     fn from_str(text: &str) -> Result<Self, InvalidPrincipalName> {
         if text == EVERYONE {
             return Ok(Self::Everyone);
+        }
+        if let Some(topic) = text.strip_prefix(DENIED_ON) {
+            let topic = TopicName::new(topic).map_err(|_| InvalidPrincipalName::Name)?;
+            return Ok(Self::DeniedOn(SourceTopic::new(&topic)));
         }
         if RoleName::is_named_by(text) {
             return text.parse().map(Self::Role).map_err(|_| InvalidPrincipalName::Name);
@@ -104,6 +133,7 @@ impl AclPrincipal {
             Self::Everyone => EVERYONE,
             Self::User(name) => name.as_str(),
             Self::Role(name) => name.as_str(),
+            Self::DeniedOn(source) => &source.principal,
         }
     }
 }
@@ -174,9 +204,34 @@ pub enum InvalidAcl {
         /// The name in the ACL.
         name: String,
     },
+    /// The principal `DeniedOn:` is used in another kind of ACL.
+    #[error("`{DENIED_ON}` is valid only in a DENY for all hosts and for one topic; name a user or a role")]
+    InheritedDenial,
 }
 
 impl AclBinding {
+    /// Returns the ACL that denies `operation` on the topic `copy` to all users to whom it is
+    /// denied on `source`, now or later.
+    pub fn inherited_denial(source: &TopicName, copy: &str, operation: Operation) -> Self {
+        Self {
+            resource_type: ResourceType::Topic,
+            resource_name: copy.to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: AclPrincipal::DeniedOn(SourceTopic::new(source)),
+            host: any_host(),
+            operation,
+            permission: Permission::Deny,
+        }
+    }
+
+    /// Returns the topic whose DENY ACLs this ACL extends to a copy, if any.
+    pub fn source_topic(&self) -> Option<&str> {
+        match &self.principal {
+            AclPrincipal::DeniedOn(source) => Some(source.name()),
+            _ => None,
+        }
+    }
+
     /// Checks the lengths of the strings and the name of the cluster. As in Kafka, the host can be
     /// any text; an ACL whose host is not an address applies to no client.
     ///
@@ -193,6 +248,14 @@ impl AclBinding {
         }
         if self.resource_type == ResourceType::Cluster && self.resource_name != CLUSTER_NAME {
             return Err(InvalidAcl::ClusterName { name: self.resource_name.clone() });
+        }
+        let denies_one_topic = self.permission == Permission::Deny
+            && self.resource_type == ResourceType::Topic
+            && self.pattern_type == PatternType::Literal
+            && self.resource_name != WILDCARD
+            && self.host == WILDCARD;
+        if self.source_topic().is_some() && !denies_one_topic {
+            return Err(InvalidAcl::InheritedDenial);
         }
         Ok(())
     }

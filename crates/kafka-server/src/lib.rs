@@ -21,6 +21,7 @@ mod errors;
 mod fetch_sessions;
 mod followers;
 mod http_clients;
+mod inherited_denials;
 mod limits;
 mod listener;
 mod metrics;
@@ -35,6 +36,7 @@ mod traces;
 mod writer;
 
 pub use clients::{ClientConnections, ClientIdentity};
+pub use inherited_denials::InheritedDenials;
 pub use limits::KafkaLimits;
 pub use listener::{BoundListener, bind, serve};
 pub use server::{Coordinators, KafkaSettings, Server};

@@ -24,6 +24,7 @@ use settings::{
 };
 
 use super::{
+    InheritedDenials,
     clients::{ClientConnections, ClientIdentity, OpenConnections},
     fetch_sessions::FetchSessions,
     followers::FollowerCheck,
@@ -84,6 +85,7 @@ pub struct Server {
     metadata: MetadataClient,
     /// Proves to controllers that a request comes from this broker.
     controller_proof: BrokerProof,
+    inherited_denials: InheritedDenials,
     pub(super) producer_ids: ProducerIds,
     pub(super) groups: Groups,
     pub(super) transactions: Transactions,
@@ -128,12 +130,19 @@ impl Server {
     ) -> Result<Self, StartError> {
         let limits = settings.limits;
         let Coordinators { groups, transactions, verifier, share_states, share_client, tasks } = coordinators;
+        let inherited_denials = InheritedDenials {
+            mode: settings.security.authorization,
+            image: Arc::clone(&image),
+            metadata: metadata.clone(),
+            proof: link.controller_proof(),
+        };
         let dead_letter_topics = DeadLetterTopics::new(
             partitions.services().config().clone(),
             Arc::clone(&image),
             metadata.clone(),
             link.controller_proof(),
             settings.configured_brokers,
+            inherited_denials.clone(),
         );
         let share_services = ShareServices::new(
             &image,
@@ -160,6 +169,7 @@ impl Server {
             authorizer: Arc::new(authorizer),
             quotas: QuotaLimiter::new(settings.security.authorization == AuthorizationMode::Off),
             controller_proof: link.controller_proof(),
+            inherited_denials,
             followers: FollowerCheck::new(settings.broker_id, Arc::clone(&image), link),
             settings,
             config: partitions.services().config().clone(),
@@ -194,6 +204,11 @@ impl Server {
     /// Returns the object that limits clients to their quotas.
     pub fn quotas(&self) -> &QuotaLimiter {
         &self.quotas
+    }
+
+    /// Returns the object that protects copies of records.
+    pub fn inherited_denials(&self) -> &InheritedDenials {
+        &self.inherited_denials
     }
 
     /// Returns the states of share groups that this broker stores.

@@ -169,6 +169,14 @@ impl MissingPermissions {
                 if is_for_other_topic(definition, &acl) {
                     continue;
                 }
+                if let Some(source) = acl.source_topic().filter(|source| !definition.includes(source)) {
+                    let copy = &acl.resource_name;
+                    self.add_obstacle(format!(
+                        "topic `{copy}` inherits the Deny ACLs of `{source}`; add `{source}` to the mirror"
+                    ));
+                    unsafe_types.insert(ResourceType::Topic);
+                    continue;
+                }
                 for acl in narrow_denial(definition, acl) {
                     match translate_acl(definition, &acl) {
                         Some(acl) => {
@@ -315,6 +323,9 @@ fn translate_acl(definition: &MirrorDefinition, acl: &AclBinding) -> Option<AclB
     let copies_all = definition.topics.iter().any(|pattern| pattern == WILDCARD);
     let is_wildcard = acl.pattern_type == PatternType::Literal && acl.resource_name == WILDCARD;
     let allows = acl.permission == Permission::Allow;
+    if let Some(source) = acl.source_topic() {
+        acl.principal = format!("{}{prefix}{source}", access::binding::DENIED_ON).parse().ok()?;
+    }
     match acl.resource_type {
         ResourceType::Topic
             if (is_wildcard || acl.pattern_type == PatternType::Prefixed) && !copies_all && allows =>
@@ -430,6 +441,18 @@ mod tests {
         assert_eq!(problems, 1, "this cluster can have other topics");
         let (some, problems) = copy("orders", "", &resources);
         assert_eq!((some.len(), problems), (2, 3), "{some:?}");
+    }
+
+    #[test]
+    fn an_inherited_denial_needs_its_source_topic() {
+        let mut inherited = deny("dlq.g", PatternType::Literal);
+        inherited.acls[0].principal = "DeniedOn:payroll".to_owned();
+        let definition = MirrorDefinition { prefix: "eu.".to_owned(), ..MirrorDefinition::default() };
+        let acl = translate_acl(&definition, &parse_acl(&inherited, &inherited.acls[0]).unwrap()).unwrap();
+        assert_eq!(acl.source_topic(), Some("eu.payroll"));
+        let resources = [inherited, resource(ResourceType::Topic, "dlq.g", PatternType::Literal)];
+        assert_eq!(copy("*", "", &resources).0.len(), 2);
+        assert_eq!(copy("dlq.g", "", &resources).0.len(), 0);
     }
 
     fn deny(name: &str, pattern: PatternType) -> DescribeAclsResource {

@@ -304,3 +304,60 @@ fn an_acl_has_a_stable_json_form() {
     let short = r#"{"resourceType":"TOPIC","resourceName":"orders","principal":"User:alice","operation":"READ","permission":"ALLOW"}"#;
     assert_eq!(serde_json::from_str::<AclBinding>(short).unwrap(), acl("allow alice Read orders"));
 }
+
+#[test]
+fn only_the_exact_name_allows_reading_an_internal_topic() {
+    for topic in common::topic_name::INTERNAL_TOPICS {
+        for pattern in ["allow alice All *", "allow * Read __..", &format!("allow alice Read {topic}..")] {
+            assert!(!is_allowed(&[pattern], Operation::Read, topic), "{pattern}");
+            assert!(is_allowed(&[pattern], Operation::Describe, topic), "{pattern}");
+        }
+        let exact = format!("allow alice Read {topic}");
+        assert!(is_allowed(&[&exact], Operation::Read, topic));
+        assert!(!is_allowed(&[&exact, "deny alice Read *"], Operation::Read, topic));
+    }
+}
+
+fn may_read(acls: &Acls, topic: &str) -> bool {
+    let alice =
+        Subject::new(Principal::authenticated("User:alice".parse().unwrap()), IpAddr::from([10, 0, 0, 1]));
+    authorize(&Policy::default(), acls, &alice, Operation::Read, ResourceType::Topic, topic).is_allowed
+}
+
+#[test]
+fn a_deny_hides_the_internal_topic_with_its_data() {
+    for (topic, resource_type) in [
+        ("__jobs", ResourceType::Topic),
+        ("__consumer_offsets", ResourceType::Group),
+        ("__share_group_state", ResourceType::Group),
+        ("__transaction_state", ResourceType::TransactionalId),
+    ] {
+        let mut acls = Acls::default();
+        acls.insert(&acl(&format!("allow alice Read {topic}")));
+        acls.insert(&acl("deny alice Read __audit"));
+        assert!(may_read(&acls, topic), "{topic}");
+        acls.insert(&AclBinding { resource_type, ..acl("deny alice All pay..") });
+        assert!(!may_read(&acls, topic), "{topic}");
+    }
+}
+
+#[test]
+fn copies_of_copies_follow_the_current_denials_of_their_source() {
+    let mut acls = Acls::default();
+    acls.insert(&acl("allow alice Read *"));
+    for (source, copy) in [("payroll", "a"), ("a", "b"), ("b", "payroll"), ("__jobs", "c")] {
+        for denial in acls.missing_denials(&common::TopicName::new(source).unwrap(), copy, Operation::Read) {
+            assert_eq!(denial.principal.as_str().parse().as_ref(), Ok(&denial.principal));
+            assert!(denial.validate().is_ok() && acls.insert(&denial));
+            assert!(AclBinding { permission: Permission::Allow, ..denial }.validate().is_err());
+        }
+    }
+    assert!(may_read(&acls, "a") && may_read(&acls, "b") && !may_read(&acls, "c"));
+    acls.insert(&acl("deny alice Read pay.."));
+    assert!(!may_read(&acls, "a") && !may_read(&acls, "b"));
+    let inherited = acls.inherited_denials("a").next().unwrap().clone();
+    acls.remove(&inherited);
+    assert!(may_read(&acls, "a") && !may_read(&acls, "b") && acls.indexes_hold());
+    acls.remove(&acl("deny alice Read pay.."));
+    assert!(may_read(&acls, "b"));
+}

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use access::{
-    AclBinding, AclFilter, AclPrincipal, PatternType, Permission, ResourceType, RoleName, binding::WILDCARD,
+    AclBinding, AclFilter, AclPrincipal, Operation, PatternType, Permission, ResourceType, RoleName,
+    binding::WILDCARD,
 };
-use common::PrincipalName;
+use common::{PrincipalName, TopicName};
 use metadata_client::api;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
@@ -70,7 +71,8 @@ pub(super) async fn plan(
     }
     for topic in plan.topics.iter().filter(|topic| !topic.exists) {
         let (original, name) = (&topic.original_name, &topic.name);
-        let denials = known.denials(original, name);
+        let mut denials = known.denials(original, name);
+        denials.extend(known.inherited_denial(original, name));
         for AclBinding { principal, operation, .. } in &denials {
             plan.warnings.push(format!("topic `{name}` gets the ACL `Deny {principal} {operation}`"));
         }
@@ -96,6 +98,14 @@ impl KnownPermissions {
             }
         }
         (known.backup.len() >= expected_acls).then_some(known)
+    }
+
+    /// Returns the ACL that extends later DENY ACLs of `original` to its copy, if this cluster uses
+    /// ACLs.
+    fn inherited_denial(&self, original: &str, name: &str) -> Option<AclBinding> {
+        let source =
+            TopicName::new(original).ok().filter(|_| original != name && !self.current.is_empty())?;
+        Some(AclBinding::inherited_denial(&source, name, Operation::All))
     }
 
     /// Returns the DENY ACLs that topic `name` lacks if it gets the records of topic `original`.
@@ -139,7 +149,7 @@ fn for_topic(acl: &AclBinding, topic: &str) -> AclBinding {
 
 #[cfg(test)]
 mod tests {
-    use access::{Operation, User};
+    use access::User;
 
     use super::*;
 
@@ -175,5 +185,8 @@ mod tests {
         let expected =
             ["User:literal", "User:wildcard", "User:prefix", "Role:guests", "User:guest", "User:later"];
         assert_eq!(known.denials("orders", "copy"), BTreeSet::from(expected.map(|it| deny(it, "copy"))));
+        let inherited = AclBinding { operation: Operation::All, ..deny("DeniedOn:orders", "copy") };
+        assert_eq!(known.inherited_denial("orders", "copy"), Some(inherited));
+        assert_eq!(known.inherited_denial("orders", "orders"), None);
     }
 }

@@ -11,7 +11,7 @@ use access::{
     Policy, Reason, ResourceType, binding::CLUSTER_NAME,
 };
 use clap::{Args, Subcommand, ValueEnum};
-use common::PrincipalName;
+use common::{PrincipalName, topic_name::INTERNAL_TOPICS};
 use explain::text::shell_word;
 use http_api::acls::AlterAclsRequest;
 use metadata_client::{MetadataClient, api};
@@ -330,6 +330,10 @@ fn operations_everywhere(activity: Activity) -> Vec<(ResourceType, &'static str,
             permissions.push((kind, name, Operation::DescribeConfigs));
         }
     }
+    if activity == Activity::Admin {
+        // `*` does not allow reading them, but backups and `dmq audit` need to.
+        permissions.extend(INTERNAL_TOPICS.map(|name| (ResourceType::Topic, name, Operation::Read)));
+    }
     permissions
 }
 
@@ -349,8 +353,8 @@ async fn warn_about_unknown_user(client: &MetadataClient, user: &str) {
 }
 
 fn principal(user: &str) -> Result<AclPrincipal, Failure> {
-    let is_role = user.starts_with("Role:");
-    let name = if is_role { user.to_owned() } else { format!("User:{user}") };
+    let has_type = user.starts_with("Role:") || user.starts_with(access::binding::DENIED_ON);
+    let name = if has_type { user.to_owned() } else { format!("User:{user}") };
     name.parse().map_err(|error| Failure::usage(format!("invalid user name `{user}`: {error}")))
 }
 
@@ -463,7 +467,7 @@ mod tests {
             ]
         );
         assert_eq!(rules(Activity::Produce, &["*"], None), ["Allow User:alice Write on Topic `*` from *"]);
-        assert_eq!(rules(Activity::Admin, &[], None).len(), 4);
+        assert_eq!(rules(Activity::Admin, &[], None).len(), 4 + INTERNAL_TOPICS.len());
         assert_eq!(rules(Activity::Monitor, &[], None).len(), 7);
     }
 

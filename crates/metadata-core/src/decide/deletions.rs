@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use access::{Operation, limits::ACLS_MAX};
 use common::{
     BrokerId, Partition, Topic, TopicId, TopicName,
     limits::{DELETED_PARTITIONS_MAX, DELETED_TOPICS_MAX, PARTITIONS_MAX, TOPICS_MAX},
@@ -39,7 +40,38 @@ pub(super) fn delete(state: &State, name: &TopicName, time_ms: Option<u64>) -> D
     };
     let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
     events.push(Event::TopicDeleted { topic_name, topic_id, restorable_until_ms });
+    events.extend(remove_unused_denials(state, &events));
     Ok((CommandOutcome::TopicDeleted, events))
+}
+
+/// Removes the inherited DENY ACLs of the names under which these events leave no records.
+fn remove_unused_denials(state: &State, events: &[Event]) -> Option<Event> {
+    let mut names = BTreeSet::new();
+    let mut ids = BTreeSet::new();
+    for event in events {
+        match event {
+            Event::TopicPurged { topic_name, topic_id }
+            | Event::TopicDeleted { topic_name, topic_id, restorable_until_ms: None } => {
+                names.insert(topic_name);
+                ids.insert(*topic_id);
+            }
+            Event::TopicCreated { topic } => {
+                let former = state.deleted_topics().get(topic.topic_id).map(|it| &it.topic.topic_name);
+                names.extend(former.filter(|former| **former != topic.topic_name));
+                ids.insert(topic.topic_id);
+            }
+            _ => {}
+        }
+    }
+    let acls = state.access().acls();
+    names.retain(|name| {
+        let deleted = state.deleted_topics().iter().map(|deleted| &deleted.topic);
+        let mut topics = deleted.filter(|topic| topic.topic_name == **name).chain(state.topic(name.as_str()));
+        acls.inherited_denials(name.as_str()).next().is_some() && topics.all(|it| ids.contains(&it.topic_id))
+    });
+    let removed: Vec<_> =
+        names.iter().flat_map(|name| acls.inherited_denials(name.as_str())).cloned().collect();
+    (!removed.is_empty()).then_some(Event::AclsChanged { added: Vec::new(), removed })
 }
 
 /// Purges the oldest deleted topics if adding one with this many partitions would exceed a limit.
@@ -60,6 +92,7 @@ fn make_room(state: &State, added_partitions: usize) -> Vec<Event> {
 }
 
 /// Restores a deleted topic, optionally under a different name, and increases its leader epochs.
+/// In a cluster with ACLs, the new name inherits the DENY ACLs of the former one.
 pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName) -> Decision {
     let Some(deleted) = state.deleted_topics().get(topic_id) else {
         return Err(Rejection::UnknownTopic { topic_name: name.clone() });
@@ -77,7 +110,16 @@ pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName) -> Dec
         partitions: partitions.collect::<Result<_, _>>()?,
         ..Topic::clone(&deleted.topic)
     });
-    Ok((CommandOutcome::Topic { topic: Arc::clone(&topic) }, vec![Event::TopicCreated { topic }]))
+    let acls = state.access().acls();
+    let added = acls.missing_denials(&deleted.topic.topic_name, name.as_str(), Operation::All);
+    let mut events = Vec::new();
+    if !acls.is_empty() && !added.is_empty() {
+        check_limit("ACLs of the cluster", acls.len() + added.len(), ACLS_MAX)?;
+        events.push(Event::AclsChanged { added, removed: Vec::new() });
+    }
+    events.push(Event::TopicCreated { topic: Arc::clone(&topic) });
+    events.extend(remove_unused_denials(state, &events));
+    Ok((CommandOutcome::Topic { topic }, events))
 }
 
 /// Returns a partition of a restored topic, and elects its leader.
@@ -121,7 +163,9 @@ fn restored_partition(
 pub(super) fn purge(state: &State, topic_ids: &[TopicId]) -> Decision {
     let topic_ids: BTreeSet<_> = topic_ids.iter().copied().collect();
     let deleted = topic_ids.into_iter().filter_map(|id| state.deleted_topics().get(id));
-    done(deleted.map(|deleted| purged(&deleted.topic)).collect())
+    let mut events: Vec<_> = deleted.map(|deleted| purged(&deleted.topic)).collect();
+    events.extend(remove_unused_denials(state, &events));
+    done(events)
 }
 
 fn purged(topic: &Topic) -> Event {

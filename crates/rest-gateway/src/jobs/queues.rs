@@ -12,7 +12,7 @@ use axum::{
 use common::{BrokerId, TopicName};
 use coordinator::jobs::{DeleteQueue, DescribeQueue, ListQueues, PutQueue, QueueChanges};
 use http_api::{
-    Problem, headers, paths,
+    ErrorCode, Problem, headers, paths,
     queues::{DELAY_MS_MAX, PutQueueRequest, QueueInfo},
 };
 use runtime::{
@@ -141,6 +141,13 @@ pub(crate) async fn put(
         let deliver_to = settings.deliver_to.clone();
         let put = PutQueue { queue: queue.clone(), changes: changes.clone(), deliver_to };
         let changed = requests::call(&context, &queue, put).await?;
+        if let Some(target) = &settings.deliver_to {
+            // The delay topic keeps the records that it delivers.
+            let added = context.kafka.inherited_denials().add(target, queue.as_str()).await;
+            added.map_err(|reason| {
+                Problem::new(ErrorCode::QuorumUnavailable, format!("{reason}; repeat the request"))
+            })?;
+        }
         Ok(Json(queue_info(changed, context.broker_id)).into_response())
     };
     Ok(request.run(local).await?)

@@ -114,7 +114,9 @@ impl Plan {
             plan.compare_users(users, image, prune);
         }
         if let Some(acls) = &document.acls {
-            let current = image.access.acls.iter().cloned().collect();
+            // Brokers add inherited denials, so the file cannot know all of them.
+            let is_managed = |acl: &&AclBinding| acl.source_topic().is_none() || acls.contains(acl);
+            let current = image.access.acls.iter().filter(is_managed).cloned().collect();
             let acls = ListDifference::new(&current, acls, prune);
             if !acls.is_empty() {
                 plan.changes.push(Change { acls, ..Change::new(Action::Alter, Subject::Acls) });

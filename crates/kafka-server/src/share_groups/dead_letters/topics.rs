@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use common::{BrokerProof, Topic, topic_name::TOPIC_NAME_LENGTH_MAX};
+use common::{BrokerProof, Topic, TopicName, topic_name::TOPIC_NAME_LENGTH_MAX};
 use coordinator_runtime::ShareStateClient;
 use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode};
 use kafka_wire::messages::{
@@ -18,6 +18,8 @@ use settings::{
 };
 use sha2::{Digest as _, Sha256};
 use tokio::{sync::Mutex, time::timeout};
+
+use crate::InheritedDenials;
 
 /// How long to wait for a new topic to appear in this broker's metadata.
 const CREATE_WAIT: Duration = Duration::from_secs(5);
@@ -34,6 +36,7 @@ pub(crate) struct DeadLetterTopics {
     metadata: MetadataClient,
     proof: BrokerProof,
     configured_brokers: usize,
+    denials: InheritedDenials,
     /// Held while a topic is being created, so that partitions share the request.
     creating: Mutex<()>,
 }
@@ -114,26 +117,29 @@ impl DeadLetterTopics {
         metadata: MetadataClient,
         proof: BrokerProof,
         configured_brokers: usize,
+        denials: InheritedDenials,
     ) -> Self {
-        Self { config, image, metadata, proof, configured_brokers, creating: Mutex::default() }
+        Self { config, image, metadata, proof, configured_brokers, denials, creating: Mutex::default() }
     }
 
     /// Returns a group's dead letter topic, and creates it or completes its settings if necessary.
-    /// Returns `None` if the group has none.
+    /// Returns `None` if the group has none. The topic inherits the DENY ACLs of `source`.
     ///
     /// # Errors
     /// Returns the reason why no dead letter can be written. It may be temporary.
     pub(super) async fn find_or_create(
         &self,
         group_id: &str,
+        source: &TopicName,
         brokers: &ShareStateClient,
     ) -> Result<Option<Arc<Topic>>, String> {
         let Some(name) = topic_name(group_id, &self.config, &self.image) else { return Ok(None) };
         let topic = match self.find(&name) {
             Some(topic) => topic,
-            None => self.create(&name).await?,
+            None => self.create(&name, source).await?,
         };
         if self.config.of_topic(&topic).accepts_dead_letters {
+            self.denials.add(source, &name).await?;
             return Ok(Some(topic));
         }
         // An empty prefix would match the topics of all applications.
@@ -148,6 +154,7 @@ impl DeadLetterTopics {
                 "topic `{name}` does not accept dead letters; set `{ACCEPTS_DEAD_LETTERS}=true`"
             ));
         }
+        self.denials.add(source, &name).await?;
         self.adopt(&topic).await.map(Some)
     }
 
@@ -169,7 +176,7 @@ impl DeadLetterTopics {
         self.image.read(|state| state.topic(name).cloned())
     }
 
-    async fn create(&self, name: &str) -> Result<Arc<Topic>, String> {
+    async fn create(&self, name: &str, source: &TopicName) -> Result<Arc<Topic>, String> {
         let prefix = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
         let Some(configs) = dead_letter_configs(name, &self.config) else {
             return Err(format!(
@@ -180,6 +187,8 @@ impl DeadLetterTopics {
         if let Some(topic) = self.find(name) {
             return Ok(topic);
         }
+        // In this order, no broker knows the topic without its ACLs.
+        self.denials.add(source, name).await?;
         let replicas = self.config.get(broker_config::DEFAULT_REPLICATION_FACTOR);
         let replicas_max = i32::from(self.image.replicas_max(self.configured_brokers));
         let request = CreateTopicRequest {

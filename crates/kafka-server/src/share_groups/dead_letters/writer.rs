@@ -94,7 +94,7 @@ impl GroupPartition {
         let topic = self
             .services
             .dead_letter_topics
-            .find_or_create(&self.key.group_id, &self.services.states)
+            .find_or_create(&self.key.group_id, &self.partition.name().topic, &self.services.states)
             .await?;
         let letters = dead.into_iter().map(async |record| {
             if let Some(topic) = &topic {

@@ -1,6 +1,7 @@
 //! Permissions and logins of Kafka clients, with `security.authorization` `enforce`.
 
 mod audit;
+mod copies;
 mod transactions;
 
 use std::collections::BTreeMap;

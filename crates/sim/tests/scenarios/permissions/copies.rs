@@ -1,0 +1,92 @@
+//! A DENY applies to all topics that hold the records.
+
+use access::{AclBinding, AclFilter, Operation, Permission, ResourceType};
+use common::TopicId;
+use http_api::topics::RestoreTopicRequest;
+use metadata_client::api;
+use serde_json::json;
+use sim::{SimCluster, eventually, scenario, sleep_ms};
+
+use super::{TOPIC_DENIED, alter_acls, rule, start};
+use crate::support::{
+    BrokerFixture,
+    groups::post_to_group,
+    kafka::{Client, fetch_partition, fetch_request},
+    metadata::{PUSH_MS, create_topic, delete_topic, find_topic, id_of_topic},
+};
+
+/// Starts a broker whose clients have all permissions that wildcards can give.
+async fn start_with_wildcards(cluster: &SimCluster) -> BrokerFixture {
+    let all =
+        [(ResourceType::Topic, "*"), (ResourceType::Group, "*"), (ResourceType::Cluster, "kafka-cluster")];
+    alter_acls(cluster, all.map(|(kind, name)| rule("*", Operation::All, kind, name)).into(), None).await;
+    start(cluster).await
+}
+
+async fn deny_payroll(cluster: &SimCluster) {
+    let read = rule("*", Operation::Read, ResourceType::Topic, "payroll");
+    alter_acls(cluster, vec![AclBinding { permission: Permission::Deny, ..read }], None).await;
+}
+
+async fn is_denied(broker: &BrokerFixture, topic: &str) -> bool {
+    sleep_ms(PUSH_MS).await;
+    let mut fetch = fetch_request(0, 0, 0);
+    fetch.topics[0].topic = topic.into();
+    let is_denied = fetch_partition(&mut Client::new(broker).await, &fetch).await.error_code == TOPIC_DENIED;
+    let response = broker.get(&format!("/api/v1/topics/{topic}/partitions/0/records")).await;
+    assert_eq!(response.status, if is_denied { 401 } else { 200 }, "{topic}");
+    is_denied
+}
+
+#[test]
+fn a_later_deny_applies_to_dead_letters_and_delay_topics() {
+    scenario(async |cluster| {
+        let broker = start_with_wildcards(cluster).await;
+        create_topic(cluster, "later", 1, &[101]).await;
+        sleep_ms(PUSH_MS).await;
+        let settings = json!({"deliverTo": "payroll"}).to_string().into_bytes();
+        assert_eq!(broker.put("/api/v1/queues/later", settings).await.status, 200);
+        let records = json!({"records": [{"value": "salary"}]});
+        assert_eq!(broker.post("/api/v1/topics/payroll/records", &records).await.status, 200);
+        let polled =
+            post_to_group(&broker, "poll", json!({"topics": ["payroll"], "maxWaitMs": 20_000})).await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        eventually("the topic exists", async || find_topic(cluster, "dlq.g").await.is_some()).await;
+        assert!(is_denied(&broker, "__jobs").await);
+        assert!(!is_denied(&broker, "dlq.g").await && !is_denied(&broker, "later").await);
+
+        deny_payroll(cluster).await;
+        assert!(is_denied(&broker, "dlq.g").await && is_denied(&broker, "later").await);
+        assert_eq!(broker.get("/api/v1/groups/g/dead").await.status, 401);
+        assert!(!is_denied(&broker, "orders").await);
+    });
+}
+
+#[test]
+fn a_deny_follows_a_restored_topic_until_it_is_purged() {
+    scenario(async |cluster| {
+        let broker = start_with_wildcards(cluster).await;
+        deny_payroll(cluster).await;
+        let acls = async || cluster.call(api::acls(&AclFilter::default())).await.acls;
+        let before = acls().await;
+        let id = TopicId(id_of_topic(cluster, "payroll").await);
+        for (former, name) in [("payroll", "old"), ("old", "older"), ("older", "older")] {
+            delete_topic(cluster, former).await;
+            cluster
+                .call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some(name.into()) }))
+                .await;
+            assert!(is_denied(&broker, name).await, "{name}");
+        }
+
+        // Purging another topic with the same name must not expose the deleted one.
+        let protected = acls().await;
+        delete_topic(cluster, "older").await;
+        create_topic(cluster, "older", 1, &[101]).await;
+        let other = TopicId(id_of_topic(cluster, "older").await);
+        delete_topic(cluster, "older").await;
+        cluster.call(api::purge_topic(other)).await;
+        assert_eq!(acls().await, protected);
+        cluster.call(api::purge_topic(id)).await;
+        assert_eq!(acls().await, before);
+    });
+}
