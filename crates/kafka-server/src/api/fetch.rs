@@ -281,6 +281,7 @@ impl Fetch {
 
     async fn read_partitions(&self, request: &FetchRequest) -> FetchResult {
         let mut result = FetchResult::default();
+        let changes = self.context.server.image.change_count();
         // Checked on each read, because permissions can change during a long poll.
         let readable = self.readable_topics(request);
         for (topic, readable) in request.topics.iter().zip(&readable) {
@@ -309,7 +310,23 @@ impl Fetch {
                 result.partitions.push(fetched.unwrap_or_else(|failed| failed));
             }
         }
+        if result.bytes > 0 && changes != self.context.server.image.change_count() {
+            self.remove_denied(request, &mut result);
+        }
         result
+    }
+
+    /// Checks the permissions again, because a copy of records can arrive with its DENY during a
+    /// read.
+    fn remove_denied(&self, request: &FetchRequest, result: &mut FetchResult) {
+        let mut partitions = result.partitions.iter_mut();
+        for (topic, readable) in request.topics.iter().zip(self.readable_topics(request)) {
+            for (requested, fetched) in topic.partitions.iter().zip(partitions.by_ref()) {
+                if let Err(code) = readable {
+                    *fetched = FetchedPartition::failed(requested.partition, code);
+                }
+            }
+        }
     }
 
     /// Checks which topics the sender may read. Followers have proven that they are brokers.

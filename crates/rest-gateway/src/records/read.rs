@@ -5,7 +5,7 @@
 
 use std::{io::Write as _, sync::Arc, time::Duration};
 
-use access::Operation;
+use access::{Operation, ResourceType};
 use axum::{
     body::Body,
     extract::State,
@@ -112,14 +112,20 @@ pub(crate) async fn read(
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             result => {
-                if query.max_wait_ms > 0 {
-                    // The client can lose its permission while the request waits for records.
-                    permissions.require_topic(Operation::Read, topic.topic_name.as_str())?;
-                }
+                check_again(&permissions, topic.topic_name.as_str())?;
                 return result.map_err(ProblemResponse::from);
             }
         }
     }
+}
+
+/// Checks Read after the records were read. While a request waits, a topic or its records can
+/// arrive together with a DENY. Mode `report` does not count the request a second time.
+pub(super) fn check_again(permissions: &Permissions, topic: &str) -> Result<(), Problem> {
+    if permissions.with_gate(|gate| gate.sees(Operation::Read, ResourceType::Topic, topic)) {
+        return Ok(());
+    }
+    permissions.require_topic(Operation::Read, topic)
 }
 
 /// The header with which a broker names the topic id to which its offset belongs. After a deletion,

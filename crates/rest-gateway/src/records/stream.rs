@@ -238,7 +238,7 @@ impl EventStream {
     /// Ends the stream when the client loses its permission, its password or its token.
     fn check_permission(&self, is_check_due: bool) -> Result<(), Problem> {
         if !is_check_due {
-            return Ok(());
+            return super::read::check_again(&self.permissions, &self.topic);
         }
         if !self.permissions.are_current() {
             return Err(Problem::new(ErrorCode::NotAuthenticated, "the password or the token was deleted"));

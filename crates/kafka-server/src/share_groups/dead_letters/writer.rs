@@ -91,11 +91,11 @@ impl GroupPartition {
     /// Writes the dead letters of these records, and archives those that succeed. Returns the
     /// reason for the first failure.
     async fn write_some(&self, dead: Vec<DeadRecord>) -> Result<(), String> {
-        let topic = self
-            .services
-            .dead_letter_topics
-            .find_or_create(&self.key.group_id, &self.partition.name().topic, &self.services.states)
-            .await?;
+        let source = &self.partition.name().topic;
+        let topics = &self.services.dead_letter_topics;
+        // Boxed, because the future is large, and most partitions never have a dead letter.
+        let topic =
+            Box::pin(topics.find_or_create(&self.key.group_id, source, &self.services.states)).await?;
         let letters = dead.into_iter().map(async |record| {
             if let Some(topic) = &topic {
                 self.write_letter(topic, record).await?;

@@ -5,14 +5,14 @@ use common::TopicId;
 use http_api::topics::RestoreTopicRequest;
 use metadata_client::api;
 use serde_json::json;
-use sim::{SimCluster, eventually, scenario, sleep_ms};
+use sim::{SimCluster, eventually, scenario};
 
 use super::{TOPIC_DENIED, alter_acls, rule, start};
 use crate::support::{
     BrokerFixture,
     groups::post_to_group,
     kafka::{Client, fetch_partition, fetch_request},
-    metadata::{PUSH_MS, create_topic, delete_topic, find_topic, id_of_topic},
+    metadata::{create_topic, delete_topic, find_topic, id_of_topic},
 };
 
 /// Starts a broker whose clients have all permissions that wildcards can give.
@@ -28,8 +28,14 @@ async fn deny_payroll(cluster: &SimCluster) {
     alter_acls(cluster, vec![AclBinding { permission: Permission::Deny, ..read }], None).await;
 }
 
+/// The broker refuses pushes without a certificate, so changes arrive with its next heartbeat.
+async fn wait_for_metadata(cluster: &SimCluster, broker: &BrokerFixture) {
+    let version = cluster.call(api::acls(&AclFilter::default())).await.metadata_version;
+    eventually("the broker has the metadata", async || broker.status().await.metadata_version >= version)
+        .await;
+}
+
 async fn is_denied(broker: &BrokerFixture, topic: &str) -> bool {
-    sleep_ms(PUSH_MS).await;
     let mut fetch = fetch_request(0, 0, 0);
     fetch.topics[0].topic = topic.into();
     let is_denied = fetch_partition(&mut Client::new(broker).await, &fetch).await.error_code == TOPIC_DENIED;
@@ -43,7 +49,7 @@ fn a_later_deny_applies_to_dead_letters_and_delay_topics() {
     scenario(async |cluster| {
         let broker = start_with_wildcards(cluster).await;
         create_topic(cluster, "later", 1, &[101]).await;
-        sleep_ms(PUSH_MS).await;
+        wait_for_metadata(cluster, &broker).await;
         let settings = json!({"deliverTo": "payroll"}).to_string().into_bytes();
         assert_eq!(broker.put("/api/v1/queues/later", settings).await.status, 200);
         let records = json!({"records": [{"value": "salary"}]});
@@ -52,12 +58,14 @@ fn a_later_deny_applies_to_dead_letters_and_delay_topics() {
             post_to_group(&broker, "poll", json!({"topics": ["payroll"], "maxWaitMs": 20_000})).await;
         post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
         eventually("the topic exists", async || find_topic(cluster, "dlq.g").await.is_some()).await;
+        wait_for_metadata(cluster, &broker).await;
         assert!(is_denied(&broker, "__jobs").await);
         assert!(!is_denied(&broker, "dlq.g").await && !is_denied(&broker, "later").await);
 
         deny_payroll(cluster).await;
+        wait_for_metadata(cluster, &broker).await;
         assert!(is_denied(&broker, "dlq.g").await && is_denied(&broker, "later").await);
-        assert_eq!(broker.get("/api/v1/groups/g/dead").await.status, 401);
+        assert_eq!(broker.get("/api/v1/groups/g/dead").await.status, 403);
         assert!(!is_denied(&broker, "orders").await);
     });
 }
@@ -75,6 +83,7 @@ fn a_deny_follows_a_restored_topic_until_it_is_purged() {
             cluster
                 .call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some(name.into()) }))
                 .await;
+            wait_for_metadata(cluster, &broker).await;
             assert!(is_denied(&broker, name).await, "{name}");
         }
 
@@ -88,5 +97,21 @@ fn a_deny_follows_a_restored_topic_until_it_is_purged() {
         assert_eq!(acls().await, protected);
         cluster.call(api::purge_topic(id)).await;
         assert_eq!(acls().await, before);
+    });
+}
+
+#[test]
+fn a_read_that_waits_for_a_restored_topic_is_denied() {
+    scenario(async |cluster| {
+        let broker = start_with_wildcards(cluster).await;
+        let records = json!({"records": [{"value": "salary"}]});
+        assert_eq!(broker.post("/api/v1/topics/payroll/records", &records).await.status, 200);
+        deny_payroll(cluster).await;
+        let id = TopicId(id_of_topic(cluster, "payroll").await);
+        delete_topic(cluster, "payroll").await;
+        wait_for_metadata(cluster, &broker).await;
+        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("old".into()) })).await;
+        // The check at the start of the request would return 401.
+        assert_eq!(broker.get("/api/v1/topics/old/partitions/0/records").await.status, 403);
     });
 }
