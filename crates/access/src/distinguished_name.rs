@@ -22,11 +22,14 @@ const SET: u8 = 0x31;
 const OID: u8 = 0x06;
 const UTF8_STRING: u8 = 0x0c;
 const PRINTABLE_STRING: u8 = 0x13;
+const T61_STRING: u8 = 0x14;
 const IA5_STRING: u8 = 0x16;
+const GENERAL_STRING: u8 = 0x1b;
+const BMP_STRING: u8 = 0x1e;
 
 /// Formats the subject of a certificate as Kafka does, for example `CN=alice,O=example`, so that
 /// ACLs can be copied from Kafka. `der` is the encoded name (RFC 5280). Returns `None` if it is not
-/// valid, or contains a string in an encoding that certificates no longer use.
+/// valid.
 pub fn format_name(der: &[u8]) -> Option<String> {
     let (sequence, rest) = read(der, SEQUENCE)?;
     if rest.is_empty() { format_parts(sequence) } else { None }
@@ -53,7 +56,7 @@ fn format_part(mut set: &[u8]) -> Option<String> {
         let (attribute, rest) = read(set, SEQUENCE)?;
         let (oid, value) = read(attribute, OID)?;
         attributes.push(match KEYWORDS.iter().find(|(known, _)| *known == oid) {
-            Some((_, keyword)) => format!("{keyword}={}", escape(&text(value)?)),
+            Some((_, keyword)) => format!("{keyword}={}", format_value(value)?),
             None => format!("{}=#{}", dotted(oid)?, hex::encode(value)),
         });
         set = rest;
@@ -61,10 +64,24 @@ fn format_part(mut set: &[u8]) -> Option<String> {
     Some(attributes.join("+"))
 }
 
-fn text(der: &[u8]) -> Option<String> {
-    let (tag, bytes, rest) = read_any(der)?;
-    let is_supported = matches!(tag, UTF8_STRING | PRINTABLE_STRING | IA5_STRING) && rest.is_empty();
-    if is_supported { String::from_utf8(bytes.to_vec()).ok() } else { None }
+/// Formats the value of an attribute. As in Java, values of other types appear in hexadecimal.
+fn format_value(der: &[u8]) -> Option<String> {
+    let (tag, bytes, _) = read_any(der).filter(|(.., rest)| rest.is_empty())?;
+    let text = match tag {
+        UTF8_STRING | PRINTABLE_STRING | IA5_STRING | GENERAL_STRING => {
+            String::from_utf8(bytes.to_vec()).ok()?
+        }
+        // OpenSSL treats it as Latin-1.
+        T61_STRING => bytes.iter().copied().map(char::from).collect(),
+        BMP_STRING => {
+            let (units, []) = bytes.as_chunks() else { return None };
+            char::decode_utf16(units.iter().copied().map(u16::from_be_bytes))
+                .collect::<Result<_, _>>()
+                .ok()?
+        }
+        _ => return Some(format!("#{}", hex::encode(der))),
+    };
+    Some(escape(&text))
 }
 
 /// Escapes a value with Java's rules, which are stricter than RFC 2253.
@@ -135,10 +152,19 @@ mod tests {
                 "UID=u,DC=corp,DC=example,STREET=s,L=l,ST=st",
             ),
             ("3018310a30080603550403130171310a30080603550405130131", "2.5.4.5=#130131,CN=q"),
+            ("300f310d300b06035504031c0400000061", "CN=#1c0400000061"),
             ("3000", ""),
         ] {
             assert_eq!(format_name(&decode(der)).as_deref(), Some(expected));
         }
+    }
+
+    /// Java 17 decodes these types as UTF-8, which gives different users the same name.
+    #[test]
+    fn older_string_types_are_decoded() {
+        assert_eq!(format_name(&decode("300e310c300a060355040314035a6feb")).unwrap(), "CN=Zo\u{eb}");
+        assert_eq!(format_name(&decode("300f310d300b06035504071e040141002c")).unwrap(), "L=\u{141}\\,");
+        assert_eq!(format_name(&decode("300e310c300a06035504031e03006100")), None);
     }
 
     proptest! {

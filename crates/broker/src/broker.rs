@@ -86,7 +86,7 @@ async fn run_broker(options: Options) -> Result<(), StartError> {
     runtime::shutdown::watch_signals(&tasks)
         .map_err(|error| StartError::Failed(format!("cannot watch signals: {error}")))?;
     runtime::security::check_hosts(&settings.security, settings.listen_hosts()).await?;
-    runtime::security::start(&settings.security, settings.name(), &tasks)
+    runtime::security::start(&settings.security, settings.name(), &settings.listeners, &tasks)
         .map_err(|error| StartError::Configuration(error.to_string()))?;
     runtime::spans::start(&settings.name(), &tasks);
     mirrors::start(&settings, &tasks, http_client(&settings));

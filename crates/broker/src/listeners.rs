@@ -24,6 +24,9 @@ pub enum InvalidListeners {
     /// Two listeners have the same port, and their hosts overlap.
     #[error("listeners {0} and {1} both listen on port {2}; give each listener its own port")]
     SamePort(ListenerName, ListenerName, u16),
+    /// A TLS field of the listener does not fit its position or protocol.
+    #[error("listener {0} has `{1}`, but {2}")]
+    Tls(ListenerName, &'static str, &'static str),
     /// The protocol needs certificates, but the cluster has none.
     #[error("listener {name} has the protocol {protocol}, but `security.mode` in services.json is `off`")]
     Protocol {
@@ -104,6 +107,8 @@ fn replaced(options: &Options, configured: &[ListenerEntry], advertised_host: &s
             port: listener.port,
             advertised_host: known.map_or(advertised_host, |known| &known.advertised_host).to_owned(),
             advertised_port: known.map_or(listener.port, |known| advertised_port(known, listener.port)),
+            certificate: known.and_then(|known| known.certificate.clone()),
+            tls_ends_at_proxy: known.is_some_and(|known| known.tls_ends_at_proxy),
         }
     };
     options.listeners.iter().map(replace).collect()
@@ -124,7 +129,10 @@ fn check(listeners: &[ListenerEntry], mode: SecurityMode) -> Result<(), InvalidL
         if let Some(other) = earlier.find(|other| overlap(other, listener)) {
             return Err(InvalidListeners::SamePort(other.name.clone(), name, listener.port));
         }
-        if protocol.requires_tls() && mode == SecurityMode::Off {
+        if let Some((field, problem)) = listener.tls_conflict(position) {
+            return Err(InvalidListeners::Tls(name, field, problem));
+        }
+        if listener.needs_certificates() && mode == SecurityMode::Off {
             return Err(InvalidListeners::Protocol { name, protocol });
         }
     }

@@ -285,7 +285,7 @@ impl Settings {
             limits: KafkaLimits::new(&self.config),
             open_connections_max: self.file_shares.kafka_connections,
             security: self.security.clone(),
-            protocols: self.listeners.iter().map(|it| (it.name.clone(), it.protocol)).collect(),
+            listeners: self.listeners.clone(),
         }
     }
 

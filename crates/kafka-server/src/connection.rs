@@ -14,7 +14,7 @@ use tokio::{
     sync::{mpsc, watch},
     time::{Instant, sleep, timeout, timeout_at},
 };
-use transport::{AcceptError, Socket, Stream};
+use transport::{AcceptError, Socket, Stream, accept_on};
 
 use super::{
     Server,
@@ -46,7 +46,7 @@ pub(super) async fn serve(
     server: Arc<Server>,
     stop: StopSignal,
 ) {
-    let mut stream = match stop.or(transport::accept(socket, server.limits.idle_timeout)).await {
+    let mut stream = match stop.or(accept_on(socket, Some(&listener), server.limits.idle_timeout)).await {
         None => return,
         Some(Ok(stream)) => stream,
         Some(Err(error @ (AcceptError::Plain(_) | AcceptError::Handshake(_)))) => {
@@ -119,10 +119,12 @@ fn identify(
     stop: &StopSignal,
 ) -> Result<Client, String> {
     let protocol = server.protocol(&listener);
-    if protocol.requires_tls() && !stream.is_encrypted() {
+    let has_proxy = server.has_tls_proxy(&listener);
+    if protocol.requires_tls() && !stream.is_encrypted() && !has_proxy {
         return Err(format!("the client does not use TLS, which the protocol {protocol} requires"));
     }
-    let session = Arc::new(ClientSession::connected(listener, peer, ConnectionIdentity::of(stream)));
+    let identity = ConnectionIdentity::of(stream).with_tls_proxy(has_proxy);
+    let session = Arc::new(ClientSession::connected(listener, peer, identity));
     let session = server.authorizer().identify(&session);
     let session = session.ok_or("no rule in `security.certificateNames` maps its certificate to a user")?;
     Ok(Client {

@@ -130,8 +130,8 @@ impl Server {
         if !self.quotas().limited_keys().contains(QuotaKey::ConnectionCreationRate) {
             return None;
         }
-        let is_internal = match self.settings.protocols.as_slice() {
-            [(first, _), _, ..] => first == session.listener(),
+        let is_internal = match self.settings.listeners.as_slice() {
+            [first, _, ..] => first.name == *session.listener(),
             _ => false,
         };
         if is_internal { None } else { self.quotas().connect(session).err() }

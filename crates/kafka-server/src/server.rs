@@ -20,7 +20,7 @@ use runtime::{AccessRules, Authorizer, ClientSession, QuotaLimiter, StartError, 
 use serde::de::DeserializeOwned;
 use settings::{
     broker_config,
-    services_json::{AuthorizationMode, SecurityConfig},
+    services_json::{AuthorizationMode, ListenerEntry, SecurityConfig},
 };
 
 use super::{
@@ -50,8 +50,8 @@ pub struct KafkaSettings {
     pub open_connections_max: usize,
     /// Permissions, and the mapping from certificates to user names.
     pub security: SecurityConfig,
-    /// The protocols of the listeners.
-    pub protocols: Vec<(ListenerName, SecurityProtocol)>,
+    /// The listeners.
+    pub listeners: Vec<ListenerEntry>,
 }
 
 /// The coordinators on this broker.
@@ -114,6 +114,29 @@ pub struct Server {
     is_open: AtomicBool,
 }
 
+/// Creates an authorizer that follows the users and ACLs in the metadata.
+fn new_authorizer(
+    security: &SecurityConfig,
+    image: &SharedImage,
+    partitions: &Partitions,
+) -> Result<Authorizer, StartError> {
+    let metadata_image = Arc::clone(image);
+    let rules = move || {
+        metadata_image.read(|state| AccessRules {
+            users: state.access().users().clone(),
+            acls: state.access().acls().clone(),
+        })
+    };
+    let changing_image = Arc::clone(image);
+    // Use the controllers' clock if it is known.
+    let clock = partitions.services().wall_clock().clone();
+    let now_ms = move || u64::try_from(clock.now().ms).unwrap_or(0);
+    let authorizer = Authorizer::new(security, rules)?
+        .with_clock(now_ms)
+        .with_rules_version(move || changing_image.change_count());
+    Ok(authorizer)
+}
+
 impl Server {
     /// Creates a server without connections.
     ///
@@ -151,20 +174,7 @@ impl Server {
             dead_letter_topics,
             tasks.running_clock(),
         );
-        let metadata_image = Arc::clone(&image);
-        let rules = move || {
-            metadata_image.read(|state| AccessRules {
-                users: state.access().users().clone(),
-                acls: state.access().acls().clone(),
-            })
-        };
-        let changing_image = Arc::clone(&image);
-        // Use the controllers' clock if it is known.
-        let clock = partitions.services().wall_clock().clone();
-        let now_ms = move || u64::try_from(clock.now().ms).unwrap_or(0);
-        let authorizer = Authorizer::new(&settings.security, rules)?
-            .with_clock(now_ms)
-            .with_rules_version(move || changing_image.change_count());
+        let authorizer = new_authorizer(&settings.security, &image, &partitions)?;
         Ok(Self {
             authorizer: Arc::new(authorizer),
             quotas: QuotaLimiter::new(settings.security.authorization == AuthorizationMode::Off),
@@ -242,8 +252,13 @@ impl Server {
 
     /// Returns the protocol of a listener.
     pub(super) fn protocol(&self, listener: &ListenerName) -> SecurityProtocol {
-        let known = self.settings.protocols.iter().find(|(name, _)| name == listener);
-        known.map_or_else(SecurityProtocol::default, |(_, protocol)| *protocol)
+        let known = self.settings.listeners.iter().find(|known| known.name == *listener);
+        known.map_or_else(SecurityProtocol::default, |known| known.protocol)
+    }
+
+    /// Whether a proxy ends TLS for a listener.
+    pub(super) fn has_tls_proxy(&self, listener: &ListenerName) -> bool {
+        self.settings.listeners.iter().any(|known| known.name == *listener && known.tls_ends_at_proxy)
     }
 
     /// Registers the metrics of Kafka clients for `/metrics`.

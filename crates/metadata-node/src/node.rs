@@ -201,7 +201,7 @@ async fn run_node(options: Options) -> Result<(), StartError> {
     let member = ClusterMember::MetadataNode(config.node_id);
     let name = NodeName { cluster_id: config.cluster_id.clone(), member };
     runtime::spans::start(&name, &tasks);
-    runtime::security::start(&config.security, name, &tasks)
+    runtime::security::start(&config.security, name, &[], &tasks)
         .map_err(|error| StartError::Configuration(error.to_string()))?;
     let node = match start_when_disk_has_space(config, &tasks).await {
         Ok(node) => node,

@@ -48,6 +48,13 @@ impl ConnectionIdentity {
         }
     }
 
+    /// Counts the connection as encrypted if a proxy in front of its listener ends TLS.
+    #[must_use]
+    pub fn with_tls_proxy(mut self, has_proxy: bool) -> Self {
+        self.is_encrypted |= has_proxy;
+        self
+    }
+
     fn has_valid_certificate(&self) -> bool {
         self.peer_certificate.as_deref().is_none_or(transport::is_valid)
     }

@@ -9,7 +9,7 @@ use prometheus_client::{
     encoding::{DescriptorEncoder, EncodeMetric},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
 };
-use settings::services_json::{SecurityConfig, SecurityMode};
+use settings::services_json::{ListenerEntry, SecurityConfig, SecurityMode};
 use transport::{CertificateError, CertificateExpiry, Tls};
 
 use crate::{StartError, TaskKind, Tasks, blocking, client_session::CREDENTIAL_CHECK_INTERVAL, clock, http};
@@ -59,11 +59,17 @@ pub async fn check_hosts(
 ///
 /// # Errors
 /// Returns [`CertificateError`]. The process should exit with code 2.
-pub fn start(security: &SecurityConfig, name: NodeName, tasks: &Tasks) -> Result<(), CertificateError> {
+pub fn start(
+    security: &SecurityConfig,
+    name: NodeName,
+    listeners: &[ListenerEntry],
+    tasks: &Tasks,
+) -> Result<(), CertificateError> {
     if security.mode == SecurityMode::Off {
         return Ok(());
     }
-    let tls = Arc::new(Tls::load(security.mode, Path::new(&security.directory), Some(name))?);
+    let tls =
+        Arc::new(Tls::load_with_listeners(security.mode, Path::new(&security.directory), name, listeners)?);
     if transport::install(Arc::clone(&tls)) {
         tracing::info!(
             event = "tls.started",

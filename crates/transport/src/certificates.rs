@@ -7,22 +7,24 @@ use std::{
     sync::Arc,
 };
 
-use common::NodeName;
+use common::{ListenerName, NodeName};
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig,
-    client::{Resumption, WebPkiServerVerifier},
-    crypto::CryptoProvider,
-    pki_types::{
-        CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime,
-        pem::{self, PemObject},
-    },
-    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
+    ClientConfig, ServerConfig,
+    client::Resumption,
+    crypto::aws_lc_rs::default_provider,
+    pki_types::{CertificateDer, UnixTime},
+    server::NoServerSessionStorage,
 };
+use settings::services_json::ListenerEntry;
 use thiserror::Error;
+use webpki::KeyUsage;
 
 use crate::{
     expiry,
+    file_formats::{self, OwnCertificate},
+    trust::{Authorities, ChainError, Revocations},
     verifiers::{ClientVerifier, ServerVerifier, node_name},
+    x509::CertificateFields,
 };
 
 /// The certificate of the CA that signs node certificates. The file may contain several
@@ -41,6 +43,12 @@ const REVOKED_FILE: &str = "revoked.crl";
 /// The base name of this process's certificate and key files. Files named after the process, such
 /// as `broker-101.crt`, take precedence.
 const OWN_FILE: &str = "node";
+
+/// The extensions of a certificate, its key, and the password of an encrypted key.
+const IDENTITY_EXTENSIONS: [&str; 3] = ["crt", "key", "password"];
+
+/// The extensions of the stores that users may provide instead of a certificate.
+const STORE_EXTENSIONS: [&str; 3] = ["p12", "pfx", "jks"];
 
 /// The reason why certificates cannot be used.
 #[derive(Debug, Error)]
@@ -88,8 +96,9 @@ pub(crate) struct Credentials {
     pub(crate) server: Option<Arc<ServerConfig>>,
     pub(crate) client: Arc<ClientConfig>,
     pub(crate) expiries: Vec<CertificateExpiry>,
-    nodes: Arc<dyn ClientCertVerifier>,
-    users: Option<Arc<dyn ClientCertVerifier>>,
+    /// Replaces `server` for the Kafka listeners that only clients use.
+    pub(crate) listeners: BTreeMap<ListenerName, Arc<ServerConfig>>,
+    clients: Arc<ClientVerifier>,
 }
 
 /// Omits the keys.
@@ -101,35 +110,59 @@ impl fmt::Debug for Credentials {
 
 impl CertificateFiles {
     /// Reads all files. `own` names this process, if it needs its own certificate.
-    pub(crate) fn read(directory: &Path, own: Option<&NodeName>) -> Result<Self, CertificateError> {
+    pub(crate) fn read(
+        directory: &Path,
+        own: Option<&NodeName>,
+        listeners: &[ListenerEntry],
+    ) -> Result<Self, CertificateError> {
         let own = own.map(|name| {
             let specific = name.member.to_string();
-            let exists = directory.join(format!("{specific}.crt")).exists();
-            if exists { specific } else { OWN_FILE.to_owned() }
+            let exists = |base: &str, extension: &str| directory.join(format!("{base}.{extension}")).exists();
+            let has_only_store =
+                || !exists(OWN_FILE, "crt") && STORE_EXTENSIONS.iter().any(|it| exists(&specific, it));
+            if exists(&specific, "crt") || has_only_store() { specific } else { OWN_FILE.to_owned() }
         });
-        let mut files = Self { directory: directory.to_owned(), own, contents: BTreeMap::new() };
-        let own_files = files.own.iter().flat_map(|own| [format!("{own}.crt"), format!("{own}.key")]);
-        let required = std::iter::once(CA_FILE.to_owned()).chain(own_files).map(|name| (name, true));
-        let mut optional = vec![USERS_CA_FILE.to_owned(), REVOKED_FILE.to_owned()];
-        if files.own.is_none() {
-            optional.extend([format!("{CLIENT_FILE}.crt"), format!("{CLIENT_FILE}.key")]);
-        }
-        let optional = optional.into_iter().map(|name| (name, false));
-        for (name, is_required) in required.chain(optional).collect::<Vec<_>>() {
-            match fs::read(directory.join(&name)) {
-                Ok(content) => {
-                    files.contents.insert(name, content);
-                }
-                Err(error) if error.kind() == io::ErrorKind::NotFound && !is_required => {}
-                Err(source) => return Err(CertificateError::Read { path: directory.join(name), source }),
+        let mut files = Self { directory: directory.to_owned(), own: own.clone(), contents: BTreeMap::new() };
+        files.add(CA_FILE, true)?;
+        files.add(USERS_CA_FILE, false)?;
+        files.add(REVOKED_FILE, false)?;
+        let of_listeners = listeners.iter().filter_map(|listener| listener.certificate.as_deref());
+        for base in std::iter::once(own.as_deref().unwrap_or(CLIENT_FILE)).chain(of_listeners) {
+            for extension in IDENTITY_EXTENSIONS {
+                files.add(&format!("{base}.{extension}"), own.is_some() && extension != "password")?;
             }
         }
         Ok(files)
     }
 
+    fn add(&mut self, name: &str, is_required: bool) -> Result<(), CertificateError> {
+        let path = self.directory.join(name);
+        match fs::read(&path) {
+            Ok(content) => {
+                self.contents.insert(name.to_owned(), content);
+                Ok(())
+            }
+            Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                Err(CertificateError::Read { path, source })
+            }
+            Err(_) if !is_required => Ok(()),
+            Err(source) => {
+                let store = STORE_EXTENSIONS.iter().find_map(|extension| {
+                    let path = path.with_extension(extension);
+                    let problem = file_formats::check_not_container(&fs::read(&path).ok()?).err()?;
+                    Some(CertificateError::Invalid {
+                        path,
+                        problem: format!("{name} is missing, and {problem}"),
+                    })
+                });
+                Err(store.unwrap_or(CertificateError::Read { path, source }))
+            }
+        }
+    }
+
     /// Removes the certificate with which a program logs in as a user.
     pub(crate) fn without_user(mut self) -> Self {
-        for extension in ["crt", "key"] {
+        for extension in IDENTITY_EXTENSIONS {
             self.contents.remove(&format!("{CLIENT_FILE}.{extension}"));
         }
         self
@@ -139,95 +172,140 @@ impl CertificateFiles {
         CertificateError::Invalid { path: self.directory.join(name), problem: problem.to_string() }
     }
 
-    /// Returns all objects of one kind in a PEM file. A missing file has none.
-    fn objects<T: PemObject>(&self, name: &str) -> Result<Vec<T>, CertificateError> {
+    /// Decodes a file, and adds its path to errors. A missing file counts as empty.
+    fn decode<T>(
+        &self,
+        name: &str,
+        decode: impl FnOnce(&[u8]) -> Result<T, String>,
+    ) -> Result<T, CertificateError> {
         let content = self.contents.get(name).map(Vec::as_slice).unwrap_or_default();
-        let objects: Result<Vec<T>, pem::Error> = T::pem_slice_iter(content).collect();
-        objects.map_err(|error| self.invalid(name, error))
-    }
-
-    fn certificates(&self, name: &str) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
-        let certificates = self.objects(name)?;
-        if certificates.is_empty() {
-            Err(self.invalid(name, "the file contains no certificate in PEM format"))
-        } else {
-            Ok(certificates)
-        }
-    }
-
-    fn roots(&self, name: &str) -> Result<Arc<RootCertStore>, CertificateError> {
-        let mut roots = RootCertStore::empty();
-        for certificate in self.certificates(name)? {
-            roots.add(certificate).map_err(|error| self.invalid(name, error))?;
-        }
-        Ok(Arc::new(roots))
+        decode(content).map_err(|problem| self.invalid(name, problem))
     }
 
     fn expiries(&self) -> Vec<CertificateExpiry> {
         let expires_at = |name: &String| {
-            let certificates: Vec<CertificateDer<'_>> = self.objects(name).ok()?;
+            let certificates = self.decode(name, file_formats::certificates).ok()?;
             certificates.iter().filter_map(|certificate| expiry::not_after(certificate)).min()
         };
-        let files = self.contents.keys();
+        let files = self.contents.keys().filter(|file| file.ends_with(".crt"));
         files
             .filter_map(|file| Some(CertificateExpiry { file: file.clone(), expires_at: expires_at(file)? }))
             .collect()
+    }
+
+    /// Returns the certificate and the key in the files with this base name.
+    fn identity(&self, base: &str) -> Result<OwnCertificate, CertificateError> {
+        let [certificate_file, key_file, password_file] =
+            IDENTITY_EXTENSIONS.map(|it| format!("{base}.{it}"));
+        let chain = self.decode(&certificate_file, file_formats::certificates)?;
+        let password = self.contents.get(&password_file);
+        let first_line = password.and_then(|text| text.split(|byte| matches!(byte, b'\r' | b'\n')).next());
+        let source = format!("the file {password_file}");
+        let key = self.decode(&key_file, |content| file_formats::key(content, first_line, &source))?;
+        OwnCertificate::new(chain, key).ok_or_else(|| {
+            let remedy = "use the key with which the certificate was requested";
+            self.invalid(&key_file, format!("the key does not belong to {certificate_file}; {remedy}"))
+        })
+    }
+
+    /// Loads and validates this process's certificate, since other nodes would reject an invalid
+    /// one.
+    fn node_identity(
+        &self,
+        base: &str,
+        name: &NodeName,
+        nodes: &Authorities,
+    ) -> Result<OwnCertificate, CertificateError> {
+        let own = self.identity(base)?;
+        let invalid = |problem: String| self.invalid(&format!("{base}.crt"), problem);
+        let (certificate, intermediates) = own.chain().split_first().ok_or_else(|| invalid(String::new()))?;
+        if let Err(error @ webpki::Error::UnsupportedCriticalExtension) =
+            webpki::EndEntityCert::try_from(certificate)
+        {
+            return Err(invalid(ChainError(error).to_string()));
+        }
+        match node_name(certificate) {
+            Some(found) if found == *name => {}
+            Some(found) => return Err(invalid(format!("the certificate belongs to {found}, not to {name}"))),
+            None => {
+                return Err(invalid(format!(
+                    "the certificate does not contain the URI {name}; add it as a subject alternative name. For \
+                     a certificate of a public CA, set `certificate` of a Kafka listener"
+                )));
+            }
+        }
+        for usage in [KeyUsage::client_auth(), KeyUsage::server_auth()] {
+            let verified = nodes.verify(certificate, intermediates, usage, UnixTime::now());
+            verified.map_err(|error| invalid(error.to_string()))?;
+        }
+        Ok(own)
     }
 }
 
 impl Credentials {
     /// Validates the files and builds the TLS configurations. `name` names this process, if it
     /// needs its own certificate.
-    pub(crate) fn new(files: CertificateFiles, name: Option<&NodeName>) -> Result<Self, CertificateError> {
-        // Choose the provider explicitly, since the process-wide default may be a different one.
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let revoked: Vec<CertificateRevocationListDer<'static>> = files.objects(REVOKED_FILE)?;
-        let clients = |file: &str| {
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(files.roots(file)?, Arc::clone(&provider))
-                    .with_crls(revoked.clone())
-                    .only_check_end_entity_revocation()
-                    .allow_unknown_revocation_status();
-            verifier.build().map_err(|error| files.invalid(file, error))
-        };
-        let nodes = clients(CA_FILE)?;
-        let users = files.contents.contains_key(USERS_CA_FILE).then(|| clients(USERS_CA_FILE)).transpose()?;
-        let servers =
-            WebPkiServerVerifier::builder_with_provider(files.roots(CA_FILE)?, Arc::clone(&provider))
-                .with_crls(revoked.clone())
-                .only_check_end_entity_revocation()
-                .allow_unknown_revocation_status()
-                .build()
-                .map_err(|error| files.invalid(CA_FILE, error))?;
+    pub(crate) fn new(
+        files: CertificateFiles,
+        name: Option<&NodeName>,
+        kafka_listeners: &[ListenerEntry],
+    ) -> Result<Self, CertificateError> {
+        let revoked = Arc::new(files.decode(REVOKED_FILE, Revocations::read)?);
+        let authorities =
+            |file| files.decode(file, |content| Authorities::read(content, Arc::clone(&revoked)));
+        let nodes = Arc::new(authorities(CA_FILE)?);
+        let users =
+            files.contents.contains_key(USERS_CA_FILE).then(|| authorities(USERS_CA_FILE)).transpose()?;
+        let clients = Arc::new(ClientVerifier::new(Arc::clone(&nodes), users));
         let own = match (&files.own, name) {
-            (Some(own), Some(name)) => Some(files.own_certificate(own, name, nodes.as_ref())?),
+            (Some(own), Some(name)) => Some(files.node_identity(own, name, &nodes)?),
+            _ if files.contents.contains_key(&format!("{CLIENT_FILE}.key")) => {
+                Some(files.identity(CLIENT_FILE)?)
+            }
             _ => None,
         };
-        let user = if own.is_none() { files.user_certificate()? } else { None };
-        let servers = ServerVerifier { servers, cluster_id: name.map(|name| name.cluster_id.clone()) };
-        let client = client_config(&provider, servers, own.as_ref().or(user.as_ref()));
-        let client = client.map_err(|error| files.invalid(CA_FILE, error))?;
-        let server = own
-            .map(|own| server_config(&provider, ClientVerifier::new(Arc::clone(&nodes), users.clone()), own));
-        let own_file = format!("{}.key", files.own.as_deref().unwrap_or(OWN_FILE));
-        let server = server.transpose().map_err(|error| files.invalid(&own_file, error))?;
+        let unusable = |error| files.invalid("", error);
+        let servers = ServerVerifier { nodes, cluster_id: name.map(|name| name.cluster_id.clone()) };
+        let client = client_config(servers, own.as_ref()).map_err(unusable)?;
+        let mut server = None;
+        let mut listeners = BTreeMap::new();
+        if let Some(own) = own.filter(|_| name.is_some()) {
+            server = Some(server_config(Some(&clients), &own).map_err(unusable)?);
+            // Other brokers use the first listener.
+            for listener in kafka_listeners.iter().skip(1) {
+                let separate =
+                    listener.certificate.as_deref().map(|base| files.identity(base)).transpose()?;
+                // As in Kafka, clients that must log in are not asked for a certificate.
+                let clients = Some(&clients).filter(|_| !listener.protocol.requires_login());
+                let config = server_config(clients, separate.as_ref().unwrap_or(&own)).map_err(unusable)?;
+                listeners.insert(listener.name.clone(), config);
+            }
+        }
         let expiries = files.expiries();
-        Ok(Self { files, server: server.map(Arc::new), client: Arc::new(client), expiries, nodes, users })
+        Ok(Self { files, server, client, expiries, listeners, clients })
+    }
+
+    /// Whether the handshake has ignored this chain, because it belongs to an unrelated CA.
+    pub(crate) fn is_unrelated(&self, certificates: &[CertificateDer<'_>]) -> bool {
+        certificates
+            .split_first()
+            .is_some_and(|(own, intermediates)| self.clients.is_unrelated(own, intermediates))
     }
 
     /// Returns the node that this certificate chain identifies, if the node CA signed it.
     pub(crate) fn identify(&self, certificates: &[CertificateDer<'_>]) -> Option<NodeName> {
         let (own, intermediates) = certificates.split_first()?;
         let name = node_name(own)?;
-        self.nodes.verify_client_cert(own, intermediates, UnixTime::now()).ok().map(|_| name)
+        self.clients.nodes.verify(own, intermediates, KeyUsage::client_auth(), UnixTime::now()).ok()?;
+        Some(name)
     }
 
-    /// Whether the revocation list contains a certificate.
+    /// Whether a certificate or one of its issuers is revoked.
     pub(crate) fn have_revoked(&self, certificates: &[CertificateDer<'_>], now: UnixTime) -> bool {
         let Some((own, intermediates)) = certificates.split_first() else { return false };
-        std::iter::once(&self.nodes).chain(&self.users).any(|verifier| {
-            let verified = verifier.verify_client_cert(own, intermediates, now);
-            matches!(verified, Err(rustls::Error::InvalidCertificate(rustls::CertificateError::Revoked)))
+        self.clients.authorities().any(|authorities| {
+            let verified = authorities.verify(own, intermediates, KeyUsage::client_auth(), now);
+            matches!(verified, Err(ChainError(webpki::Error::CertRevoked)))
         })
     }
 
@@ -235,82 +313,45 @@ impl Credentials {
     /// DER-encoded, without the outer sequence.
     pub(crate) fn identify_user(&self, certificates: &[CertificateDer<'_>]) -> Option<Vec<u8>> {
         let (own, intermediates) = certificates.split_first()?;
-        self.users.as_ref()?.verify_client_cert(own, intermediates, UnixTime::now()).ok()?;
-        let certificate = webpki::EndEntityCert::try_from(own).ok()?;
-        Some(certificate.subject().to_vec())
-    }
-}
-
-/// A certificate chain and its private key.
-struct OwnCertificate {
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-}
-
-impl CertificateFiles {
-    /// Returns the certificate with which a program logs in, if the directory contains one.
-    fn user_certificate(&self) -> Result<Option<OwnCertificate>, CertificateError> {
-        let (certificate_file, key_file) = (format!("{CLIENT_FILE}.crt"), format!("{CLIENT_FILE}.key"));
-        let Some(key) = self.contents.get(&key_file) else { return Ok(None) };
-        let chain = self.certificates(&certificate_file)?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| self.invalid(&key_file, error))?;
-        Ok(Some(OwnCertificate { chain, key }))
-    }
-
-    /// Loads and validates this process's certificate, since other nodes would reject an invalid
-    /// one.
-    fn own_certificate(
-        &self,
-        own: &str,
-        name: &NodeName,
-        nodes: &dyn ClientCertVerifier,
-    ) -> Result<OwnCertificate, CertificateError> {
-        let (certificate_file, key_file) = (format!("{own}.crt"), format!("{own}.key"));
-        let chain = self.certificates(&certificate_file)?;
-        let invalid = |problem: String| self.invalid(&certificate_file, problem);
-        let (certificate, intermediates) = chain.split_first().ok_or_else(|| invalid(String::new()))?;
-        match node_name(certificate) {
-            Some(found) if found == *name => {}
-            Some(found) => return Err(invalid(format!("the certificate belongs to {found}, not to {name}"))),
-            None => return Err(invalid(format!("the certificate does not contain the URI {name}"))),
-        }
-        nodes.verify_client_cert(certificate, intermediates, UnixTime::now()).map_err(|error| {
-            invalid(format!("{error}; it must be signed by {CA_FILE} and must not have expired"))
-        })?;
-        let key = self.contents.get(&key_file).map(Vec::as_slice).unwrap_or_default();
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| self.invalid(&key_file, error))?;
-        Ok(OwnCertificate { chain, key })
+        self.clients
+            .users
+            .as_ref()?
+            .verify(own, intermediates, KeyUsage::client_auth(), UnixTime::now())
+            .ok()?;
+        Some(CertificateFields::read(own)?.subject.to_vec())
     }
 }
 
 fn client_config(
-    provider: &Arc<CryptoProvider>,
     servers: ServerVerifier,
     own: Option<&OwnCertificate>,
-) -> Result<ClientConfig, rustls::Error> {
-    let builder = ClientConfig::builder_with_provider(Arc::clone(provider))
+) -> Result<Arc<ClientConfig>, rustls::Error> {
+    // Choose the provider explicitly, since the process-wide default may be a different one.
+    let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(servers));
     let mut config = match own {
-        Some(own) => builder.with_client_auth_cert(own.chain.clone(), own.key.clone_key())?,
+        Some(own) => builder.with_client_cert_resolver(own.resolver()),
         None => builder.with_no_client_auth(),
     };
     config.resumption = Resumption::disabled();
-    Ok(config)
+    Ok(Arc::new(config))
 }
 
 fn server_config(
-    provider: &Arc<CryptoProvider>,
-    clients: ClientVerifier,
-    own: OwnCertificate,
-) -> Result<ServerConfig, rustls::Error> {
-    let mut config = ServerConfig::builder_with_provider(Arc::clone(provider))
-        .with_safe_default_protocol_versions()?
-        .with_client_cert_verifier(Arc::new(clients))
-        .with_single_cert(own.chain, own.key)?;
+    clients: Option<&Arc<ClientVerifier>>,
+    own: &OwnCertificate,
+) -> Result<Arc<ServerConfig>, rustls::Error> {
+    let builder = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()?;
+    let builder = match clients {
+        Some(clients) => builder.with_client_cert_verifier(Arc::<ClientVerifier>::clone(clients)),
+        None => builder.with_no_client_auth(),
+    };
+    let mut config = builder.with_cert_resolver(own.resolver());
     // Disable session resumption, which would skip revalidating the client's certificate.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    Ok(config)
+    Ok(Arc::new(config))
 }

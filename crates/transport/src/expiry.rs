@@ -1,23 +1,12 @@
 //! Parses the expiry time of a certificate. rustls checks it, but does not return it.
 
-use common::der::{SEQUENCE, read, read_any};
+use common::der::read_any;
 
-/// The DER tags that lead to the validity field (RFC 5280, 4.1).
-const VERSION: u8 = 0xa0;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
+use crate::x509::{CertificateFields, GENERALIZED_TIME, UTC_TIME};
 
 /// Returns the time after which a DER certificate is invalid, in Unix seconds.
 pub(crate) fn not_after(certificate: &[u8]) -> Option<u64> {
-    let (certificate, _) = read(certificate, SEQUENCE)?;
-    let (mut fields, _) = read(certificate, SEQUENCE)?;
-    if let Some((_, after_version)) = read(fields, VERSION) {
-        fields = after_version;
-    }
-    let (.., after_serial) = read_any(fields)?;
-    let (.., after_algorithm) = read_any(after_serial)?;
-    let (.., after_issuer) = read_any(after_algorithm)?;
-    let (validity, _) = read(after_issuer, SEQUENCE)?;
+    let validity = CertificateFields::read(certificate)?.validity;
     let (.., after_not_before) = read_any(validity)?;
     let (tag, time, _) = read_any(after_not_before)?;
     unix_seconds(tag, std::str::from_utf8(time).ok()?)

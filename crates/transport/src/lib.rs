@@ -14,6 +14,7 @@
 mod buffer_memory;
 mod certificates;
 mod expiry;
+mod file_formats;
 mod handshake_slots;
 mod listener;
 mod login;
@@ -23,14 +24,18 @@ mod session;
 pub mod simulation;
 mod stream;
 mod tls;
+mod trust;
 mod verifiers;
 mod web;
+mod x509;
 
 pub use certificates::{CA_FILE, CertificateError, CertificateExpiry};
 pub use listener::{Listener, ReservedPort, Socket};
 pub use login::{PasswordLogin, UnencryptedLogin, log_in_as, login_at, login_user};
 pub use peer_certificate::PeerCertificate;
-pub use process::{accept, client_url, connect, connect_plain, install, installed, is_valid, may_be, member};
+pub use process::{
+    accept, accept_on, client_url, connect, connect_plain, install, installed, is_valid, may_be, member,
+};
 pub use session::TlsStream;
 pub use stream::{ReadHalf, Stream, WriteHalf};
 pub use tls::{AcceptError, AcceptedConnections, Tls};

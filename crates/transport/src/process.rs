@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use common::{ClusterMember, NodeName};
+use common::{ClusterMember, ListenerName, NodeName};
 use settings::services_json::SecurityMode;
 
 use crate::{
@@ -93,12 +93,24 @@ pub fn is_valid(certificate: &PeerCertificate) -> bool {
 /// # Errors
 /// Returns [`AcceptError`].
 pub async fn accept(socket: Socket, first_byte_timeout: Duration) -> Result<Stream, AcceptError> {
+    accept_on(socket, None, first_byte_timeout).await
+}
+
+/// Like [`accept`], with the certificate and the other settings of a Kafka listener.
+///
+/// # Errors
+/// Returns [`AcceptError`].
+pub async fn accept_on(
+    socket: Socket,
+    listener: Option<&ListenerName>,
+    first_byte_timeout: Duration,
+) -> Result<Stream, AcceptError> {
     let socket = match socket {
         Socket::Tcp(socket) => socket,
         Socket::Simulated(stream) => return Ok(Stream::Simulated(stream)),
     };
     match installed() {
-        Some(tls) if tls.is_server() => Box::pin(tls.accept(socket, first_byte_timeout)).await,
+        Some(tls) if tls.is_server() => Box::pin(tls.accept_on(socket, listener, first_byte_timeout)).await,
         _ => Ok(Stream::Plain(socket)),
     }
 }

@@ -1,5 +1,7 @@
 //! Tests with real sockets and new certificates.
 
+mod company_files;
+
 use std::{io::IoSlice, path::Path, sync::Arc, time::Duration};
 
 use bytes::BytesMut;

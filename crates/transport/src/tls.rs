@@ -11,12 +11,12 @@ use std::{
     time::Duration,
 };
 
-use common::{ClusterMember, NodeName};
+use common::{ClusterMember, ListenerName, NodeName};
 use rustls::{
     ClientConnection, ServerConnection,
     pki_types::{ServerName, UnixTime},
 };
-use settings::services_json::SecurityMode;
+use settings::services_json::{ListenerEntry, SecurityMode};
 use thiserror::Error;
 use tokio::{
     net::TcpStream,
@@ -53,6 +53,8 @@ pub struct Tls {
     directory: PathBuf,
     /// This process's name, if it has a node certificate.
     name: Option<NodeName>,
+    /// The Kafka listeners of a broker.
+    listeners: Vec<ListenerEntry>,
     /// Whether to connect without a client certificate, even if the directory contains one.
     is_anonymous: bool,
     credentials: RwLock<Arc<Credentials>>,
@@ -65,6 +67,8 @@ pub struct Tls {
     /// Peers that did not accept TLS, with the time of the attempt.
     plain_peers: Mutex<HashMap<(String, u16), Instant>>,
     counters: Counters,
+    /// The minute in which an ignored certificate was last logged, since the Unix epoch.
+    ignored_in_minute: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -77,7 +81,7 @@ struct Counters {
 /// The number of accepted connections since the start of the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AcceptedConnections {
-    /// With TLS.
+    /// With TLS, which may end at a proxy.
     pub encrypted: u64,
     /// Without TLS, including those refused because TLS is required.
     pub plain: u64,
@@ -112,7 +116,20 @@ impl Tls {
         directory: &Path,
         name: Option<NodeName>,
     ) -> Result<Self, CertificateError> {
-        Self::new(mode, directory, name, false)
+        Self::new(mode, directory, name, &[], false)
+    }
+
+    /// Like [`Tls::load`], for a server with these Kafka listeners.
+    ///
+    /// # Errors
+    /// Returns [`CertificateError`] if a file is missing or invalid.
+    pub fn load_with_listeners(
+        mode: SecurityMode,
+        directory: &Path,
+        name: NodeName,
+        listeners: &[ListenerEntry],
+    ) -> Result<Self, CertificateError> {
+        Self::new(mode, directory, Some(name), listeners, false)
     }
 
     /// Reads only the certificates that a client needs to verify servers. Connections present no
@@ -121,21 +138,23 @@ impl Tls {
     /// # Errors
     /// Returns [`CertificateError`] if a file is missing or invalid.
     pub fn load_anonymous(mode: SecurityMode, directory: &Path) -> Result<Self, CertificateError> {
-        Self::new(mode, directory, None, true)
+        Self::new(mode, directory, None, &[], true)
     }
 
     fn new(
         mode: SecurityMode,
         directory: &Path,
         name: Option<NodeName>,
+        listeners: &[ListenerEntry],
         is_anonymous: bool,
     ) -> Result<Self, CertificateError> {
-        let files = read_files(directory, name.as_ref(), is_anonymous)?;
-        let credentials = Credentials::new(files, name.as_ref())?;
+        let files = read_files(directory, name.as_ref(), listeners, is_anonymous)?;
+        let credentials = Credentials::new(files, name.as_ref(), listeners)?;
         Ok(Self {
             mode,
             directory: directory.to_owned(),
             name,
+            listeners: listeners.to_vec(),
             is_anonymous,
             credentials: RwLock::new(Arc::new(credentials)),
             generation: AtomicU64::new(0),
@@ -145,6 +164,7 @@ impl Tls {
             slots: HandshakeSlots::default(),
             plain_peers: Mutex::default(),
             counters: Counters::default(),
+            ignored_in_minute: AtomicU64::new(0),
         })
     }
 
@@ -155,11 +175,11 @@ impl Tls {
     /// Returns [`CertificateError`] if a file is missing or invalid. The previous certificates stay
     /// in use.
     pub fn reload(&self) -> Result<bool, CertificateError> {
-        let files = read_files(&self.directory, self.name.as_ref(), self.is_anonymous)?;
+        let files = read_files(&self.directory, self.name.as_ref(), &self.listeners, self.is_anonymous)?;
         if files == self.credentials().files {
             return Ok(false);
         }
-        let credentials = Arc::new(Credentials::new(files, self.name.as_ref())?);
+        let credentials = Arc::new(Credentials::new(files, self.name.as_ref(), &self.listeners)?);
         *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = credentials;
         self.generation.fetch_add(1, Ordering::Release);
         Ok(true)
@@ -231,19 +251,33 @@ impl Tls {
         socket: TcpStream,
         first_byte_timeout: Duration,
     ) -> Result<Stream, AcceptError> {
+        self.accept_on(socket, None, first_byte_timeout).await
+    }
+
+    /// Like [`Tls::accept`], with the settings of a Kafka listener.
+    pub(crate) async fn accept_on(
+        &self,
+        socket: TcpStream,
+        listener: Option<&ListenerName>,
+        first_byte_timeout: Duration,
+    ) -> Result<Stream, AcceptError> {
         let mut first = [0];
         match timeout(first_byte_timeout, socket.peek(&mut first)).await {
             Ok(Ok(1..)) => {}
             Ok(Ok(0) | Err(_)) | Err(_) => return Err(AcceptError::Silent),
         }
         if first != [TLS_HANDSHAKE] {
+            if self.listeners.iter().any(|it| it.tls_ends_at_proxy && Some(&it.name) == listener) {
+                self.counters.encrypted.fetch_add(1, Ordering::Relaxed);
+                return Ok(Stream::Plain(socket));
+            }
             self.counters.plain.fetch_add(1, Ordering::Relaxed);
             return match self.mode {
                 SecurityMode::Required => Err(AcceptError::Plain(socket)),
                 SecurityMode::Off | SecurityMode::Optional => Ok(Stream::Plain(socket)),
             };
         }
-        let (counter, result) = match self.accept_encrypted(socket).await {
+        let (counter, result) = match self.accept_encrypted(socket, listener).await {
             Ok(stream) => (&self.counters.encrypted, Ok(Stream::Tls(Box::new(stream)))),
             Err(error) => (&self.counters.failed, Err(AcceptError::Handshake(error))),
         };
@@ -251,13 +285,21 @@ impl Tls {
         result
     }
 
-    async fn accept_encrypted(&self, socket: TcpStream) -> io::Result<TlsStream> {
-        let slot = self.slots.begin(socket.peer_addr()?.ip());
+    async fn accept_encrypted(
+        &self,
+        socket: TcpStream,
+        listener: Option<&ListenerName>,
+    ) -> io::Result<TlsStream> {
+        let peer = socket.peer_addr()?;
+        let slot = self.slots.begin(peer.ip());
         // Read the generation before the credentials, so that a reload in between causes the
         // client's certificate to be checked again.
         let generation = self.generation.load(Ordering::Acquire);
         let credentials = self.credentials();
-        let config = credentials.server.clone();
+        let config = listener
+            .and_then(|name| credentials.listeners.get(name))
+            .or(credentials.server.as_ref())
+            .cloned();
         let config = config.ok_or_else(|| io::Error::other("this process has no certificate"))?;
         let connection = ServerConnection::new(config).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, connection.into());
@@ -269,6 +311,17 @@ impl Tls {
             }
         }
         let certificates = stream.peer_certificates();
+        if credentials.is_unrelated(&certificates) {
+            let minute = UnixTime::now().as_secs() / 60;
+            if self.ignored_in_minute.swap(minute, Ordering::Relaxed) != minute {
+                tracing::info!(
+                    event = "tls.certificate_ignored", %peer,
+                    "ignored a client certificate of an unknown CA; to log in with it, add the CA to \
+                     users-ca.crt, or the intermediate CAs to the client's file"
+                );
+            }
+            return Ok(stream);
+        }
         let name = credentials.identify(&certificates);
         if name.is_none() {
             stream.set_peer_user(credentials.identify_user(&certificates));
@@ -344,9 +397,10 @@ struct HandshakeError(io::Error);
 fn read_files(
     directory: &Path,
     name: Option<&NodeName>,
+    listeners: &[ListenerEntry],
     is_anonymous: bool,
 ) -> Result<CertificateFiles, CertificateError> {
-    let files = CertificateFiles::read(directory, name)?;
+    let files = CertificateFiles::read(directory, name, listeners)?;
     Ok(if is_anonymous { files.without_user() } else { files })
 }
 

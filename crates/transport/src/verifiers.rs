@@ -4,13 +4,23 @@ use std::sync::Arc;
 
 use common::{ClusterId, NodeName};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
+    DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
     client::{
-        WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_name,
     },
+    crypto::{verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime},
-    server::danger::{ClientCertVerified, ClientCertVerifier},
+    server::{
+        ParsedCertificate,
+        danger::{ClientCertVerified, ClientCertVerifier},
+    },
+};
+use webpki::KeyUsage;
+
+use crate::{
+    trust::{Authorities, ChainError},
+    x509::UpgradedCertificate,
 };
 
 /// Returns the process that a certificate names. Verify the certificate first.
@@ -19,26 +29,44 @@ pub(crate) fn node_name(certificate: &CertificateDer<'_>) -> Option<NodeName> {
     certificate.valid_uri_names().find_map(|uri| uri.parse().ok())
 }
 
-/// Accepts node certificates, user certificates, and clients that present no certificate.
+/// Accepts node certificates, user certificates, and clients that present no certificate. The
+/// certificate of an unrelated CA counts as none: clients send it even if they use a password.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    /// Accepts certificates that the node CA has signed.
-    nodes: Arc<dyn ClientCertVerifier>,
-    /// Accepts certificates that the user CA has signed.
-    users: Option<Arc<dyn ClientCertVerifier>>,
+    pub(crate) nodes: Arc<Authorities>,
+    pub(crate) users: Option<Authorities>,
     /// The names of both CAs.
     issuers: Vec<DistinguishedName>,
 }
 
 impl ClientVerifier {
-    pub(crate) fn new(
-        nodes: Arc<dyn ClientCertVerifier>,
-        users: Option<Arc<dyn ClientCertVerifier>>,
-    ) -> Self {
-        let verifiers = std::iter::once(&nodes).chain(&users);
-        let issuers = verifiers.flat_map(|verifier| verifier.root_hint_subjects().to_vec()).collect();
-        Self { nodes, users, issuers }
+    pub(crate) fn new(nodes: Arc<Authorities>, users: Option<Authorities>) -> Self {
+        let mut verifier = Self { nodes, users, issuers: Vec::new() };
+        verifier.issuers = verifier.authorities().flat_map(|it| it.roots.subjects()).collect();
+        verifier
     }
+
+    pub(crate) fn authorities(&self) -> impl Iterator<Item = &Authorities> {
+        std::iter::once(&*self.nodes).chain(&self.users)
+    }
+
+    /// Whether a chain names neither a node nor one of the cluster's CAs.
+    pub(crate) fn is_unrelated(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> bool {
+        let is_known = |it: &CertificateDer<'_>| self.authorities().any(|known| known.is_issuer_of(it));
+        node_name(own).is_none() && !is_known(own) && !intermediates.iter().any(is_known)
+    }
+}
+
+/// Calls `verify` with the certificate in the form that webpki reads.
+fn verify_client_signature(
+    certificate: &CertificateDer<'_>,
+    verify: impl FnOnce(&CertificateDer<'_>) -> Result<HandshakeSignatureValid, Error>,
+) -> Result<HandshakeSignatureValid, Error> {
+    verify(UpgradedCertificate::new(certificate).as_ref().map_or(certificate, |it| &it.der))
 }
 
 impl ClientCertVerifier for ClientVerifier {
@@ -56,11 +84,18 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let result = self.nodes.verify_client_cert(certificate, intermediates, now);
-        match (&self.users, result) {
-            (Some(users), Err(_)) => users.verify_client_cert(certificate, intermediates, now),
-            (_, result) => result,
+        if self.is_unrelated(certificate, intermediates) {
+            return Ok(ClientCertVerified::assertion());
         }
+        let mut reason = ChainError(webpki::Error::UnknownIssuer);
+        for authorities in self.authorities() {
+            match authorities.verify(certificate, intermediates, KeyUsage::client_auth(), now) {
+                Ok(()) => return Ok(ClientCertVerified::assertion()),
+                Err(ChainError(webpki::Error::UnknownIssuer)) => {}
+                Err(error) => reason = error,
+            }
+        }
+        Err(reason.into())
     }
 
     fn verify_tls12_signature(
@@ -69,7 +104,9 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.nodes.verify_tls12_signature(message, certificate, signature)
+        verify_client_signature(certificate, |it| {
+            verify_tls12_signature(message, it, signature, &self.nodes.algorithms)
+        })
     }
 
     fn verify_tls13_signature(
@@ -78,11 +115,13 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.nodes.verify_tls13_signature(message, certificate, signature)
+        verify_client_signature(certificate, |it| {
+            verify_tls13_signature(message, it, signature, &self.nodes.algorithms)
+        })
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.nodes.supported_verify_schemes()
+        self.nodes.algorithms.supported_schemes()
     }
 }
 
@@ -90,7 +129,7 @@ impl ClientCertVerifier for ClientVerifier {
 /// names a member of their own cluster, at any address, and reject members of other clusters.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
-    pub(crate) servers: Arc<WebPkiServerVerifier>,
+    pub(crate) nodes: Arc<Authorities>,
     /// The cluster of this process. `None` in client programs, which do not know it.
     pub(crate) cluster_id: Option<ClusterId>,
 }
@@ -106,27 +145,16 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verified =
-            self.servers.verify_server_cert(certificate, intermediates, server_name, ocsp_response, now);
-        let (Some(own), Some(name)) = (&self.cluster_id, node_name(certificate)) else { return verified };
-        match verified {
-            // A name mismatch means that the issuer, validity period and revocation status are
-            // fine, since the host name is checked last.
-            Ok(_)
-            | Err(Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) => {
-                if name.cluster_id == *own {
-                    Ok(ServerCertVerified::assertion())
-                } else {
-                    Err(Error::Other(OtherError(Arc::new(ForeignNode(name)))))
-                }
-            }
-            Err(error) => Err(error),
+        self.nodes.verify(certificate, intermediates, KeyUsage::server_auth(), now)?;
+        match (&self.cluster_id, node_name(certificate)) {
+            (Some(own), Some(name)) if name.cluster_id == *own => {}
+            (Some(_), Some(name)) => return Err(Error::Other(OtherError(Arc::new(ForeignNode(name))))),
+            _ => verify_server_name(&ParsedCertificate::try_from(certificate)?, server_name)?,
         }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -135,7 +163,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.servers.verify_tls12_signature(message, certificate, signature)
+        verify_tls12_signature(message, certificate, signature, &self.nodes.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -144,10 +172,10 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.servers.verify_tls13_signature(message, certificate, signature)
+        verify_tls13_signature(message, certificate, signature, &self.nodes.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.servers.supported_verify_schemes()
+        self.nodes.algorithms.supported_schemes()
     }
 }

@@ -3,13 +3,19 @@
 use std::{fs, io, path::Path, sync::Arc};
 
 use rustls::{
-    ClientConfig, ClientConnection, InconsistentKeys, RootCertStore,
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _},
-    sign::{CertifiedKey, SingleCertAndKey},
+    ClientConfig, ClientConnection, RootCertStore,
+    pki_types::{CertificateDer, ServerName, pem::PemObject as _},
 };
 use tokio::{net::TcpStream, sync::Semaphore};
 
-use crate::{certificates::CertificateError, session::TlsStream, stream::Stream, tls::open};
+use crate::{
+    certificates::CertificateError,
+    file_formats::{self, OwnCertificate},
+    session::TlsStream,
+    stream::Stream,
+    tls::open,
+    trust::Authorities,
+};
 
 /// Files in which operating systems keep the CAs that they trust. The first one that exists is
 /// used.
@@ -56,22 +62,17 @@ impl WebConnector {
         Self::with_roots(roots(pem)?).map_err(|error| error.to_string())
     }
 
-    /// Presents a client certificate to servers that ask for one. Both arguments are in PEM format.
+    /// Presents a client certificate to servers that ask for one. `chain` and `key` are in PEM or
+    /// DER format. `password` is the value of `ssl.key.password`, for an encrypted key.
     ///
     /// # Errors
     /// Returns the reason if one is invalid, or if they do not match. It does not quote the input.
-    pub fn with_identity(mut self, chain: &[u8], key: &[u8]) -> Result<Self, String> {
-        let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<Vec<_>, _>>().ok();
-        let chain = chain.filter(|chain| !chain.is_empty()).ok_or("there is no certificate in PEM format")?;
-        let key =
-            PrivateKeyDer::from_pem_slice(key).map_err(|_| "there is no unencrypted key in PEM format")?;
-        let key = self.0.crypto_provider().key_provider.load_private_key(key);
-        let identity = CertifiedKey::new(chain, key.map_err(|error| error.to_string())?);
-        // Other errors concern certificates that only rustls refuses, such as those of version 1.
-        if identity.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
-            return Err("the key does not belong to the certificate".to_owned());
-        }
-        Arc::make_mut(&mut self.0).client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
+    pub fn with_identity(mut self, chain: &[u8], key: &[u8], password: Option<&str>) -> Result<Self, String> {
+        let chain = file_formats::certificates(chain)?;
+        let key = file_formats::key(key, password.map(str::as_bytes), "`ssl.key.password`")?;
+        let own = OwnCertificate::new(chain, key)
+            .ok_or("the key does not belong to the certificate; use the key with which it was requested")?;
+        Arc::make_mut(&mut self.0).client_auth_cert_resolver = own.resolver();
         Ok(self)
     }
 
@@ -119,16 +120,7 @@ fn system_roots() -> Option<RootCertStore> {
     if roots.is_empty() { None } else { Some(roots) }
 }
 
-/// Returns the certificates in a PEM file.
+/// Returns the CAs in a file.
 fn roots(content: &[u8]) -> Result<RootCertStore, String> {
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(content) {
-        let certificate = certificate.map_err(|_| "the file is not in PEM format")?;
-        roots.add(certificate).map_err(|error| error.to_string())?;
-    }
-    if roots.is_empty() {
-        Err("the file contains no certificate in PEM format".to_owned())
-    } else {
-        Ok(roots)
-    }
+    Authorities::read(content, Arc::default()).map(|authorities| authorities.roots)
 }

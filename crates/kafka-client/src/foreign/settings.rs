@@ -13,7 +13,7 @@ use super::{
 };
 use crate::Address;
 
-/// Settings that need no action: files are always PEM, and host names are always verified.
+/// Settings that need no action: file formats are detected, and host names are always verified.
 const IMPLIED: [&str; 8] = [
     "sasl.login.callback.handler.class",
     "sasl.oauthbearer.method",
@@ -24,8 +24,6 @@ const IMPLIED: [&str; 8] = [
     "ssl.truststore.password",
     "ssl.truststore.type",
 ];
-
-const CONVERSION: &str = "convert JKS, PKCS #12 and encrypted files with `keytool` and `openssl`";
 
 /// How to connect and log in. It has no `Debug`, because it contains secrets.
 #[derive(Default)]
@@ -89,20 +87,24 @@ impl SettingsReader<'_> {
     fn connector(&mut self, names: &[&str]) -> Result<WebConnector, String> {
         match self.take_file(names)? {
             Some(pem) => WebConnector::with_authorities(&pem)
-                .map_err(|problem| format!("`{}`: {problem}; {CONVERSION}", names.join("` or `"))),
+                .map_err(|problem| format!("`{}`: {problem}", names.join("` or `"))),
             None => WebConnector::with_system_roots().map_err(|error| error.to_string()),
         }
     }
 
     fn tls(&mut self) -> Result<WebConnector, String> {
         let connector = self.connector(&["ssl.truststore.location", "ssl.ca.location"])?;
+        let files = ["ssl.keystore.location", "ssl.certificate.location", "ssl.key.location"];
+        let files =
+            files.iter().filter_map(|name| self.unused.get(*name).cloned()).collect::<Vec<_>>().join(" and ");
         let Some(chain) = self.take_file(&["ssl.keystore.location", "ssl.certificate.location"])? else {
             return Ok(connector);
         };
         let key = self.take_file(&["ssl.key.location"])?;
+        let password = self.take(&["ssl.key.password"]);
         connector
-            .with_identity(&chain, key.as_ref().unwrap_or(&chain))
-            .map_err(|problem| format!("the client certificate is not usable: {problem}; {CONVERSION}"))
+            .with_identity(&chain, key.as_ref().unwrap_or(&chain), password.as_deref())
+            .map_err(|problem| format!("the client certificate in {files} is not usable: {problem}"))
     }
 
     fn login(&mut self) -> Result<SaslLogin, String> {

@@ -106,7 +106,13 @@ fn listeners(path: &str, broker: &BrokerEntry, mode: SecurityMode) -> Vec<Config
     }
     for (position, listener) in broker.listeners.iter().enumerate() {
         names.add(format!("{path}[{position}].name"), listener.name.to_string(), "listener");
-        if listener.protocol.requires_tls() && mode == SecurityMode::Off {
+        if let Some((field, problem)) = listener.tls_conflict(position) {
+            errors.push(ConfigError {
+                path: format!("{path}[{position}].{field}"),
+                problem: problem.to_owned(),
+            });
+        }
+        if listener.needs_certificates() && mode == SecurityMode::Off {
             let problem =
                 format!("{} requires certificates; set security.mode to optional", listener.protocol);
             errors.push(ConfigError { path: format!("{path}[{position}].protocol"), problem });

@@ -263,6 +263,20 @@ pub(super) static LISTENER: Section = Section {
             "Protocol of the listener. `SSL` and `SASL_SSL` refuse connections without TLS. `SASL_PLAINTEXT` \
              and `SASL_SSL` refuse clients that do not log in.",
         ),
+        field(
+            "certificate",
+            FieldKind::Name(LISTENER_NAME_LENGTH_MAX),
+            Presence::Derived("the certificate of the broker"),
+            "Certificate for the clients of this listener, from any CA. `public` selects `public.crt` and \
+             `public.key` in `security.directory`.",
+        ),
+        field(
+            "tlsEndsAt",
+            FieldKind::Choice(&["broker", "proxy"]),
+            Presence::Derived("`broker`"),
+            "With `proxy`, the listener accepts logins without TLS. Only the proxy that ends TLS must be able \
+             to reach its port.",
+        ),
     ],
 };
 

@@ -19,6 +19,10 @@ pub struct ListenerEntry {
     pub advertised_host: String,
     /// The port at which clients reach the listener.
     pub advertised_port: u16,
+    /// The base name of the certificate and key that replace those of the broker.
+    pub certificate: Option<String>,
+    /// Whether a proxy decrypts the connections, so that they count as encrypted.
+    pub tls_ends_at_proxy: bool,
 }
 
 impl ListenerEntry {
@@ -31,7 +35,31 @@ impl ListenerEntry {
             port,
             advertised_host: advertised_host.to_owned(),
             advertised_port: port,
+            certificate: None,
+            tls_ends_at_proxy: false,
         }
+    }
+
+    /// Whether the broker needs certificates for this listener.
+    pub fn needs_certificates(&self) -> bool {
+        self.protocol.requires_tls() && !self.tls_ends_at_proxy
+    }
+
+    /// Returns a TLS field that the listener cannot have at this position, and the reason.
+    pub fn tls_conflict(&self, position: usize) -> Option<(&'static str, &'static str)> {
+        const FIRST: &str = "other brokers use the first listener; add a second listener for clients";
+        Some(match (self.certificate.is_some(), self.tls_ends_at_proxy) {
+            (true, true) => ("certificate", "the proxy presents the certificate; remove this field"),
+            (true, _) if position == 0 => ("certificate", FIRST),
+            (_, true) if position == 0 => ("tlsEndsAt", FIRST),
+            (true, _) if !self.protocol.requires_tls() => {
+                ("certificate", "the protocol does not use TLS; set it to SSL or SASL_SSL")
+            }
+            (_, true) if !self.protocol.requires_login() => {
+                ("tlsEndsAt", "clients of a proxy must log in; set the protocol to SASL_SSL")
+            }
+            _ => return None,
+        })
     }
 
     /// Returns the listener as clients see it.

@@ -110,6 +110,8 @@ fn listener(object: &ObjectReader<'_>, broker: &BrokerEntry, errors: &mut Errors
             .optional_host("advertisedHost", errors)
             .unwrap_or_else(|| broker.kafka_advertised_host()),
         advertised_port: object.port("advertisedPort", errors).unwrap_or(port),
+        certificate: object.text("certificate", errors),
+        tls_ends_at_proxy: object.text("tlsEndsAt", errors).as_deref() == Some("proxy"),
     }
 }
 

@@ -98,12 +98,17 @@ fn broker(broker: &BrokerEntry) -> Value {
 }
 
 fn listener(listener: &ListenerEntry) -> Value {
-    json!({
+    let mut fields = json!({
         "name": listener.name,
         "host": listener.host,
         "port": listener.port,
         "advertisedHost": listener.advertised_host,
         "advertisedPort": listener.advertised_port,
         "protocol": listener.protocol,
-    })
+    });
+    if let Some(fields) = fields.as_object_mut() {
+        fields.extend(listener.certificate.as_ref().map(|name| ("certificate".to_owned(), json!(name))));
+        fields.extend(listener.tls_ends_at_proxy.then(|| ("tlsEndsAt".to_owned(), json!("proxy"))));
+    }
+    fields
 }

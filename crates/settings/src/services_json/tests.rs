@@ -77,6 +77,27 @@ fn a_broker_can_have_several_listeners() {
 }
 
 #[test]
+fn only_listeners_for_clients_have_their_own_tls_settings() {
+    let with = |name: &str, fields: &str| {
+        changed(r#""kafkaPort": 19092"#, &LISTENERS.replace(name, &format!("{name}, {fields}")))
+    };
+    let proxy = r#""protocol": "SASL_SSL", "tlsEndsAt": "proxy""#;
+    let mut config = ClusterConfig::parse(&with(r#""external""#, proxy)).unwrap();
+    assert!(config.brokers[0].listeners[1].tls_ends_at_proxy);
+    assert_eq!(ClusterConfig::parse(&config.to_json()).unwrap(), config);
+    config.brokers[0].listeners[1].certificate = Some("public".to_owned());
+    for (text, expected) in [
+        (config.to_json(), "[1].certificate: the proxy presents"),
+        (with(r#""INTERNAL""#, proxy), "[0].tlsEndsAt: other brokers"),
+        (with(r#""INTERNAL""#, r#""certificate": "public""#), "[0].certificate: other brokers"),
+        (with(r#""external""#, r#""tlsEndsAt": "proxy""#), "must log in"),
+        (with(r#""external""#, r#""certificate": "public""#), "does not use TLS"),
+    ] {
+        assert!(errors(&text)[0].contains(expected), "{expected}");
+    }
+}
+
+#[test]
 fn the_advertised_host_is_the_short_form_for_a_single_listener() {
     let listen = r#""host": "localhost", "port": 8081, "url": "http://localhost:8081""#;
     let anywhere = r#""host": "0.0.0.0", "port": 8081"#;

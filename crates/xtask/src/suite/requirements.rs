@@ -91,6 +91,13 @@ const REQUIREMENTS: &[Requirement] = &[
         prepare: || Ok(()),
     },
     Requirement {
+        name: "OpenSSL",
+        tier: Tier::Standard,
+        tests: "package(=transport) & test(/^tests::company_files::/)",
+        packages: &[("openssl", Program("openssl"))],
+        prepare: || Ok(()),
+    },
+    Requirement {
         name: "libfaketime",
         tier: Tier::Standard,
         tests: "binary(=hostile) & test(/^clocks::/)",

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use access::{AclBinding, AclFilter, Operation, PatternType, Permission, ResourceType};
 use bytes::Bytes;
+use common::{ListenerName, SecurityProtocol};
 use http::Method;
 use http_api::{
     acls::AlterAclsRequest,
@@ -34,7 +35,7 @@ use kafka_wire::{
 };
 use metadata_client::{HttpClient, HttpRequest, api};
 use runtime::client_session::CREDENTIAL_CHECK_INTERVAL;
-use settings::services_json::AuthorizationMode;
+use settings::services_json::{AuthorizationMode, ListenerEntry};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{
@@ -359,6 +360,30 @@ fn a_session_ends_unless_the_client_logs_in_again() {
         }
         assert_eq!(log_in(&mut current, 2).await, 3_000);
         current.call(1, &HeartbeatRequest::default()).await;
+    });
+}
+
+#[test]
+fn remote_clients_log_in_without_tls_only_behind_a_declared_proxy() {
+    scenario(async |cluster| {
+        let request = SetPasswordRequest { password: Some(Password("pencil".to_owned())) };
+        cluster.call(api::set_password("alice", &request)).await;
+        let mut settings = cluster.broker_settings(101, &[]);
+        settings.listeners.push(ListenerEntry {
+            name: ListenerName::new("PROXIED").unwrap(),
+            protocol: SecurityProtocol::SaslSsl,
+            port: 9093,
+            advertised_port: 443,
+            tls_ends_at_proxy: true,
+            ..settings.listeners[0].clone()
+        });
+        let broker = BrokerFixture::start_with(cluster, settings).await;
+        let plain = SaslHandshakeRequest { mechanism: "PLAIN".into() };
+        assert_eq!(broker.call(1, &plain).await.error_code, ErrorCode::UNSUPPORTED_SASL_MECHANISM);
+        let mut client = Client::at(&kafka_client::Address { port: 9093, ..broker.kafka_address() }).await;
+        assert_eq!(client.call(1, &plain).await.error_code, ErrorCode::NONE);
+        let token = SaslAuthenticateRequest { auth_bytes: Bytes::from_static(b"\0alice\0pencil") };
+        assert_eq!(client.call(2, &token).await.error_code, ErrorCode::NONE);
     });
 }
 
