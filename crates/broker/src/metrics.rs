@@ -17,6 +17,10 @@ use prometheus_client::{
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
 };
 use replica_manager::directories::DirectoryMonitor;
+use runtime::{
+    metrics::encode_gauge,
+    worst_cases::{self, SERIES_MAX, severity},
+};
 
 /// Computes the metrics of the link, the metadata, the replica directories and the clock.
 #[derive(Debug)]
@@ -94,7 +98,10 @@ impl Collector for StateCollector {
         }
         encode_clock(self.clock.state(), &mut encoder)?;
         encode_cluster(&self.image, self.broker_id, &mut encoder)?;
-        encode_led_partitions(&led_partitions(&self.image, self.broker_id), encoder)
+        let (led, omitted) = led_partitions(&self.image, self.broker_id);
+        let help = "Partitions led by this broker that have no series for their ISR because of the limit";
+        encode_gauge(&mut encoder, "dmq_omitted_partitions", help, omitted)?;
+        encode_led_partitions(&led, encoder)
     }
 }
 
@@ -128,24 +135,23 @@ fn encode_cluster(image: &SharedImage, broker: BrokerId, encoder: &mut Descripto
         let labels = [("id", broker.to_string()), ("address", address)];
         ConstGauge::new(1_i64).encode(family.encode_family(&labels)?)?;
     }
-    let topics: Vec<(String, u64)> = image.read(|state| {
+    let (topics, omitted) = image.read(|state| {
         let is_reported_here = |topic: &&std::sync::Arc<common::Topic>| {
             topic.partitions.iter().find_map(|partition| partition.leader) == Some(broker)
         };
-        let reported = state.topics().filter(is_reported_here).take(SERIES_MAX + 1);
-        reported.map(|topic| (topic.topic_name.to_string(), topic.partitions.len() as u64)).collect()
+        let reported = state.topics().filter(is_reported_here);
+        let counts = reported.map(|topic| (topic.topic_name.clone(), topic.partitions.len() as u64));
+        worst_cases::select(counts, SERIES_MAX, |(_, partitions)| [severity(*partitions)])
     });
+    let help = "Topics that have no series in kafka_topic_partitions because of the limit";
+    encode_gauge(encoder, "dmq_omitted_topics", help, omitted)?;
     let help = "Partitions of a topic; reported by the leader of the first partition that has a leader";
     let mut family = encoder.encode_descriptor("kafka_topic_partitions", help, None, MetricType::Gauge)?;
-    for (topic, partitions) in topics.iter().filter(|_| topics.len() <= SERIES_MAX) {
+    for (topic, partitions) in &topics {
         ConstGauge::new(*partitions).encode(family.encode_family(&[("topic", topic.as_str())])?)?;
     }
     Ok(())
 }
-
-/// A broker omits the per-topic or per-partition series if it would report more than this many,
-/// because `/metrics` would become too large.
-const SERIES_MAX: usize = 2_000;
 
 /// A partition that this broker leads.
 struct LedPartition {
@@ -163,9 +169,6 @@ type PartitionValue = fn(&LedPartition) -> i64;
 /// Encodes metrics for the partitions that this broker leads. They use kafka_exporter's names, so
 /// that its dashboards work.
 fn encode_led_partitions(led: &[LedPartition], mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-    if led.len() > SERIES_MAX {
-        return Ok(());
-    }
     let metrics: [(&str, &str, PartitionValue); 5] = [
         ("kafka_topic_partition_leader", "Id of the leader; reported by the leader", |partition| {
             partition.leader
@@ -198,12 +201,17 @@ fn encode_led_partitions(led: &[LedPartition], mut encoder: DescriptorEncoder<'_
     Ok(())
 }
 
-fn led_partitions(image: &SharedImage, broker: BrokerId) -> Vec<LedPartition> {
+/// Returns the partitions to report, and the number of omitted ones.
+fn led_partitions(image: &SharedImage, broker: BrokerId) -> (Vec<LedPartition>, usize) {
     let count = |brokers: &[BrokerId]| i64::try_from(brokers.len()).unwrap_or(i64::MAX);
     image.read(|state| {
         let partitions = state.topics().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-        let led = partitions.filter(|(_, partition)| partition.leader == Some(broker)).take(SERIES_MAX + 1);
-        let led = led.map(|(topic, partition)| LedPartition {
+        let led = partitions.filter(|(_, partition)| partition.leader == Some(broker));
+        let (led, omitted) = worst_cases::select(led, SERIES_MAX, |(_, partition)| {
+            let missing = partition.settled_replicas().saturating_sub(partition.isr.len());
+            [severity(missing), i64::from(partition.replicas.first() != Some(&broker))]
+        });
+        let led = led.into_iter().map(|(topic, partition)| LedPartition {
             labels: [("topic", topic.topic_name.to_string()), ("partition", partition.id.to_string())],
             leader: broker.0.into(),
             replicas: count(&partition.replicas),
@@ -211,7 +219,7 @@ fn led_partitions(image: &SharedImage, broker: BrokerId) -> Vec<LedPartition> {
             under_replicated: partition.isr.len() < partition.settled_replicas(),
             has_preferred_leader: partition.replicas.first() == Some(&broker),
         });
-        led.collect()
+        (led.collect(), omitted)
     })
 }
 

@@ -89,6 +89,9 @@ impl KafkaMetrics {
         ];
         for (name, help, counter) in topic_counter {
             registry.register(format!("kafka_server_brokertopicmetrics_{name}"), help, counter.clone());
+            // Encoding the counter updates this gauge, so the gauge comes second.
+            let help = format!("Topics that have no series for {name} because of the limit");
+            registry.register(format!("dmq_omitted_{name}_topics"), help, counter.omitted.clone());
         }
         let counters = [
             ("totalproducerequests", "Partitions of produce requests", &self.produce_requests),

@@ -3,45 +3,73 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+    },
 };
 
 use prometheus_client::{
     encoding::{EncodeMetric, MetricEncoder},
-    metrics::{MetricType, counter::Counter},
+    metrics::{
+        MetricType,
+        counter::{ConstCounter, Counter},
+        gauge::Gauge,
+    },
 };
+use runtime::worst_cases::{WorstCases, severity};
 
 use cluster_link::image::SharedImage;
 
-/// Maximum number of topics with their own time series. The first topics that are used get one.
-/// Deleting a topic makes room for another.
+/// Maximum number of topics with their own time series. The busiest topics get one.
 const TOPICS_MAX: usize = 1_000;
 
 /// Counts events by topic. Clones share their values.
 #[derive(Debug, Clone)]
 pub(super) struct TopicCounter {
     total: Counter,
-    topics: Arc<RwLock<BTreeMap<Box<str>, Counter>>>,
+    topics: Arc<RwLock<BTreeMap<Box<str>, TopicCount>>>,
+    /// The number of topics after the last removal of deleted ones.
+    swept_len: Arc<AtomicUsize>,
+    /// The number of topics that the last scrape omitted.
+    pub(super) omitted: Gauge,
     image: SharedImage,
+}
+
+#[derive(Debug, Default)]
+struct TopicCount {
+    current: AtomicU64,
+    /// The value at the last scrape.
+    scraped: AtomicU64,
 }
 
 impl TopicCounter {
     /// Creates a counter that starts at 0. The metadata image is used to detect which topics have
     /// been deleted.
     pub(super) fn new(image: &SharedImage) -> Self {
-        Self { total: Counter::default(), topics: Arc::default(), image: Arc::clone(image) }
+        Self {
+            total: Counter::default(),
+            topics: Arc::default(),
+            swept_len: Arc::default(),
+            omitted: Gauge::default(),
+            image: Arc::clone(image),
+        }
     }
 
     /// Adds `count` to the total and to the topic.
     pub(super) fn add(&self, topic: &str, count: u64) {
         self.total.inc_by(count);
         if let Some(counter) = self.topics.read().unwrap_or_else(PoisonError::into_inner).get(topic) {
-            counter.inc_by(count);
+            counter.current.fetch_add(count, Ordering::Relaxed);
             return;
         }
         let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
-        if topics.len() < TOPICS_MAX || topics.contains_key(topic) {
-            topics.entry(topic.into()).or_default().inc_by(count);
+        topics.entry(topic.into()).or_default().current.fetch_add(count, Ordering::Relaxed);
+        let len = topics.len();
+        drop(topics);
+        // Without scrapes, nothing else removes deleted topics.
+        if len > 2 * self.swept_len.load(Ordering::Relaxed).max(TOPICS_MAX) {
+            self.remove_deleted_topics();
         }
     }
 
@@ -52,19 +80,28 @@ impl TopicCounter {
         let deleted: Vec<_> = self
             .image
             .read(|state| counted.into_iter().filter(|topic| state.topic(topic).is_none()).collect());
-        if deleted.is_empty() {
-            return;
-        }
         let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
-        topics.retain(|topic, _| !deleted.contains(topic));
+        for topic in &deleted {
+            topics.remove(topic);
+        }
+        self.swept_len.store(topics.len(), Ordering::Relaxed);
     }
 }
 
 impl EncodeMetric for TopicCounter {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         self.remove_deleted_topics();
-        for (topic, counter) in self.topics.read().unwrap_or_else(PoisonError::into_inner).iter() {
-            counter.encode(encoder.encode_family(&[("topic", &**topic)])?)?;
+        let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
+        let mut busiest = WorstCases::new(TOPICS_MAX);
+        for (topic, count) in topics.iter() {
+            let current = count.current.load(Ordering::Relaxed);
+            let recent = current.saturating_sub(count.scraped.swap(current, Ordering::Relaxed));
+            busiest.add([recent, current].map(severity), (topic, current));
+        }
+        let (busiest, omitted) = busiest.finish();
+        self.omitted.set(severity(omitted));
+        for (topic, count) in busiest {
+            ConstCounter::new(count).encode(encoder.encode_family(&[("topic", &**topic)])?)?;
         }
         // A family without labels would write empty braces.
         self.total.encode(encoder)
@@ -129,20 +166,24 @@ mod tests {
         for number in 2..=TOPICS_MAX {
             counter.add(&format!("t{number}"), 1);
         }
-        let last = format!("bytesin_total{{topic=\"t{TOPICS_MAX}\"}} 1");
         let before = lines();
         for line in ["bytesin_total 1009", "bytesin_total{topic=\"t0\"} 7", "bytesin_total{topic=\"t1\"} 3"] {
             assert!(before.iter().any(|found| found == line), "{line}");
         }
         assert_eq!(before.len(), TOPICS_MAX + 1);
-        assert!(!before.contains(&last));
+        assert_eq!(counter.omitted.get(), 1);
+
+        // An omitted topic is reported with its whole count when it becomes busy.
+        assert!(!before.iter().any(|line| line.contains("t999")));
+        counter.add("t999", 1);
+        let last = "bytesin_total{topic=\"t999\"} 2".to_owned();
+        assert!(lines().contains(&last));
 
         // Deleting a topic makes room for another one.
         let Topic { topic_name, topic_id, .. } = topic(0);
         apply(&image, [Event::TopicDeleted { topic_name, topic_id, restorable_until_ms: None }]);
-        assert_eq!(lines().len(), TOPICS_MAX);
-        counter.add(&format!("t{TOPICS_MAX}"), 1);
         let after = lines();
+        assert_eq!(counter.omitted.get(), 0);
         assert!(after.contains(&last) && after.iter().any(|line| line == "bytesin_total 1010"));
         assert!(!after.iter().any(|line| line.contains("\"t0\"")));
         assert_eq!(after.len(), TOPICS_MAX + 1);

@@ -24,6 +24,7 @@
 //! | [`lock`] | end the process instead of using state that a panic left inconsistent |
 //! | [`clock`] | wall clock and monotonic clock in milliseconds |
 //! | [`RunningClock`] | a clock for sessions, which does not count pauses of the process |
+//! | [`worst_cases`] | select the items that metrics report when there are too many |
 //! | [`open_files`] | raise and divide the limit of open files |
 //! | [`parent`] | end child processes when their parent dies |
 
@@ -50,6 +51,7 @@ mod start_error;
 pub mod tasks;
 pub mod telemetry;
 pub mod web;
+pub mod worst_cases;
 
 pub use accept::accept_connections;
 pub use authorizer::{AccessRules, Authorizer, Login, LoginAttempt, Permissions};

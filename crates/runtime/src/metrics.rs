@@ -43,6 +43,20 @@ impl Metrics {
     }
 }
 
+/// Encodes a gauge without labels. Values above `i64::MAX` are reported as that maximum.
+///
+/// # Errors
+/// Returns the error of the encoder.
+pub fn encode_gauge(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    value: impl TryInto<i64>,
+) -> fmt::Result {
+    let gauge = ConstGauge::new(value.try_into().unwrap_or(i64::MAX));
+    gauge.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
+}
+
 /// Clock ticks per second in `/proc/<pid>/stat`. Always 100 on Linux since 2.6.
 const TICKS_PER_SECOND: f64 = 100.0;
 

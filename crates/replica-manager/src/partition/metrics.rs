@@ -10,15 +10,15 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 use replica::Replica;
+use runtime::{
+    metrics::encode_gauge,
+    worst_cases::{self, SERIES_MAX, severity},
+};
 
 use super::{
     Partition, PartitionName, Partitions, TierSize,
     state::{LogView, Running, Stage},
 };
-
-/// With more partitions than this, only totals are exposed, because per-partition series would have
-/// too high a cardinality.
-const SERIES_MAX: usize = 2_000;
 
 /// Exposes the metrics of the partitions of a broker.
 #[derive(Debug)]
@@ -159,6 +159,13 @@ fn encode_sums(
 type Labels = [(&'static str, String); 2];
 
 impl PartitionMetrics {
+    fn severities(&self) -> [i64; 4] {
+        let Some(led) = &self.led else { return [self.size_bytes, self.lag.unwrap_or(0), 0, 0] };
+        let lag = led.lags.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
+        let isr = if led.under_min_isr { 2 } else { led.at_min_isr.into() };
+        [self.size_bytes, lag, isr, led.transaction_seconds]
+    }
+
     fn labels(&self) -> Labels {
         [("topic", self.name.topic.to_string()), ("partition", self.name.partition.to_string())]
     }
@@ -230,17 +237,24 @@ fn encode_lags(partitions: &[(Labels, PartitionMetrics)], mut encoder: Descripto
 type TierMetric = (&'static str, &'static str, fn(&TierSize) -> u64);
 
 /// Encodes the sizes of tiered topics. Each leader reports its own partitions.
-fn encode_tiers(
-    partitions: &[(Labels, PartitionMetrics)],
-    encoder: &mut DescriptorEncoder<'_>,
-) -> fmt::Result {
+fn encode_tiers(partitions: &[PartitionMetrics], encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let mut topics: BTreeMap<&TopicName, TierSize> = BTreeMap::new();
-    for (_, it) in partitions {
+    for it in partitions {
         let Some(size) = it.tier else { continue };
         let sum = topics.entry(&it.name.topic).or_default();
         sum.copied_bytes = sum.copied_bytes.saturating_add(size.copied_bytes);
         sum.waiting_bytes = sum.waiting_bytes.saturating_add(size.waiting_bytes);
     }
+    let total = |bytes: fn(&TierSize) -> u64| topics.values().map(bytes).fold(0, u64::saturating_add);
+    let help = "Size of the records in object storage, for all partitions that this broker leads";
+    encode_gauge(encoder, "dmq_tier_size_bytes", help, total(|size| size.copied_bytes))?;
+    let help = "Size of the segments that wait for object storage, for all partitions that this broker leads";
+    encode_gauge(encoder, "dmq_tier_copy_lag_bytes", help, total(|size| size.waiting_bytes))?;
+    let (topics, omitted) = worst_cases::select(topics, SERIES_MAX, |(_, size)| {
+        [size.waiting_bytes, size.copied_bytes].map(severity)
+    });
+    let help = "Tiered topics that have no series because of the limit";
+    encode_gauge(encoder, "dmq_omitted_tiered_topics", help, omitted)?;
     let sizes: [TierMetric; 2] = [
         (
             "kafka_server_brokertopicmetrics_remotelogsizebytes",
@@ -271,13 +285,13 @@ impl Collector for PartitionCollector {
         let mut partitions: Vec<PartitionMetrics> =
             self.0.all().iter().filter_map(|it| it.collect(&mut counts)).collect();
         encode_sums(&partitions, &counts, &mut encoder)?;
-        if partitions.len() > SERIES_MAX {
-            return Ok(());
-        }
         partitions.sort_by(|a, b| a.name.cmp(&b.name));
+        encode_tiers(&partitions, &mut encoder)?;
+        let (partitions, omitted) = worst_cases::select(partitions, SERIES_MAX, PartitionMetrics::severities);
+        let help = "Replicas that have no series for their log because of the limit";
+        encode_gauge(&mut encoder, "dmq_omitted_replicas", help, omitted)?;
         let partitions: Vec<_> = partitions.into_iter().map(|it| (it.labels(), it)).collect();
         encode_each(&partitions, &mut encoder)?;
-        encode_tiers(&partitions, &mut encoder)?;
         encode_lags(&partitions, encoder)
     }
 }
