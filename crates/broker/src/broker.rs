@@ -24,7 +24,9 @@ use replica_manager::{
     data_dir::{DataDir, DataDirError},
     data_dirs::DataDirs,
 };
-use rest_gateway::{Context, GatewayMetrics, JobGateway, KvGateway, RecordGateway, ReportedGroups};
+use rest_gateway::{
+    Context, GatewayMetrics, JobGateway, KvGateway, LagListLimit, RecordGateway, ReportedGroups,
+};
 use runtime::{StartError, TaskKind, Tasks, http::HttpLimits, metrics::Metrics};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -147,6 +149,7 @@ impl Broker {
             jobs: JobGateway::new(data_plane.jobs.clone()),
             tasks: tasks.clone(),
             wait_queues: gateway_metrics.wait_queues(),
+            lag_lists: LagListLimit::default(),
             reported_groups: ReportedGroups::default(),
             gateway_metrics,
             kv: KvGateway::new(&settings.metadata_nodes, &http, &link),
@@ -158,9 +161,8 @@ impl Broker {
         let routes = rest_gateway::router(context, runtime::http::livez(tasks, livez));
         runtime::http::serve(tasks, listener, routes, http_limits(&settings), settings.known_hosts.clone());
         data_plane.serve(tasks);
-        let directory_id = data_dir.identity().directory_id;
-        let registration =
-            settings.registration(port, &kafka_ports, incarnation_id, directory_id, stamps.all());
+        let directory = data_dir.identity().directory_id;
+        let registration = settings.registration(port, &kafka_ports, incarnation_id, directory, stamps.all());
         let task = ControllerLinkTask {
             link: link.clone(),
             discovery: ControllerDiscovery::new(http.clone(), settings.metadata_nodes.clone()),

@@ -46,7 +46,7 @@ mod status;
 mod would_refuse;
 
 pub use context::Context;
-pub use groups::{ReportedGroups, start_group_expiry};
+pub use groups::{LagListLimit, ReportedGroups, start_group_expiry};
 pub use holds::start_hold_collection;
 pub use jobs::{JobGateway, start_delay_topics};
 pub use kv::KvGateway;

@@ -39,7 +39,7 @@ struct Shared {
 /// The result of [`Groups::survey`].
 #[derive(Debug)]
 pub struct GroupSurvey {
-    /// The groups. Offsets are omitted for any coordinator that has too many to report.
+    /// The groups.
     pub groups: Vec<GroupStats>,
     /// Whether all coordinators responded.
     pub is_complete: bool,
@@ -163,11 +163,11 @@ impl Groups {
 
     /// Returns this broker's groups for metrics. All coordinators are asked in parallel, so that
     /// one whose replies wait for a commit does not delay the others.
-    pub async fn survey(&self, offsets_max: usize, time_limit: Duration) -> GroupSurvey {
+    pub async fn survey(&self, with_offsets: bool, time_limit: Duration) -> GroupSurvey {
         let partitions = self.shared.host.partitions();
         let replies = partitions.into_iter().map(|partition| {
             let reply = async move {
-                self.submit_to(partition, CollectGroupStats { offsets_max }, None).await?.reply().await
+                self.submit_to(partition, CollectGroupStats { with_offsets }, None).await?.reply().await
             };
             timeout(time_limit, reply)
         });
@@ -196,7 +196,7 @@ impl Groups {
         self.shared.host.load_errors()
     }
 
-    /// Returns the memory usage of all groups and transactional ids that this broker coordinates.
+    /// Returns the memory usage of all groups that this broker coordinates.
     pub fn memory(&self) -> MemoryUsage {
         let max_bytes = self.shared.config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES);
         self.shared.memory.usage(max_bytes)

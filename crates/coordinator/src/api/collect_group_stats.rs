@@ -7,8 +7,8 @@ use crate::{GroupId, share_records::SharedTopic};
 /// Collects statistics of all groups of one coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectGroupStats {
-    /// The maximum number of offsets to return. If there are more, none are returned.
-    pub offsets_max: usize,
+    /// Whether to return the committed offsets.
+    pub with_offsets: bool,
 }
 
 /// The reply to [`CollectGroupStats`], sorted by group id.
@@ -21,9 +21,8 @@ pub struct GroupStats {
     pub group_id: GroupId,
     /// The number of members.
     pub members: usize,
-    /// The committed offsets, sorted by topic and partition. `None`: the total exceeds
-    /// `offsets_max`.
-    pub offsets: Option<Vec<PartitionOffset>>,
+    /// The committed offsets, sorted by topic and partition. Empty unless they were requested.
+    pub offsets: Vec<PartitionOffset>,
     /// The partitions that a share group has consumed. Their offsets are in `__share_group_state`.
     pub shared: Vec<SharedTopic>,
     /// The time at which a share group became idle (no members and no polls), in ms since 1970.

@@ -36,12 +36,10 @@ impl Coordinator {
     }
 
     pub(super) fn collect_group_stats(&self, request: &CollectGroupStats) -> CollectGroupStatsReply {
-        let offsets: usize = self.groups.keys().map(|group_id| self.offsets.count(group_id)).sum();
-        let is_within_limit = offsets <= request.offsets_max;
         let groups = self.groups.iter().map(|(group_id, group)| GroupStats {
             group_id: group_id.clone(),
             members: group.size(),
-            offsets: is_within_limit.then(|| self.offsets.list(group_id)),
+            offsets: if request.with_offsets { self.offsets.list(group_id) } else { Vec::new() },
             shared: match group {
                 Group::Share(group) => group.shared_topics().to_vec(),
                 Group::Classic(_) | Group::Consumer(_) => Vec::new(),

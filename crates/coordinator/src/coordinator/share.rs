@@ -191,7 +191,7 @@ mod tests {
             Coordinator::new(CoordinatorConfig::default()),
         );
         let unused_since = |coordinator: &Coordinator| {
-            let groups = coordinator.collect_group_stats(&CollectGroupStats { offsets_max: 0 });
+            let groups = coordinator.collect_group_stats(&CollectGroupStats { with_offsets: false });
             groups.first().and_then(|group| group.unused_since_ms)
         };
         let name = TopicName::new("t").unwrap();

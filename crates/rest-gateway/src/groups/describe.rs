@@ -30,8 +30,8 @@ use utoipa::IntoParams;
 use super::{blocked, lag, requests, shared_offsets, state_text};
 use crate::{context::Context, forward::CoordinatorRequest};
 
-/// Maximum number of partitions for which the time lag is computed. Very large groups report no
-/// time lag for the remaining partitions.
+/// Maximum number of partitions for which the time lag is exact. Very large groups report a lower
+/// bound for the remaining partitions.
 const TIME_LAG_PARTITIONS_MAX: usize = 1_000;
 
 /// How long to wait for the offsets of a share group. On timeout, its lag is unknown.
@@ -106,7 +106,7 @@ pub(super) async fn load_group(
 /// Returns the members of a group that this broker coordinates, and its partitions, with the lag
 /// not yet filled in. Omits topics that the user may not see. Waits until `deadline` for a share
 /// group's offsets.
-pub(super) async fn load_progress(
+async fn load_progress(
     context: &Context,
     permissions: &Permissions,
     group_id: &str,
@@ -162,7 +162,7 @@ async fn info(
 
 /// Converts the members of a group and parses their assignments. Omits topics that the user may not
 /// see.
-fn to_members(members: Vec<MemberDescription>, permissions: &Permissions) -> Vec<GroupMember> {
+pub(super) fn to_members(members: Vec<MemberDescription>, permissions: &Permissions) -> Vec<GroupMember> {
     let members = members.into_iter().map(|member| {
         // Other protocol types have their own formats.
         let assigned = parse_assignment(&member.assignment).unwrap_or_default();

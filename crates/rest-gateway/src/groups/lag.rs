@@ -4,18 +4,18 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use common::{Offset, PartitionId};
-use futures_util::{StreamExt, stream};
 use http_api::{ErrorCode, Problem, groups::GroupOffset, paths, records::RecordPage};
 use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
 use metadata_client::HttpRequest;
 
+use super::{
+    lag_table::LagTable,
+    progress::{GroupProgress, Position},
+};
 use crate::context::Context;
 
 /// How long to wait for the leaders.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Maximum number of concurrent reads of a partition's first unread record.
-const CONCURRENT_READS: usize = 16;
 
 /// Start and end offsets of logs.
 pub(super) type LogBounds = BTreeMap<TopicPartition, (i64, i64)>;
@@ -48,41 +48,31 @@ pub(super) async fn log_bounds(
     bounds.collect()
 }
 
-/// Fills in the log bounds and the lag of `offsets`. The time lag is computed for at most
-/// `reads_max` partitions, because each one requires a read.
+/// Fills in the log bounds and the lag of `offsets`. The time lag is exact for at most `reads_max`
+/// partitions, because each one requires a read.
 pub(super) async fn fill_in(context: &Context, offsets: &mut [GroupOffset], reads_max: usize) {
-    let partition =
-        |offset: &GroupOffset| TopicPartition::new(offset.topic.clone(), PartitionId(offset.partition));
-    let partitions: Vec<TopicPartition> = offsets.iter().map(partition).collect();
-    let bounds = log_bounds(context, IsolationLevel::ReadUncommitted, &partitions).await;
-    for offset in offsets.iter_mut() {
-        let Some((start, end)) = bounds.get(&partition(offset)) else { continue };
-        (offset.log_start_offset, offset.log_end_offset) = (Some(*start), Some(*end));
-        // Records deleted by retention can no longer be read, so they do not count as lag. Clamp
-        // the result, because clients can commit any offset.
-        let acknowledged = offset.acknowledged.unwrap_or(0);
-        let unread = |committed: i64| (end - committed.max(*start)).saturating_sub(acknowledged).max(0);
-        offset.lag = offset.offset.map(unread);
+    let group = GroupProgress { others: offsets.to_vec(), ..GroupProgress::default() };
+    let table = LagTable::measure(context, &[group], reads_max).await;
+    for offset in offsets {
+        let lag = table.lag_of(Position::from(&*offset));
+        (offset.log_start_offset, offset.log_end_offset) = lag.bounds.unzip();
+        offset.lag = lag.records;
+        offset.lag_ms = lag.ms;
     }
-    for offset in offsets.iter_mut() {
-        offset.lag_ms = offset.lag.filter(|lag| *lag == 0);
-    }
-    let behind = offsets.iter_mut().filter(|offset| offset.lag.is_some_and(|lag| lag > 0));
-    let reads = stream::iter(behind.take(reads_max)).for_each_concurrent(CONCURRENT_READS, |offset| async {
-        offset.lag_ms = age_of_first_unread(context, offset).await;
-    });
-    // After the timeout, the remaining values stay unknown.
-    let _ = tokio::time::timeout(LEADER_TIMEOUT, reads).await;
 }
 
-/// Returns the age of the first record that the group has not read, in ms.
-async fn age_of_first_unread(context: &Context, offset: &GroupOffset) -> Option<i64> {
-    let from = offset.offset?.max(offset.log_start_offset?);
+/// Returns the age of the first record from offset `from` on, in ms. The log ends at `end`.
+pub(super) async fn read_age(
+    context: &Context,
+    partition: &TopicPartition,
+    from: i64,
+    end: i64,
+) -> Option<i64> {
     let query = format!("offset={from}&maxRecords=1");
-    let partition = PartitionId(offset.partition);
-    let (page, _) = fetch_page(context, &offset.topic, partition, &query, LEADER_TIMEOUT).await.ok()?;
+    let page = fetch_page(context, &partition.topic, partition.partition, &query, LEADER_TIMEOUT);
+    let (page, _) = page.await.ok()?;
     let now_ms = context.partitions.services().wall_clock().now().ms;
-    age_of_first(&page, Offset(offset.log_end_offset?), now_ms)
+    age_of_first(&page, Offset(end), now_ms)
 }
 
 /// Returns the age of the first record in ms, or `None` if the record has no timestamp.

@@ -109,6 +109,7 @@ async fn list_local(
     };
     let mut groups: Vec<GroupListEntry> = groups.into_iter().flatten().map(entry).collect();
     if query.lag {
+        groups.retain(|group| permissions.sees_group(&group.summary.group_id));
         total_lag::fill_in(context, permissions, &mut groups).await;
     }
     Ok(groups)

@@ -4,38 +4,38 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
-use coordinator::{
-    api::{GroupStats, PartitionOffset},
-    share_records::SharedTopic,
-};
+use coordinator::GroupId;
 use coordinator_runtime::GroupSurvey;
-use http_api::groups::GroupOffset;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric},
     metrics::{MetricType, gauge::ConstGauge},
     registry::Registry,
 };
-use tokio::time::{Instant, timeout};
+use runtime::{
+    blocking,
+    metrics::encode_gauge,
+    worst_cases::{SERIES_MAX, WorstCases, severity},
+};
 
-use super::{lag, shared_offsets};
+use super::{
+    lag_table::{Lag, LagTable},
+    progress::{self, GroupProgress, Position},
+};
 use crate::context::Context;
 
-/// Maximum number of time series per metric. A metric that exceeds it is omitted.
-const SERIES_MAX: usize = 2_000;
+/// Maximum number of records that are read to compute the exact time lag.
+const TIME_LAG_READS_MAX: usize = 200;
 
-/// Maximum number of committed offsets that are used for sums.
-const OFFSETS_MAX: usize = 20_000;
-
-/// Maximum number of partitions whose first unread record is read to compute the time lag.
-const TIME_LAG_PARTITIONS_MAX: usize = 200;
-
-/// Maximum number of share group partitions. Groups beyond this limit report no offsets or lag.
-const SHARED_PARTITIONS_MAX: usize = 1_000;
+/// How long to wait for the positions of share groups.
+const SHARED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long to wait for the coordinators.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,16 +44,61 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GroupMetrics {
     snapshot: Arc<Mutex<GroupSnapshot>>,
+    /// Held during a refresh, which has a copy of all offsets.
+    refreshing: Arc<tokio::sync::Mutex<()>>,
+    /// The number of completed refreshes.
+    refreshes: Arc<AtomicU64>,
 }
 
+/// The totals of all groups, and the worst cases. Each list comes with the number that it omits.
 #[derive(Debug, Default)]
 struct GroupSnapshot {
     /// Number of groups. `None` if a coordinator on this broker did not respond.
     groups: Option<usize>,
-    /// Number of members by group.
-    members: BTreeMap<String, usize>,
-    /// Offsets with their group. `None` if there are too many.
-    offsets: Option<Vec<(String, GroupOffset)>>,
+    members: (Vec<(GroupId, usize)>, usize),
+    topics: (Vec<LagSeries>, usize),
+    partitions: (Vec<LagSeries>, usize),
+    total_members: usize,
+    total_lag: i64,
+    /// Number of groups with a position whose lag is unknown.
+    unmeasured: usize,
+    /// Number of positions without an exact time lag.
+    estimated: usize,
+}
+
+/// The labels and values of a group in a topic or a partition.
+type LagSeries = (Vec<(&'static str, String)>, LagValues);
+
+/// The values of a partition, or their sums over a topic. `None` is unknown.
+#[derive(Debug, Clone, Copy)]
+struct LagValues {
+    offset: Option<i64>,
+    records: Option<i64>,
+    ms: Option<i64>,
+}
+
+impl LagValues {
+    const ZERO: Self = Self { offset: Some(0), records: Some(0), ms: None };
+
+    fn add(&mut self, other: Self) {
+        // Clients can commit any number, so the sum must not overflow.
+        self.offset = self.offset.map(|sum| sum.saturating_add(other.offset.unwrap_or(0)));
+        // A sum without one of the partitions would be too small.
+        self.records = self.records.zip(other.records).map(|(sum, lag)| sum.saturating_add(lag));
+        self.ms = self.ms.max(other.ms);
+    }
+
+    fn to_series(self, group: &GroupId, topic: &str, partition: Option<i32>) -> LagSeries {
+        let mut labels = vec![("consumergroup", group.to_string()), ("topic", topic.to_owned())];
+        labels.extend(partition.map(|id| ("partition", id.to_string())));
+        (labels, self)
+    }
+
+    /// Groups with members have a ranking of their own, so that abandoned groups do not hide them.
+    fn severities(self, group: &GroupProgress) -> [i64; 3] {
+        let ms = self.ms.unwrap_or(0);
+        [self.records.unwrap_or(0), ms, if group.members > 0 { ms } else { 0 }]
+    }
 }
 
 impl GroupMetrics {
@@ -65,137 +110,122 @@ impl GroupMetrics {
     /// Updates the metrics before they are encoded. It queries committed offsets first and log end
     /// offsets second, so a group never appears to be ahead of a log.
     pub(crate) async fn refresh(&self, context: &Context) {
-        let GroupSurvey { groups, is_complete } =
-            context.groups.survey(OFFSETS_MAX, COORDINATOR_TIMEOUT).await;
+        let refreshes = self.refreshes.load(Ordering::Relaxed);
+        let _refreshing = self.refreshing.lock().await;
+        if self.refreshes.load(Ordering::Relaxed) != refreshes {
+            // Concurrent scrapes share one result.
+            return;
+        }
+        let GroupSurvey { groups, is_complete } = context.groups.survey(true, COORDINATOR_TIMEOUT).await;
         let count = is_complete.then_some(groups.len());
-        let members = groups.iter().map(|group| (group.group_id.to_string(), group.members)).collect();
-        let shared: Vec<(String, Vec<SharedTopic>)> =
-            groups.iter().map(|group| (group.group_id.to_string(), group.shared.clone())).collect();
-        let offsets = match committed(groups) {
-            None => None,
-            Some((mut groups, mut offsets)) => {
-                for (group_id, progress) in share_groups(context, shared).await {
-                    groups.extend(std::iter::repeat_n(group_id, progress.len()));
-                    offsets.extend(progress);
-                }
-                lag::fill_in(context, &mut offsets, TIME_LAG_PARTITIONS_MAX).await;
-                Some(groups.into_iter().zip(offsets).collect())
-            }
-        };
-        let snapshot = GroupSnapshot { groups: count, members, offsets };
+        let mut groups: Vec<_> = groups.into_iter().map(GroupProgress::from).collect();
+        progress::load_shared(context, &mut groups, SHARED_TIMEOUT).await;
+        let table = LagTable::measure(context, &groups, TIME_LAG_READS_MAX).await;
+        let summarize = move || GroupSnapshot::new(count, &groups, |position| table.lag_of(position));
+        let snapshot = blocking::run(summarize).await;
         *self.snapshot.lock().unwrap_or_else(PoisonError::into_inner) = snapshot;
+        self.refreshes.fetch_add(1, Ordering::Relaxed);
     }
-}
-
-/// Returns the group ids and their committed offsets as parallel lists, or `None` if there are too
-/// many.
-fn committed(groups: Vec<GroupStats>) -> Option<(Vec<String>, Vec<GroupOffset>)> {
-    let (mut group_ids, mut offsets) = (Vec::new(), Vec::new());
-    for group in groups {
-        for PartitionOffset { topic, partition, offset } in group.offsets? {
-            group_ids.push(group.group_id.to_string());
-            let (topic, offset) = (topic.to_string(), Some(offset.0));
-            offsets.push(GroupOffset { topic, partition, offset, ..GroupOffset::default() });
-        }
-    }
-    (offsets.len() <= OFFSETS_MAX).then_some((group_ids, offsets))
-}
-
-/// Returns the progress of share groups, which is not stored with committed offsets.
-async fn share_groups(
-    context: &Context,
-    groups: Vec<(String, Vec<SharedTopic>)>,
-) -> Vec<(String, Vec<GroupOffset>)> {
-    let (mut found, mut total) = (Vec::new(), 0_usize);
-    for (group_id, topics) in groups.into_iter().filter(|(_, topics)| !topics.is_empty()) {
-        total += topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
-        if total > SHARED_PARTITIONS_MAX {
-            break;
-        }
-        let progress = shared_offsets::progress(context, &group_id, &topics, Instant::now());
-        let Ok(progress) = timeout(COORDINATOR_TIMEOUT, progress).await else { break };
-        found.push((group_id, progress));
-    }
-    found
-}
-
-/// Sums over the partitions of a topic that a group reads.
-struct TopicLag {
-    offset: i64,
-    /// `None` if any partition's lag is unknown, because the sum would then be too small.
-    lag: Option<i64>,
-    /// Lag of the partition that is furthest behind. `None` if it is unknown.
-    lag_ms: Option<i64>,
 }
 
 impl GroupSnapshot {
-    fn by_topic(&self) -> BTreeMap<(&str, &str), TopicLag> {
-        let mut topics: BTreeMap<(&str, &str), TopicLag> = BTreeMap::new();
-        for (group, partition) in self.offsets.iter().flatten() {
-            let empty = TopicLag { offset: 0, lag: Some(0), lag_ms: None };
-            let topic = topics.entry((group, &partition.topic)).or_insert(empty);
-            // Clients can commit any number, so the sum must not overflow.
-            topic.offset = topic.offset.saturating_add(partition.offset.unwrap_or(0));
-            topic.lag = topic.lag.zip(partition.lag).map(|(sum, lag)| sum.saturating_add(lag));
-            topic.lag_ms = topic.lag_ms.max(partition.lag_ms);
+    fn new(count: Option<usize>, groups: &[GroupProgress], lag_of: impl Fn(Position<'_>) -> Lag) -> Self {
+        let mut snapshot = Self { groups: count, ..Self::default() };
+        let mut members = WorstCases::new(SERIES_MAX);
+        let mut topics = WorstCases::new(SERIES_MAX);
+        let mut partitions = WorstCases::new(SERIES_MAX);
+        for group in groups {
+            let mut sums: BTreeMap<&str, LagValues> = BTreeMap::new();
+            let mut is_unmeasured = !group.unloaded.is_empty();
+            for position in group.positions() {
+                let Lag { records, ms, is_estimate, .. } = lag_of(position);
+                let values = LagValues { offset: position.offset, records, ms };
+                sums.entry(position.topic).or_insert(LagValues::ZERO).add(values);
+                partitions.add(values.severities(group), (&group.id, position, values));
+                snapshot.total_lag = snapshot.total_lag.saturating_add(records.unwrap_or(0));
+                snapshot.estimated += usize::from(is_estimate);
+                is_unmeasured |= position.offset.is_some() && records.is_none();
+            }
+            let mut total = LagValues::ZERO;
+            // The worst topic of each group has another ranking, so that one group with many topics
+            // does not hide the others.
+            let worst_topic = sums.iter().max_by_key(|(_, sum)| sum.ms).map(|(topic, _)| *topic);
+            for (topic, sum) in sums {
+                let [records, ms, active_ms] = sum.severities(group);
+                let group_ms = if worst_topic == Some(topic) { ms } else { 0 };
+                topics.add([records, ms, active_ms, group_ms], (&group.id, topic, sum));
+                total.add(sum);
+            }
+            let [records, ms, active_ms] = total.severities(group);
+            members.add([records, ms, active_ms, severity(group.members)], (group.id.clone(), group.members));
+            snapshot.total_members += group.members;
+            snapshot.unmeasured += usize::from(is_unmeasured);
         }
-        topics
+        snapshot.members = members.finish();
+        let (topics, omitted) = topics.finish();
+        let topics = topics.into_iter().map(|(group, topic, sum)| sum.to_series(group, topic, None));
+        snapshot.topics = (topics.collect(), omitted);
+        let (partitions, omitted) = partitions.finish();
+        let partitions = partitions
+            .into_iter()
+            .map(|(group, at, values)| values.to_series(group, at.topic, Some(at.partition)));
+        snapshot.partitions = (partitions.collect(), omitted);
+        snapshot
     }
 
-    fn encode_partitions(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        type Value = fn(&GroupOffset) -> Option<i64>;
-        let gauges: [(&str, &str, Value); 2] = [
-            (
-                "kafka_consumergroup_current_offset",
-                "Committed offset of a group; reported by its coordinator",
-                |partition| partition.offset,
-            ),
-            (
-                "kafka_consumergroup_lag",
-                "Records that a group has not committed, never negative; reported by its coordinator",
-                |partition| partition.lag,
-            ),
-        ];
-        let offsets = self.offsets.as_deref().unwrap_or_default();
-        for (name, help, value) in gauges {
-            let series = offsets.iter().filter_map(|(group, offset)| {
-                let partition = offset.partition.to_string();
-                let labels = [
-                    ("consumergroup", group.clone()),
-                    ("topic", offset.topic.clone()),
-                    ("partition", partition),
-                ];
-                Some((labels, value(offset)?))
-            });
-            encode_family(encoder, name, help, series)?;
-        }
-        Ok(())
+    fn encode_totals(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let help = "Sum of the known lag of all groups that this broker coordinates, in records";
+        encode_gauge(encoder, "dmq_consumer_groups_lag", help, self.total_lag)?;
+        let help = "Members of all groups that this broker coordinates";
+        encode_gauge(encoder, "dmq_consumer_groups_members", help, self.total_members)?;
+        let help = "Groups whose lag is unknown because a broker did not respond in time";
+        encode_gauge(encoder, "dmq_consumer_groups_unmeasured", help, self.unmeasured)?;
+        let help = "Groups that have no series for their members because of the limit";
+        encode_gauge(encoder, "dmq_omitted_groups", help, self.members.1)?;
+        let help = "Topics of groups that have no series because of the limit";
+        encode_gauge(encoder, "dmq_omitted_group_topics", help, self.topics.1)?;
+        let help = "Partitions of groups that have no series because of the limit";
+        encode_gauge(encoder, "dmq_omitted_group_partitions", help, self.partitions.1)?;
+        let help = "Partitions of groups whose lag in seconds is only a lower bound, or missing";
+        encode_gauge(encoder, "dmq_omitted_lag_reads", help, self.estimated)
     }
 
-    fn encode_topics(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let topics = self.by_topic();
-        let series = |value: fn(&TopicLag) -> Option<i64>| {
-            topics.iter().filter_map(move |((group, topic), lag)| {
-                let labels = [("consumergroup", (*group).to_owned()), ("topic", (*topic).to_owned())];
-                Some((labels, value(lag)?))
-            })
-        };
+    fn encode_lags(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let (partitions, _) = &self.partitions;
+        let (topics, _) = &self.topics;
+        let help = "Committed offset of a group; reported by its coordinator";
+        encode_family(
+            encoder,
+            "kafka_consumergroup_current_offset",
+            help,
+            known(partitions, |it| it.offset),
+        )?;
+        let help = "Records that a group has not committed, never negative; reported by its coordinator";
+        encode_family(encoder, "kafka_consumergroup_lag", help, known(partitions, |it| it.records))?;
         let help = "Sum of the committed offsets of a group in a topic";
         encode_family(
             encoder,
             "kafka_consumergroup_current_offset_sum",
             help,
-            series(|topic| Some(topic.offset)),
+            known(topics, |it| it.offset),
         )?;
         let help = "Records of a topic that a group has not committed, never negative";
-        encode_family(encoder, "kafka_consumergroup_lag_sum", help, series(|topic| topic.lag))?;
-        let seconds = series(|topic| topic.lag_ms).map(|(labels, ms)| (labels, ms as f64 / 1_000.0));
+        encode_family(encoder, "kafka_consumergroup_lag_sum", help, known(topics, |it| it.records))?;
+        let seconds = known(topics, |it| it.ms).map(|(labels, ms)| (labels, ms as f64 / 1_000.0));
         let help = "Age of the oldest record of a topic that a group has not committed";
         encode_family(encoder, "dmq_consumer_group_lag_seconds", help, seconds)
     }
 }
 
-/// Encodes a metric family. If there are too many time series, all of them are omitted.
+/// Returns the series for which a value is known.
+fn known(
+    series: &[LagSeries],
+    value: fn(&LagValues) -> Option<i64>,
+) -> impl Iterator<Item = (&[(&'static str, String)], i64)> {
+    series.iter().filter_map(move |(labels, values)| Some((labels.as_slice(), value(values)?)))
+}
+
+/// Encodes a family of gauges. The caller limits the number of series.
 pub(crate) fn encode_family<L, N>(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
@@ -207,10 +237,9 @@ where
     N: Copy,
     ConstGauge<N>: EncodeMetric,
 {
-    let series: Vec<_> = series.take(SERIES_MAX + 1).collect();
     let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-    for (labels, value) in series.iter().filter(|_| series.len() <= SERIES_MAX) {
-        ConstGauge::new(*value).encode(family.encode_family(labels)?)?;
+    for (labels, value) in series {
+        ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
     }
     Ok(())
 }
@@ -223,17 +252,18 @@ impl Collector for GroupMetrics {
             let groups = encoder.encode_descriptor("dmq_consumer_groups", help, None, MetricType::Gauge)?;
             ConstGauge::new(count as u64).encode(groups)?;
         }
-        let members = snapshot.members.iter();
-        let members = members.map(|(group, members)| ([("consumergroup", group.clone())], *members as u64));
+        let members = snapshot.members.0.iter();
+        let members = members.map(|(group, members)| ([("consumergroup", group.as_str())], *members as u64));
         let help = "Members of a group; reported by its coordinator";
         encode_family(&mut encoder, "kafka_consumergroup_members", help, members)?;
-        snapshot.encode_partitions(&mut encoder)?;
-        snapshot.encode_topics(&mut encoder)
+        snapshot.encode_totals(&mut encoder)?;
+        snapshot.encode_lags(&mut encoder)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use http_api::groups::GroupOffset;
     use prometheus_client::encoding::text::encode;
 
     use super::*;
@@ -246,12 +276,15 @@ mod tests {
     fn sums_require_the_values_of_all_partitions() {
         let offsets =
             [offset("a", 0, Some(6)), offset("a", 1, None), offset("b", 0, Some(1)), offset("b", 1, Some(2))];
-        let snapshot = GroupSnapshot {
-            groups: None,
-            members: BTreeMap::from([("a \"g\"\n".to_owned(), 1)]),
-            offsets: Some(offsets.map(|offset| ("g".to_owned(), offset)).into()),
-        };
-        let metrics = GroupMetrics { snapshot: Arc::new(Mutex::new(snapshot)) };
+        let groups = [
+            GroupProgress { id: "a \"g\"\n".into(), members: 1, ..GroupProgress::default() },
+            GroupProgress { id: "g".into(), others: offsets.to_vec(), ..GroupProgress::default() },
+        ];
+        let snapshot = GroupSnapshot::new(None, &groups, |at| {
+            let found = offsets.iter().find(|it| it.topic == at.topic && it.partition == at.partition);
+            Lag { records: found.unwrap().lag, ..Lag::default() }
+        });
+        let metrics = GroupMetrics { snapshot: Arc::new(Mutex::new(snapshot)), ..GroupMetrics::default() };
         let mut registry = Registry::default();
         metrics.register(&mut registry);
         let mut text = String::new();
@@ -266,10 +299,14 @@ mod tests {
         let lag = "kafka_consumergroup_lag_sum";
         assert_eq!(lines(lag), [line(lag, "b", 3)]);
         assert_eq!(lines("kafka_consumergroup_lag").len(), 3);
-        assert!(!text.contains("dmq_consumer_groups"));
+        assert!(!text.contains("dmq_consumer_groups "));
+        assert!(text.contains("dmq_consumer_groups_unmeasured 1\n"));
         assert_eq!(
             lines("kafka_consumergroup_members"),
-            [r#"kafka_consumergroup_members{consumergroup="a \"g\"\n"} 1"#]
+            [
+                r#"kafka_consumergroup_members{consumergroup="a \"g\"\n"} 1"#,
+                r#"kafka_consumergroup_members{consumergroup="g"} 0"#
+            ]
         );
     }
 }

@@ -1,81 +1,120 @@
 //! Computes the member count and total lag for each group in a listing.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use access::ResourceType;
+use coordinator::api::DescribeGroup;
+use futures_util::{StreamExt as _, stream};
 use http_api::groups::{GroupListEntry, GroupOffset};
 use runtime::Permissions;
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, task::coop::consume_budget, time::timeout};
 
 use super::{
-    describe::{load_group, load_progress},
-    lag,
+    describe::to_members,
+    lag_table::{Lag, LagTable},
+    progress::{self, CONCURRENT_GROUPS, GroupProgress},
+    requests,
 };
 use crate::context::Context;
 
 /// How long to wait for the coordinators on this broker.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Maximum number of partitions across all groups. The lag of groups beyond this limit is unknown.
-const PARTITIONS_MAX: usize = 20_000;
+/// How long to wait for the positions of share groups.
+const SHARED_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Maximum number of partitions whose first unread record is read to compute the time lag.
-const TIME_LAG_PARTITIONS_MAX: usize = 1_000;
+/// Maximum number of records that are read to compute the exact time lag.
+const TIME_LAG_READS_MAX: usize = 1_000;
+
+/// Maximum number of lists whose lag is computed at the same time.
+const CONCURRENT_LISTS: usize = 4;
+
+/// Limits the lists of groups with lag in progress, because each has a copy of all offsets.
+#[derive(Debug)]
+pub struct LagListLimit(Semaphore);
+
+impl Default for LagListLimit {
+    fn default() -> Self {
+        Self(Semaphore::new(CONCURRENT_LISTS))
+    }
+}
 
 /// Fills in the members and the lag of groups that this broker coordinates. Values that are not
 /// available before the timeout are omitted. Topics that the user may not see do not count.
-pub(super) async fn fill_in(context: &Context, permissions: &Permissions, groups: &mut [GroupListEntry]) {
-    let mut partitions: Vec<GroupOffset> = Vec::new();
-    // The number of partitions of each group, in the order of `groups`.
-    let mut counts: Vec<usize> = Vec::new();
-    let load = async {
-        for group in groups.iter_mut() {
-            if partitions.len() >= PARTITIONS_MAX {
-                return;
-            }
-            // A group that was deleted in the meantime has no partitions.
-            let mut own = Vec::new();
-            if let Ok((description, mut committed)) = load_group(context, &group.summary.group_id).await {
-                committed.retain(|topic| permissions.sees(ResourceType::Topic, topic.name.as_str()));
-                let group_id = &group.summary.group_id;
-                // Do not wait for offsets, because that would delay the other groups.
-                let now = Instant::now();
-                let loaded =
-                    load_progress(context, permissions, group_id, &description, committed, now).await;
-                if let Ok((members, offsets)) = loaded {
-                    group.members = Some(members.len());
-                    own = offsets;
-                }
-            }
-            counts.push(own.len());
-            partitions.extend(own);
+pub(super) async fn fill_in(context: &Context, permissions: &Permissions, entries: &mut [GroupListEntry]) {
+    if entries.is_empty() {
+        return;
+    }
+    let _permit = context.lag_lists.0.acquire().await;
+    let mut entries: BTreeMap<String, &mut GroupListEntry> =
+        entries.iter_mut().map(|entry| (entry.summary.group_id.clone(), entry)).collect();
+    let mut groups = Vec::new();
+    for group in context.groups.survey(true, COORDINATOR_TIMEOUT).await.groups {
+        if entries.contains_key(group.group_id.as_str()) {
+            let mut group = GroupProgress::from(group);
+            group.committed.retain(|offset| permissions.sees(ResourceType::Topic, offset.topic.as_str()));
+            group.unloaded.retain(|topic| permissions.sees(ResourceType::Topic, topic.name.as_str()));
+            groups.push(group);
         }
-    };
-    // After the timeout, the lag of the remaining groups stays unknown.
-    let _ = tokio::time::timeout(COORDINATOR_TIMEOUT, load).await;
-    lag::fill_in(context, &mut partitions, TIME_LAG_PARTITIONS_MAX).await;
-    let mut remaining = partitions.as_slice();
-    for (group, count) in groups.iter_mut().zip(counts) {
-        let Some((own, others)) = remaining.split_at_checked(count) else { return };
-        group.lag = total_records(own);
-        group.lag_ms = age_of_oldest(own);
-        remaining = others;
+        consume_budget().await;
+    }
+    let active: Vec<_> =
+        groups.iter_mut().filter(|group| group.members > 0 && group.unloaded.is_empty()).collect();
+    let assign = stream::iter(active)
+        .for_each_concurrent(CONCURRENT_GROUPS, |group| add_assigned(context, permissions, group));
+    // After the timeout, the remaining groups have the lag of their committed offsets.
+    let _ = timeout(COORDINATOR_TIMEOUT, assign).await;
+    progress::load_shared(context, &mut groups, SHARED_TIMEOUT).await;
+    let table = LagTable::measure(context, &groups, TIME_LAG_READS_MAX).await;
+    for group in &groups {
+        let Some(entry) = entries.get_mut(group.id.as_str()) else { continue };
+        let lags: Vec<Lag> = group.positions().map(|position| table.lag_of(position)).collect();
+        entry.members = Some(group.members);
+        entry.lag = total_records(&lags);
+        entry.lag_ms = age_of_oldest(&lags);
+        consume_budget().await;
+    }
+}
+
+/// Adds the partitions that are assigned to a member but have no committed offset.
+async fn add_assigned(context: &Context, permissions: &Permissions, group: &mut GroupProgress) {
+    let request = DescribeGroup { group_id: group.id.clone() };
+    let Ok(described) = requests::call_group(context, group.id.as_str(), request).await else { return };
+    let members = to_members(described.members, permissions);
+    let mut known: BTreeSet<_> =
+        group.committed.iter().map(|offset| (offset.topic.as_str(), offset.partition)).collect();
+    for assigned in members.iter().flat_map(|member| &member.assignment) {
+        let topic = assigned.topic.as_str();
+        let count = context.image.read(|state| state.topic(topic).map_or(0, |topic| topic.partitions.len()));
+        for &partition in &assigned.partitions {
+            // An assignment can name arbitrary partitions.
+            let exists = usize::try_from(partition).is_ok_and(|index| index < count);
+            if exists && known.insert((topic, partition)) {
+                group.others.push(GroupOffset {
+                    topic: topic.to_owned(),
+                    partition,
+                    ..GroupOffset::default()
+                });
+            }
+        }
     }
 }
 
 /// Returns the number of unread records in a partition. An empty partition has none, even if the
 /// group has not committed an offset.
-fn unread(partition: &GroupOffset) -> Option<i64> {
-    let is_empty =
-        partition.log_end_offset.is_some() && partition.log_end_offset == partition.log_start_offset;
-    match partition.lag {
+fn unread(partition: &Lag) -> Option<i64> {
+    let is_empty = partition.bounds.is_some_and(|(start, end)| start == end);
+    match partition.records {
         None if is_empty => Some(0),
         lag => lag,
     }
 }
 
 /// Returns a group's total number of unread records, or `None` if it is unknown for any partition.
-fn total_records(partitions: &[GroupOffset]) -> Option<i64> {
+fn total_records(partitions: &[Lag]) -> Option<i64> {
     if partitions.is_empty() {
         return None;
     }
@@ -84,10 +123,10 @@ fn total_records(partitions: &[GroupOffset]) -> Option<i64> {
 
 /// Returns the age of the oldest unread record in ms. If the age is unknown for some partitions,
 /// the remaining ones provide a lower bound.
-fn age_of_oldest(partitions: &[GroupOffset]) -> Option<i64> {
-    let age = |partition: &GroupOffset| match unread(partition) {
+fn age_of_oldest(partitions: &[Lag]) -> Option<i64> {
+    let age = |partition: &Lag| match unread(partition) {
         Some(0) => Some(0),
-        _ => partition.lag_ms,
+        _ => partition.ms,
     };
     let oldest = partitions.iter().filter_map(age).max()?;
     let is_complete = partitions.iter().all(|partition| age(partition).is_some());
@@ -99,12 +138,11 @@ mod tests {
     use super::*;
 
     /// A partition with 10 records.
-    fn partition(lag: Option<i64>, lag_ms: Option<i64>) -> GroupOffset {
-        let (log_start_offset, log_end_offset) = (Some(0), Some(10));
-        GroupOffset { log_start_offset, log_end_offset, lag, lag_ms, ..GroupOffset::default() }
+    fn partition(records: Option<i64>, ms: Option<i64>) -> Lag {
+        Lag { bounds: Some((0, 10)), records, ms, is_estimate: false }
     }
 
-    fn total(partitions: &[GroupOffset]) -> (Option<i64>, Option<i64>) {
+    fn total(partitions: &[Lag]) -> (Option<i64>, Option<i64>) {
         (total_records(partitions), age_of_oldest(partitions))
     }
 
@@ -114,14 +152,14 @@ mod tests {
         let uncommitted = partition(None, None);
         assert_eq!(total(&[]), (None, None));
         assert_eq!(total(std::slice::from_ref(&uncommitted)), (None, None));
-        assert_eq!(total(&[read.clone(), uncommitted.clone()]), (None, None));
+        assert_eq!(total(&[read, uncommitted]), (None, None));
         assert_eq!(total(&[partition(Some(4), Some(700)), uncommitted]), (None, Some(700)));
         assert_eq!(
             total(&[partition(Some(4), Some(700)), partition(Some(3), Some(900))]),
             (Some(7), Some(900))
         );
         // No offset is needed to know that an empty partition has no unread records.
-        let empty = GroupOffset { log_end_offset: Some(0), ..partition(None, None) };
+        let empty = Lag { bounds: Some((0, 0)), ..partition(None, None) };
         assert_eq!(total(&[read, empty]), (Some(0), Some(0)));
         assert_eq!(
             total(&[partition(Some(i64::MAX), None), partition(Some(1), None)]),

@@ -90,7 +90,7 @@ async fn delete_unused_groups(context: &Context) {
         // An incorrect clock must not cause groups to be deleted.
         let Some(now_ms) = services.wall_clock().now().confirmed_ms() else { continue };
         let unused_before_ms = now_ms.saturating_sub(i64::from(minutes) * 60_000);
-        for group in context.groups.survey(0, COORDINATOR_TIMEOUT).await.groups {
+        for group in context.groups.survey(false, COORDINATOR_TIMEOUT).await.groups {
             let group_id = group.group_id.as_str();
             if !is_unused(&group, unused_before_ms) || has_dead_letters(context, group_id) {
                 continue;
@@ -139,7 +139,7 @@ mod tests {
         let group = |unused_since_ms| GroupStats {
             group_id: "g".into(),
             members: 0,
-            offsets: None,
+            offsets: Vec::new(),
             shared: Vec::new(),
             unused_since_ms,
         };
