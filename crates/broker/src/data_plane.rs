@@ -229,11 +229,16 @@ fn start_coordinators(
         CoordinatorTopic::new(settings.broker_id, options, Arc::clone(image), link, metadata)
     };
     let memory = CoordinatorMemory::default();
-    let share_states =
-        ShareGroupStates::start(tasks, image, partitions, topic(settings.share_states_topic()));
+    let share_states = ShareGroupStates::start(
+        tasks,
+        config.clone(),
+        image,
+        partitions,
+        topic(settings.share_states_topic()),
+    );
     let (offsets_topic, topic) = (topic(settings.offsets_topic()), topic(settings.transactions_topic()));
-    let groups = Groups::start(tasks, config.clone(), image, partitions, offsets_topic, memory.clone());
-    let transactions = Transactions::start(tasks, config.clone(), image, partitions, topic.clone(), memory);
+    let groups = Groups::start(tasks, config.clone(), image, partitions, offsets_topic, memory);
+    let transactions = Transactions::start(tasks, config.clone(), image, partitions, topic.clone());
     let connection = ConnectionOptions {
         client_id: format!("dmq-broker-{}-transactions", settings.broker_id),
         ..ConnectionOptions::default()

@@ -1,17 +1,24 @@
-//! The memory limit that all coordinators of a broker share.
+//! The memory limits of the coordinators of a broker.
 
 use std::sync::{
     Arc,
     atomic::{AtomicI64, Ordering},
 };
 
+use cluster_link::broker_config::LiveConfig;
 use coordinator::{MemoryBudget, Now};
+use settings::broker_config;
 
 /// The minimum time between two warnings about exhausted memory, in ms.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
-/// The memory budget for all groups and transactional ids that a broker coordinates. Clones share
-/// the budget.
+/// Returns the limit for transactional ids, and that for share states, in bytes. Each has a budget
+/// of its own, so that neither can block groups.
+pub(crate) fn secondary_bytes_max(config: &LiveConfig) -> usize {
+    config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES) / 2
+}
+
+/// The memory budget for all groups that a broker coordinates. Clones share the budget.
 #[derive(Debug, Clone)]
 pub struct CoordinatorMemory {
     budget: MemoryBudget,
@@ -26,7 +33,7 @@ pub struct MemoryUsage {
     pub used_bytes: usize,
     /// The maximum, in bytes (`group.coordinator.memory.max.bytes`).
     pub max_bytes: usize,
-    /// Whether new groups and transactional ids are refused.
+    /// Whether new groups are refused.
     pub refuses_groups: bool,
 }
 
@@ -68,7 +75,7 @@ impl CoordinatorMemory {
                 event = "coordinator.memory_exhausted",
                 used_bytes = self.budget.used(),
                 refusals = self.budget.refusals(),
-                "refusing new consumer groups, members, offsets or transactional ids, because coordinator \
+                "refusing new consumer groups, members or offsets, because coordinator \
                  memory is exhausted; delete unused groups, or raise `group.coordinator.memory.max.bytes`",
             );
         }

@@ -265,7 +265,8 @@ impl Server {
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.metrics.register(registry);
         self.fetch_sessions.register(registry);
-        registry.register_collector(Box::new(ShareGroupCollector(Arc::clone(&self.share_groups))));
+        let share_groups = ShareGroupCollector(Arc::clone(&self.share_groups), self.share_states.clone());
+        registry.register_collector(Box::new(share_groups));
     }
 
     /// Whether clients can connect. For a broker without a Kafka listener, this is true as soon as

@@ -26,7 +26,7 @@ impl Collector for GroupCollector {
         let gauges = [
             (
                 "dmq_group_memory_bytes",
-                "Memory of groups and transactional ids on their coordinator",
+                "Memory of groups and committed offsets on their coordinator",
                 used_bytes,
             ),
             ("dmq_group_memory_max_bytes", "Maximum of dmq_group_memory_bytes", max_bytes),

@@ -89,7 +89,8 @@ impl StateMachine for GroupMachine {
 
     /// A consumer that resumes at a stale offset processes records twice.
     fn needs_current_state(request: &Request) -> bool {
-        matches!(request, Request::OffsetFetch(_))
+        // Brokers delete the states of a share group that is described as missing.
+        matches!(request, Request::OffsetFetch(_) | Request::ShareGroupDescribe(_))
     }
 
     fn is_read_only(request: &Request) -> bool {

@@ -55,7 +55,7 @@ mod tests {
         ProducerId,
         transactions::{
             Action, AddPartitionsToTxn, EndTxn, InitProducerId, ProducerIdentity, Request, TransactionConfig,
-            TransactionPartition, Verdict,
+            TransactionMemory, TransactionPartition, Verdict,
         },
     };
     use replica_manager::partition::testing::{ME, partition};
@@ -69,7 +69,6 @@ mod tests {
             serve::Serving,
             stage::Stage,
         },
-        memory::CoordinatorMemory,
         state_machine::StateMachine,
         transactions::TransactionMachine,
     };
@@ -87,6 +86,7 @@ mod tests {
                 transaction_timeout_ms: 60_000,
                 producer: None,
                 spare_id: producer.id,
+                owner: "User:a".into(),
             }
             .into(),
             AddPartitionsToTxn { transactional_id: id(), producer, partitions }.into(),
@@ -110,14 +110,14 @@ mod tests {
             queue,
             stage: Stage::default(),
             clock: Tasks::new().running_clock(),
-            budget: CoordinatorMemory::default(),
+            budget: TransactionMemory::default(),
             actions: Arc::new(move |_, _, actions| started.try_send(actions).unwrap()),
         };
         for request in one_transaction() {
             let (reply_to, _) = oneshot::channel();
             requests.try_send(Command::Request { request, guard: None, reply_to }).unwrap();
         }
-        let machine = TransactionMachine::new(TransactionConfig::default(), CoordinatorMemory::default());
+        let machine = TransactionMachine::new(TransactionConfig::default(), TransactionMemory::default());
         tokio::select! {
             error = Serving::new(&mut owner, machine).run() => panic!("{error}"),
             actions = actions.recv() => assert!(matches!(actions.unwrap()[..], [Action::WriteMarker(_)])),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 
 use common::{LeaderEpoch, TopicId};
-use coordinator::{Now, ProducerId, Token, Topics};
+use coordinator::{MemoryBudget, MemoryShare, Now, ProducerId, Token, Topics};
 use share::{
     InitializeState, ReadState, ShareState, ShareStates, StateError, StateKey, StateRecord, StateSummary,
     WriteState,
@@ -28,6 +28,7 @@ pub(crate) enum StateRequest {
     Summarize(StateKey),
     /// Lists the states that have pending dead letters.
     ListWithDeadLetters,
+    ListKeys,
 }
 
 /// The reply to a [`StateRequest`].
@@ -41,6 +42,8 @@ pub(crate) enum StateReply {
     Summary(Option<StateSummary>),
     /// The reply to `ListWithDeadLetters`.
     Listed(Vec<(StateKey, StateSummary)>),
+    /// The reply to `ListKeys`.
+    Keys(Vec<StateKey>),
 }
 
 /// The states in one partition of `__share_group_state`.
@@ -53,22 +56,30 @@ pub(crate) struct ShareStateMachine {
     unknown_topics: BTreeSet<TopicId>,
     /// The time after which topics that are still unknown count as deleted.
     unknown_until_ms: i64,
+    /// Shared with the other partitions on this broker.
+    budget: MemoryBudget,
+    memory: MemoryShare,
+    memory_bytes_max: usize,
 }
 
 impl StateMachine for ShareStateMachine {
     type Request = StateRequest;
     type Reply = StateReply;
     type Action = Infallible;
-    type Config = ();
+    /// The memory limit, in bytes.
+    type Config = usize;
     type Context = Arc<Topics>;
-    type Budget = ();
+    type Budget = MemoryBudget;
 
-    fn new((): (), (): ()) -> Self {
+    fn new(memory_bytes_max: usize, budget: MemoryBudget) -> Self {
         Self {
             states: ShareStates::default(),
             topics: Arc::default(),
             unknown_topics: BTreeSet::new(),
             unknown_until_ms: 0,
+            memory: MemoryShare::new(&budget, 0),
+            budget,
+            memory_bytes_max,
         }
     }
 
@@ -79,6 +90,7 @@ impl StateMachine for ShareStateMachine {
         _transaction: Option<ProducerId>,
     ) -> Result<(), ReplayError> {
         self.states.replay(codec::decode(key, value)?);
+        self.update_memory();
         Ok(())
     }
 
@@ -93,11 +105,16 @@ impl StateMachine for ShareStateMachine {
     }
 
     fn handle(&mut self, token: Token, request: StateRequest, now: Now) -> Decided<Self> {
+        let used_elsewhere = self.budget.used().saturating_sub(self.states.memory_bytes());
+        self.states.limit_memory(self.memory_bytes_max, used_elsewhere);
         let (record, reply) = self.decide(request, now);
+        self.update_memory();
         encode(record.into_iter().collect(), Some((token, reply)), now)
     }
 
-    fn set_config(&mut self, (): ()) {}
+    fn set_config(&mut self, memory_bytes_max: usize) {
+        self.memory_bytes_max = memory_bytes_max;
+    }
 
     /// Removes the states of topics whose records were deleted since the last call. A topic that
     /// this broker does not know yet is not treated as deleted.
@@ -105,6 +122,7 @@ impl StateMachine for ShareStateMachine {
         let before = std::mem::replace(&mut self.topics, topics);
         let after = &self.topics;
         let records = self.states.delete_topics(|id| before.has_records(id) && !after.has_records(id));
+        self.update_memory();
         encode(records, None, now)
     }
 
@@ -115,6 +133,7 @@ impl StateMachine for ShareStateMachine {
         }
         let (unknown, topics) = (std::mem::take(&mut self.unknown_topics), &self.topics);
         let records = self.states.delete_topics(|id| unknown.contains(&id) && !topics.has_records(id));
+        self.update_memory();
         encode(records, None, now)
     }
 
@@ -129,7 +148,7 @@ impl StateMachine for ShareStateMachine {
 
     fn is_read_only(request: &StateRequest) -> bool {
         match request {
-            StateRequest::Summarize(_) | StateRequest::ListWithDeadLetters => true,
+            StateRequest::Summarize(_) | StateRequest::ListWithDeadLetters | StateRequest::ListKeys => true,
             // A read is not read-only, because it stores the leader epoch.
             StateRequest::Read(_)
             | StateRequest::Initialize(_)
@@ -140,6 +159,10 @@ impl StateMachine for ShareStateMachine {
 }
 
 impl ShareStateMachine {
+    fn update_memory(&mut self) {
+        self.memory.resize(self.states.memory_bytes());
+    }
+
     fn decide(&mut self, request: StateRequest, now: Now) -> (Option<StateRecord>, StateReply) {
         match request {
             StateRequest::Initialize(mut request) => {
@@ -162,6 +185,7 @@ impl ShareStateMachine {
             StateRequest::Delete(key) => (self.states.delete(&key), StateReply::Changed(Ok(()))),
             StateRequest::Summarize(key) => (None, StateReply::Summary(self.states.summary(&key))),
             StateRequest::ListWithDeadLetters => (None, StateReply::Listed(self.states.with_dead_letters())),
+            StateRequest::ListKeys => (None, StateReply::Keys(self.states.keys().cloned().collect())),
         }
     }
 }
@@ -198,7 +222,7 @@ mod tests {
         let key = StateKey { group_id: "g".into(), topic_id: TopicId(Uuid::nil()), partition: 0 };
         let state = ShareState { state_epoch: 0, leader_epoch: None, start: None, batches: Vec::new() };
         let (key, value) = codec::encode((key, Some(state)), 0).unwrap();
-        let mut machine = ShareStateMachine::new((), ());
+        let mut machine = ShareStateMachine::new(usize::MAX, MemoryBudget::default());
         machine.replay(&key, value.as_deref(), None).unwrap();
         let at = |monotonic_ms| Now { monotonic_ms, unix_ms: 0, is_confirmed: true };
         assert!(machine.activate(Arc::default(), LeaderEpoch(1), at(5)).unwrap().records.is_empty());
@@ -211,7 +235,7 @@ mod tests {
 
     #[test]
     fn a_state_that_is_created_again_has_a_higher_epoch() {
-        let mut machine = ShareStateMachine::new((), ());
+        let mut machine = ShareStateMachine::new(usize::MAX, MemoryBudget::default());
         let key = StateKey { group_id: "g".into(), topic_id: TopicId(Uuid::nil()), partition: 0 };
         let mut create = |seconds: i64, start: i64| {
             let unix_ms = STATE_EPOCHS_BEGIN_MS + seconds * 1_000;

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use cluster_link::image::SharedImage;
+use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::PartitionId;
-use coordinator::Topics;
+use coordinator::{MemoryBudget, Topics};
 use replica_manager::partition::Partitions;
 use runtime::Tasks;
 use share::{InitializeState, ReadState, ShareState, StateError, StateKey, StateSummary, WriteState};
@@ -13,6 +13,7 @@ use super::machine::{ShareStateMachine, StateReply, StateRequest};
 use crate::{
     groups::topics_of,
     host::{CoordinatorError, Host, Inputs, ReplyReceiver},
+    memory::secondary_bytes_max,
     topic::CoordinatorTopic,
 };
 
@@ -20,21 +21,31 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct ShareGroupStates {
     host: Arc<Host<ShareStateMachine>>,
+    config: LiveConfig,
+    memory: MemoryBudget,
 }
 
 impl ShareGroupStates {
     /// Starts storing states as soon as this broker leads partitions of `__share_group_state`.
     pub fn start(
         tasks: &Tasks,
+        config: LiveConfig,
         image: &SharedImage,
         partitions: &Partitions,
         topic: CoordinatorTopic,
     ) -> Self {
-        let host =
-            Host::<ShareStateMachine>::new(tasks, topic, (), Arc::default(), (), Arc::new(|_, _, _| {}));
-        let inputs = ShareStateInputs { image: Arc::clone(image) };
+        let memory = MemoryBudget::default();
+        let host = Host::<ShareStateMachine>::new(
+            tasks,
+            topic,
+            secondary_bytes_max(&config),
+            Arc::default(),
+            memory.clone(),
+            Arc::new(|_, _, _| {}),
+        );
+        let inputs = ShareStateInputs { config: config.clone(), image: Arc::clone(image) };
         host.follow_leadership(image, partitions, inputs);
-        Self { host }
+        Self { host, config, memory }
     }
 
     /// Returns the topic that stores the states.
@@ -119,6 +130,22 @@ impl ShareGroupStates {
         found
     }
 
+    /// Returns the keys of the states on this broker. Skips partitions that are being loaded.
+    pub async fn keys(&self) -> Vec<StateKey> {
+        let mut found = Vec::new();
+        for partition in self.host.partitions() {
+            if let Ok(StateReply::Keys(keys)) = self.host.call(partition, StateRequest::ListKeys).await {
+                found.extend(keys);
+            }
+        }
+        found
+    }
+
+    /// Returns the memory of the states on this broker, and its maximum in bytes.
+    pub fn memory(&self) -> (&MemoryBudget, usize) {
+        (&self.memory, secondary_bytes_max(&self.config))
+    }
+
     async fn change(
         &self,
         key: &StateKey,
@@ -164,13 +191,16 @@ impl PendingStateWrite {
     }
 }
 
-/// Provides the topics of the cluster.
+/// Provides the memory limit and the topics of the cluster.
 struct ShareStateInputs {
+    config: LiveConfig,
     image: SharedImage,
 }
 
 impl Inputs<ShareStateMachine> for ShareStateInputs {
-    fn config(&self) {}
+    fn config(&self) -> usize {
+        secondary_bytes_max(&self.config)
+    }
 
     fn context(&self) -> Arc<Topics> {
         topics_of(&self.image)

@@ -101,6 +101,8 @@ fn into_wire(value: TransactionValue) -> TransactionLogValue {
         transaction_last_update_timestamp_ms: value.last_update_timestamp_ms,
         transaction_start_timestamp_ms: value.start_timestamp_ms.unwrap_or(NO_TIME),
         client_transaction_version: value.client_transaction_version,
+        owner: value.owner.as_str().to_owned(),
+        evicted_until_ms: value.evicted_until_ms.unwrap_or(NO_TIME),
     }
 }
 
@@ -123,6 +125,8 @@ fn from_wire(value: TransactionLogValue) -> Result<TransactionValue, RecordError
         last_update_timestamp_ms: value.transaction_last_update_timestamp_ms,
         start_timestamp_ms: Some(value.transaction_start_timestamp_ms).filter(|ms| *ms != NO_TIME),
         client_transaction_version: value.client_transaction_version,
+        owner: value.owner.into(),
+        evicted_until_ms: Some(value.evicted_until_ms).filter(|ms| *ms != NO_TIME),
     })
 }
 
@@ -141,6 +145,8 @@ mod tests {
             last_update_timestamp_ms: 5,
             start_timestamp_ms: (status != TransactionStatus::Empty).then_some(4),
             client_transaction_version: 2,
+            owner: "User:a".into(),
+            evicted_until_ms: Some(3),
         };
         TransactionRecord { transactional_id: "id".into(), value: Some(value) }
     }

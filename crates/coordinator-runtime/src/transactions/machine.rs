@@ -4,20 +4,18 @@
 use common::LeaderEpoch;
 use coordinator::{
     Now, ProducerId, Token,
-    transactions::{Action, Reply, Request, TransactionConfig, TransactionDecision, Transactions},
+    transactions::{
+        Action, Reply, Request, TransactionConfig, TransactionDecision, TransactionMemory, Transactions,
+    },
 };
 
 use super::codec;
-use crate::{
-    memory::CoordinatorMemory,
-    state_machine::{Decided, ReplayError, StateMachine, Transition},
-};
+use crate::state_machine::{Decided, ReplayError, StateMachine, Transition};
 
 /// The transactional ids of one partition of `__transaction_state`.
 #[derive(Debug)]
 pub(crate) struct TransactionMachine {
     transactions: Transactions,
-    memory: CoordinatorMemory,
 }
 
 impl StateMachine for TransactionMachine {
@@ -27,11 +25,10 @@ impl StateMachine for TransactionMachine {
     type Config = TransactionConfig;
     /// Requests and markers contain everything that depends on the cluster.
     type Context = ();
-    type Budget = CoordinatorMemory;
+    type Budget = TransactionMemory;
 
-    fn new(config: TransactionConfig, memory: CoordinatorMemory) -> Self {
-        let transactions = Transactions::new(config).with_memory_budget(memory.budget().clone());
-        Self { transactions, memory }
+    fn new(config: TransactionConfig, memory: TransactionMemory) -> Self {
+        Self { transactions: Transactions::new(config).with_memory(memory) }
     }
 
     fn replay(
@@ -52,7 +49,7 @@ impl StateMachine for TransactionMachine {
     }
 
     fn handle(&mut self, token: Token, request: Request, now: Now) -> Decided<Self> {
-        encode(self.memory.watch(now, || self.transactions.handle(token, request, now)))
+        encode(self.transactions.handle(token, request, now))
     }
 
     fn set_config(&mut self, config: TransactionConfig) {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{LeaderEpoch, PartitionId, topic_name::TRANSACTION_STATE_TOPIC};
-use coordinator::transactions::{Call, TransactionConfig};
+use coordinator::transactions::{Call, TransactionConfig, TransactionMemory};
 use replica_manager::partition::Partitions;
 use runtime::{Tasks, clock};
 use settings::broker_config;
@@ -12,7 +12,7 @@ use settings::broker_config;
 use super::{PendingAction, actions::ActionQueue, machine::TransactionMachine, marker_hold::MarkerHold};
 use crate::{
     host::{CoordinatorError, Host, Inputs, Stage},
-    memory::CoordinatorMemory,
+    memory::secondary_bytes_max,
     topic::{CoordinatorTopic, record_bytes_max},
 };
 
@@ -27,19 +27,21 @@ struct Shared {
     host: Arc<Host<TransactionMachine>>,
     actions: Arc<ActionQueue>,
     markers: MarkerHold,
+    memory: TransactionMemory,
+    config: LiveConfig,
 }
 
 impl Transactions {
     /// Starts coordinating transactions as soon as this broker leads partitions of
-    /// `__transaction_state`. All coordinators of the broker share `memory`.
+    /// `__transaction_state`.
     pub fn start(
         tasks: &Tasks,
         config: LiveConfig,
         image: &SharedImage,
         partitions: &Partitions,
         topic: CoordinatorTopic,
-        memory: CoordinatorMemory,
     ) -> Self {
+        let memory = TransactionMemory::default();
         let actions = Arc::new(ActionQueue::default());
         let queue = Arc::clone(&actions);
         let add = move |partition, _epoch, actions| queue.add(partition, actions);
@@ -48,12 +50,12 @@ impl Transactions {
             topic,
             TransactionConfig::default(),
             (),
-            memory,
+            memory.clone(),
             Arc::new(add),
         );
-        let inputs = TransactionInputs { config, image: Arc::clone(image) };
+        let inputs = TransactionInputs { config: config.clone(), image: Arc::clone(image) };
         host.follow_leadership(image, partitions, inputs);
-        Self { shared: Arc::new(Shared { host, actions, markers: MarkerHold::default() }) }
+        Self { shared: Arc::new(Shared { host, actions, markers: MarkerHold::default(), memory, config }) }
     }
 
     /// Returns the topic that stores the transactions.
@@ -120,6 +122,11 @@ impl Transactions {
         self.shared.markers.pending()
     }
 
+    /// Returns the memory of the transactional ids, and its maximum in bytes.
+    pub(super) fn memory(&self) -> (&TransactionMemory, usize) {
+        (&self.shared.memory, secondary_bytes_max(&self.shared.config))
+    }
+
     pub(super) fn markers(&self) -> &MarkerHold {
         &self.shared.markers
     }
@@ -164,7 +171,7 @@ impl Inputs<TransactionMachine> for TransactionInputs {
                 self.config.get(broker_config::TRANSACTIONAL_ID_EXPIRATION_MS),
             ),
             record_bytes_max: record_bytes_max(&self.config, &self.image, TRANSACTION_STATE_TOPIC),
-            memory_bytes_max: self.config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES),
+            memory_bytes_max: secondary_bytes_max(&self.config),
             ..TransactionConfig::default()
         }
     }

@@ -59,6 +59,7 @@ impl Coordinator {
 
     /// Handles a request. The decision contains the reply unless the request has to wait.
     pub fn handle(&mut self, token: Token, request: Request, now: Now) -> Decision {
+        self.expire_soon_if_memory_is_scarce(now);
         let mut decision = Decision::default();
         let out = &mut decision;
         let reply = match request {

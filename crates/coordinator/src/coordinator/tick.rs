@@ -13,7 +13,21 @@ const OFFSETS_PER_TICK: usize = 20_000;
 /// How long to postpone the search for expired offsets while the wall clock may be wrong, in ms.
 const UNCONFIRMED_CLOCK_DELAY_MS: i64 = 10_000;
 
+/// The maximum time from a request to the search for unused groups while memory is scarce, in ms.
+const SCARCE_MEMORY_DELAY_MS: i64 = 10_000;
+
 impl Coordinator {
+    /// Starts the next search early if memory is scarce. Groups without members and offsets would
+    /// otherwise block new groups until the regular search.
+    pub(super) fn expire_soon_if_memory_is_scarce(&mut self, now: Now) {
+        let due_ms = now.monotonic_ms.saturating_add(SCARCE_MEMORY_DELAY_MS);
+        if self.memory.is_scarce(self.config.memory_bytes_max)
+            && !self.timers.is_due(&Timer::Retention, due_ms)
+        {
+            self.timers.set(Timer::Retention, due_ms);
+        }
+    }
+
     /// Processes all timers that are due: sessions, rebalances and the expiry of offsets.
     pub fn tick(&mut self, now: Now) -> Decision {
         let mut decision = Decision::default();

@@ -8,13 +8,11 @@ use std::sync::{
 use super::GROUP_BYTES;
 use crate::shared_total::{Share, SharedTotal};
 
-/// The fraction of memory (1/n) that is reserved for existing groups and transactional ids. The
-/// reserve keeps them working even if a client creates an unbounded number of new ones.
+/// The fraction of memory (1/n) that is reserved for existing groups. The reserve keeps them
+/// working even if a client creates an unbounded number of new ones.
 const RESERVED_FRACTION: usize = 10;
 
-/// Tracks the memory used by the groups, offsets and transactional ids of all coordinators that
-/// share it. Clones share one count. The maximum is
-/// [`memory_bytes_max`](crate::CoordinatorConfig::memory_bytes_max).
+/// Tracks the memory used by all coordinators that share it. Clones share one count.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryBudget {
     used: SharedTotal,
@@ -42,10 +40,9 @@ impl MemoryBudget {
         self.has_room(GROUP_BYTES, max_for_groups(max))
     }
 
-    /// Whether another transactional id of this size fits below `max`. Counts a refusal if it does
-    /// not.
-    pub(crate) fn has_room_for_transactional_id(&self, bytes: usize, max: usize) -> bool {
-        self.has_room(bytes, max_for_groups(max))
+    /// Whether so much of `max` is in use that unused entries should be removed early.
+    pub fn is_scarce(&self, max: usize) -> bool {
+        self.used() > max - max / 4
     }
 
     /// Whether `more` bytes fit below `max`. Counts a refusal if they do not.
@@ -67,10 +64,11 @@ fn max_for_groups(max: usize) -> usize {
 
 /// The memory charged to one part of the state. It is released on drop.
 #[derive(Debug)]
-pub(crate) struct MemoryShare(Share);
+pub struct MemoryShare(Share);
 
 impl MemoryShare {
-    pub(crate) fn new(budget: &MemoryBudget, bytes: usize) -> Self {
+    /// Charges `bytes` to the budget, even if they exceed the limit.
+    pub fn new(budget: &MemoryBudget, bytes: usize) -> Self {
         let mut share = Share::new(&budget.used);
         share.resize(bytes);
         Self(share)
@@ -81,7 +79,7 @@ impl MemoryShare {
     }
 
     /// Changes the size, even if it exceeds the limit.
-    pub(crate) fn resize(&mut self, bytes: usize) {
+    pub fn resize(&mut self, bytes: usize) {
         self.0.resize(bytes);
     }
 

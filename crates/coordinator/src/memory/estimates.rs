@@ -42,14 +42,14 @@ const ENTRY_BYTES: usize = 64;
 /// A partition in an assignment, and its owner.
 const PARTITION_BYTES: usize = 64;
 
-/// A transactional id with its timer, without its text and its partitions.
-const TRANSACTIONAL_ID_BYTES: usize = 512;
+/// A transactional id with its timer and its place in the order of eviction, without any text.
+const TRANSACTIONAL_ID_BYTES: usize = 640;
 
 /// A partition of a transaction.
 const TRANSACTION_PARTITION_BYTES: usize = 96;
 
-/// The minimum size charged for a transaction's partitions. It lets typical transactions begin even
-/// while the budget is exhausted.
+/// The minimum size charged for a transaction's partitions. A typical transaction that has begun
+/// therefore needs no more memory.
 const TRANSACTION_BYTES_MIN: usize = 1_024;
 
 /// Names in a collection.
@@ -104,9 +104,12 @@ pub(crate) fn of_offset(metadata_bytes: usize) -> usize {
 }
 
 /// A transactional id whose transaction has this number of partitions.
-pub(crate) fn of_transactional_id(id: &str, partitions: usize) -> usize {
-    let partitions_bytes = TRANSACTION_PARTITION_BYTES.saturating_mul(partitions);
-    TRANSACTIONAL_ID_BYTES + id.len() + partitions_bytes.max(TRANSACTION_BYTES_MIN)
+pub(crate) fn of_transactional_id(id: &str, owner: &str, partitions: usize) -> usize {
+    let partitions_bytes = match partitions {
+        0 => 0,
+        _ => TRANSACTION_PARTITION_BYTES.saturating_mul(partitions).max(TRANSACTION_BYTES_MIN),
+    };
+    TRANSACTIONAL_ID_BYTES + id.len() + owner.len() + partitions_bytes
 }
 
 fn of_member(data_bytes: usize) -> usize {

@@ -95,12 +95,9 @@ impl Transactions {
             if bytes > max {
                 return Err(TransactionError::RecordTooLarge { bytes, max });
             }
-            let growth = of_transactional_id(id.as_str(), present.len() + added.len());
-            let growth = growth.saturating_sub(entry.memory.bytes());
-            let max = self.config.memory_bytes_max;
-            if growth > 0 && !self.memory.has_room(growth, max) {
-                return Err(TransactionError::MemoryExhausted { max });
-            }
+            let after = of_transactional_id(id.as_str(), entry.owner.as_str(), present.len() + added.len());
+            let before = if entry.is_idle() { 0 } else { entry.measure_memory(id) };
+            self.memory.check(&entry.owner, after.saturating_sub(before), self.config.memory_bytes_max)?;
         }
         match &mut entry.state {
             State::Ongoing { partitions, .. } => partitions.extend(added),
@@ -112,7 +109,7 @@ impl Transactions {
             }
         }
         if changes_record {
-            self.store(decision, id, now);
+            self.store_and_evict(decision, id, now);
         }
         Ok(())
     }

@@ -66,7 +66,7 @@ impl Transactions {
                     self.serve(decision, request, now);
                 }
             } else {
-                entry.update_memory(id);
+                self.memory.update(id, entry);
             }
         }
     }

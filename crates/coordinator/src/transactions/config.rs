@@ -13,8 +13,8 @@ pub struct TransactionConfig {
     pub transactional_id_expiration_ms: i64,
     /// `max.message.bytes` of `__transaction_state`: the maximum size of a record.
     pub record_bytes_max: usize,
-    /// `group.coordinator.memory.max.bytes`: the memory limit across all coordinators that share a
-    /// [`MemoryBudget`](crate::MemoryBudget).
+    /// The memory limit in bytes, across all coordinators that share a
+    /// [`TransactionMemory`](super::TransactionMemory).
     pub memory_bytes_max: usize,
     /// The highest epoch of a producer id. When it is reached, the next transaction gets a new
     /// producer id. Must be between 1 and 32766; tests use a low value.
@@ -27,7 +27,7 @@ impl Default for TransactionConfig {
             transaction_max_timeout_ms: 15 * 60 * 1_000,
             transactional_id_expiration_ms: 7 * 24 * 60 * 60 * 1_000,
             record_bytes_max: 1_048_588,
-            memory_bytes_max: 1 << 30,
+            memory_bytes_max: 1 << 29,
             producer_epoch_max: PRODUCER_EPOCH_MAX,
         }
     }

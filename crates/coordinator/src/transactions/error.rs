@@ -51,11 +51,11 @@ pub enum TransactionError {
     },
     /// POLICY_VIOLATION (44). Kafka has no such limit.
     #[error(
-        "the memory for groups and transactions is exhausted; delete unused groups, or raise \
-         `group.coordinator.memory.max.bytes` above {max}"
+        "the open transactions of this user have reached their share of the coordinator's {max} bytes; \
+         end some of them, or raise `group.coordinator.memory.max.bytes`"
     )]
     MemoryExhausted {
-        /// `group.coordinator.memory.max.bytes`.
+        /// The memory for the ids of this partition of `__transaction_state`.
         max: usize,
     },
     /// INVALID_REGULAR_EXPRESSION (128).

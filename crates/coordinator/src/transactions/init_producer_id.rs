@@ -5,7 +5,7 @@ use super::{
     ProducerIdentity, TransactionDecision, TransactionError, Transactions, Verdict,
     transactional::{State, TRANSACTIONAL_ID_BYTES_MAX, Transactional},
 };
-use crate::{Now, ProducerId, TransactionalId};
+use crate::{IdOwner, Now, ProducerId, TransactionalId, memory::of_transactional_id};
 
 /// Initializes a producer with a transactional id. The caller handles requests without one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub struct InitProducerId {
     pub producer: Option<ProducerIdentity>,
     /// A producer id that was never used.
     pub spare_id: ProducerId,
+    /// The user who sends the request.
+    pub owner: IdOwner,
 }
 
 /// The reply to [`InitProducerId`]: the new identity of the producer.
@@ -41,10 +43,15 @@ impl Transactions {
             return Err(TransactionError::InvalidTransactionTimeout { requested: *timeout_ms, max });
         }
         let Some(entry) = self.ids.get(id) else {
-            self.check_memory_for_id(id)?;
+            // The producer may have been fenced before the eviction. It must not get the id back.
+            if producer.is_some() && self.may_have_evicted(now) {
+                return Err(TransactionError::ProducerFenced);
+            }
+            let bytes = of_transactional_id(id.as_str(), request.owner.as_str(), 0);
+            self.memory.check(&request.owner, bytes, self.config.memory_bytes_max)?;
             let client = self.new_identity(decision)?;
-            self.ids.insert(id.clone(), Transactional::new(client, &self.memory));
-            return Ok(self.initialize(decision, id, client, None, *timeout_ms, now));
+            self.ids.insert(id.clone(), Transactional::new(client, request.owner.clone()));
+            return Ok(self.initialize(decision, request, client, None, now));
         };
         let client = entry.client;
         match (&entry.state, *producer) {
@@ -57,7 +64,7 @@ impl Transactions {
                 if producer.is_none_or(|producer| producer == client) =>
             {
                 let next = self.next_identity(decision, client)?;
-                Ok(self.initialize(decision, id, next, producer, *timeout_ms, now))
+                Ok(self.initialize(decision, request, next, producer, now))
             }
             // The response to an earlier request was lost.
             (State::Empty | State::Ended(_), producer) if producer == entry.previous => Ok(client),
@@ -68,20 +75,21 @@ impl Transactions {
     fn initialize(
         &mut self,
         decision: &mut TransactionDecision,
-        id: &TransactionalId,
+        request: &InitProducerId,
         client: ProducerIdentity,
         previous: Option<ProducerIdentity>,
-        timeout_ms: i32,
         now: Now,
     ) -> ProducerIdentity {
+        let id = &request.transactional_id;
         if let Some(entry) = self.ids.get_mut(id) {
             entry.client = client;
             entry.previous = previous;
-            entry.timeout_ms = timeout_ms;
+            entry.timeout_ms = request.transaction_timeout_ms;
+            entry.owner = request.owner.clone();
             entry.started_ms = None;
             entry.state = State::Empty;
         }
-        self.store(decision, id, now);
+        self.store_and_evict(decision, id, now);
         client
     }
 }

@@ -13,12 +13,11 @@ impl Transactions {
     /// the records of this coordinator's own decisions: they are already applied.
     pub fn replay(&mut self, record: TransactionRecord) {
         let TransactionRecord { transactional_id, value } = record;
-        let Some(value) = value else {
-            self.ids.remove(&transactional_id);
-            return;
-        };
-        let mut entry = Transactional::from_value(value, self.config.producer_epoch_max, &self.memory);
-        entry.update_memory(&transactional_id);
+        self.remove(&transactional_id);
+        let Some(value) = value else { return };
+        self.evicted_until_ms = self.evicted_until_ms.max(value.evicted_until_ms);
+        let mut entry = Transactional::from_value(value, self.config.producer_epoch_max);
+        self.memory.update(&transactional_id, &mut entry);
         self.ids.insert(transactional_id, entry);
     }
 

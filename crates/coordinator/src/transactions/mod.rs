@@ -35,6 +35,7 @@ mod tick;
 mod transactional;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 mod transactions;
+mod usage;
 
 pub use abort_transaction::{AbortTransaction, AbortTransactionReply};
 pub use add_partitions::{
@@ -53,6 +54,7 @@ pub use end_txn::{EndTxn, EndTxnReply};
 pub use error::TransactionError;
 pub use identity::ProducerIdentity;
 pub use init_producer_id::{InitProducerId, InitProducerIdReply};
+pub use memory::TransactionMemory;
 pub use producer_ids::AddProducerIds;
 pub use records::{TransactionRecord, TransactionTopic, TransactionValue};
 pub use status::{TransactionStatus, Verdict};

@@ -4,14 +4,14 @@
 use common::TopicName;
 
 use super::{ProducerIdentity, TransactionStatus};
-use crate::{ProducerId, TransactionalId};
+use crate::{IdOwner, ProducerId, TransactionalId};
 
 /// A record with its key and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionRecord {
     /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The state. `None`: the id has expired.
+    /// The state. `None`: the id has expired or was evicted.
     pub value: Option<TransactionValue>,
 }
 
@@ -41,6 +41,11 @@ pub struct TransactionValue {
     pub start_timestamp_ms: Option<i64>,
     /// `ClientTransactionVersion`: 2 if the transaction ended with an epoch of its own.
     pub client_transaction_version: i16,
+    /// The user whose memory the id uses (not in Kafka).
+    pub owner: IdOwner,
+    /// The last use of the newest id that the partition has evicted, in ms since 1970 (not in
+    /// Kafka). Each record repeats it, because compaction removes the tombstones.
+    pub evicted_until_ms: Option<i64>,
 }
 
 /// The partitions of a topic in a transaction.

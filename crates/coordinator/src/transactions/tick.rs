@@ -43,7 +43,7 @@ impl Transactions {
     fn remove_if_expired(&mut self, decision: &mut TransactionDecision, id: &TransactionalId, now: Now) {
         let expiration_ms = self.config.transactional_id_expiration_ms;
         if self.ids.get(id).is_some_and(|entry| entry.has_expired(expiration_ms, now)) {
-            self.ids.remove(id);
+            self.remove(id);
             decision.records.push(TransactionRecord { transactional_id: id.clone(), value: None });
         }
     }

@@ -6,9 +6,9 @@ use common::LeaderEpoch;
 
 use super::{
     Marker, ProducerIdentity, Request, TransactionError, TransactionPartition, TransactionStatus,
-    TransactionTopic, TransactionValue, Verdict,
+    TransactionTopic, TransactionValue, Verdict, usage::Charge,
 };
-use crate::{MemoryBudget, Now, Token, TransactionalId, memory::MemoryShare};
+use crate::{IdOwner, Now, Token, TransactionalId};
 
 /// The maximum length of a transactional id, in bytes.
 pub(super) const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
@@ -40,7 +40,9 @@ pub(super) struct Transactional {
     pub(super) state: State,
     /// Requests that wait until the transaction has ended. Empty unless the state is `Ending`.
     pub(super) parked: Vec<ParkedRequest>,
-    pub(super) memory: MemoryShare,
+    pub(super) owner: IdOwner,
+    /// `None` until the id is stored.
+    pub(super) charge: Option<Charge>,
 }
 
 /// The state of the transaction.
@@ -72,7 +74,7 @@ pub(super) struct ParkedRequest {
 }
 
 impl Transactional {
-    pub(super) fn new(client: ProducerIdentity, budget: &MemoryBudget) -> Self {
+    pub(super) fn new(client: ProducerIdentity, owner: IdOwner) -> Self {
         Self {
             client,
             previous: None,
@@ -81,12 +83,13 @@ impl Transactional {
             updated_ms: 0,
             state: State::Empty,
             parked: Vec::new(),
-            memory: MemoryShare::new(budget, 0),
+            owner,
+            charge: None,
         }
     }
 
     /// Restores the state from a record. `epoch_max` is the highest epoch of a producer id.
-    pub(super) fn from_value(value: TransactionValue, epoch_max: i16, budget: &MemoryBudget) -> Self {
+    pub(super) fn from_value(value: TransactionValue, epoch_max: i16) -> Self {
         let topics = value.topics.into_iter();
         let partitions: Partitions = topics
             .flat_map(|TransactionTopic { topic, partitions }| {
@@ -117,11 +120,12 @@ impl Transactional {
             updated_ms: value.last_update_timestamp_ms,
             state,
             parked: Vec::new(),
-            memory: MemoryShare::new(budget, 0),
+            owner: value.owner,
+            charge: None,
         }
     }
 
-    pub(super) fn to_value(&self) -> TransactionValue {
+    pub(super) fn to_value(&self, evicted_until_ms: Option<i64>) -> TransactionValue {
         let producer = self.visible_producer();
         TransactionValue {
             status: self.status(),
@@ -133,6 +137,8 @@ impl Transactional {
             last_update_timestamp_ms: self.updated_ms,
             start_timestamp_ms: self.started_ms,
             client_transaction_version: self.transaction_version(),
+            owner: self.owner.clone(),
+            evicted_until_ms,
         }
     }
 
@@ -246,8 +252,7 @@ mod tests {
 
     #[test]
     fn unconfirmed_clock_delays_only_ids_that_seem_to_have_expired() {
-        let entry =
-            Transactional::new(ProducerIdentity { id: ProducerId(1), epoch: 0 }, &MemoryBudget::default());
+        let entry = Transactional::new(ProducerIdentity { id: ProducerId(1), epoch: 0 }, IdOwner::default());
         let at = |unix_ms| Now { monotonic_ms: 0, unix_ms, is_confirmed: false };
         assert_eq!(entry.deadline(10_000, at(1_000)), Some(9_000));
         assert_eq!(entry.deadline(10_000, at(10_000)), Some(UNCONFIRMED_CLOCK_PAUSE_MS));

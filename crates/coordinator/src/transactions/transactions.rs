@@ -6,10 +6,11 @@ use common::LeaderEpoch;
 
 use super::{
     AddPartitionsToTxn, EndTxn, InitProducerId, Reply, Request, TransactionConfig, TransactionDecision,
-    TransactionError, TransactionRecord,
+    TransactionError, TransactionMemory, TransactionRecord,
+    memory::PartitionMemory,
     transactional::{ParkedRequest, Transactional},
 };
-use crate::{MemoryBudget, Now, ProducerId, Token, TransactionalId, timers::Timers};
+use crate::{Now, ProducerId, Token, TransactionalId, timers::Timers};
 
 /// How long a request can stay parked, in ms. A parked request blocks its connection.
 const PARKED_MS: i64 = 1_000;
@@ -25,8 +26,9 @@ pub struct Transactions {
     pub(super) timers: Timers<TransactionalId>,
     /// Producer ids that were never used.
     pub(super) spare_ids: VecDeque<ProducerId>,
-    /// Shared with other coordinators of the process.
-    pub(super) memory: MemoryBudget,
+    pub(super) memory: PartitionMemory,
+    /// The last use of the newest id that was evicted, in ms since 1970.
+    pub(super) evicted_until_ms: Option<i64>,
 }
 
 impl Transactions {
@@ -38,7 +40,8 @@ impl Transactions {
             ids: BTreeMap::new(),
             timers: Timers::default(),
             spare_ids: VecDeque::new(),
-            memory: MemoryBudget::default(),
+            memory: PartitionMemory::new(TransactionMemory::default()),
+            evicted_until_ms: None,
         }
     }
 
@@ -113,10 +116,13 @@ impl Transactions {
 
     /// Adds a record with the current state of an id, and sets its timer.
     pub(super) fn store(&mut self, decision: &mut TransactionDecision, id: &TransactionalId, now: Now) {
-        if let Some(entry) = self.ids.get_mut(id) {
+        // The indexes share the text of the key, instead of keeping the copy in the request.
+        if let Some((id, entry)) = self.ids.range_mut::<TransactionalId, _>(id..=id).next() {
+            let id = &id.clone();
             entry.updated_ms = now.unix_ms.max(entry.updated_ms.saturating_add(1));
-            entry.update_memory(id);
-            let record = TransactionRecord { transactional_id: id.clone(), value: Some(entry.to_value()) };
+            self.memory.update(id, entry);
+            let value = Some(entry.to_value(self.evicted_until_ms));
+            let record = TransactionRecord { transactional_id: id.clone(), value };
             decision.records.push(record);
             self.set_timer(id, now);
         }

@@ -1,17 +1,13 @@
-//! The memory limit for all groups, offsets and transactional ids.
+//! The memory limit for all groups and offsets.
 
 use std::collections::BTreeMap;
 
 use common::{Offset, TopicName};
 use coordinator::{
-    CoordinatorConfig, GroupError, GroupId, MemberId, Now, ProducerId, Reply, Token,
+    CoordinatorConfig, GroupError, GroupId, MemberId, Reply,
     api::{
         ConsumerGroupHeartbeat, DeleteGroup, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, OffsetCommit,
         OffsetCommitPartition, OffsetCommitTopic, Protocol, SyncGroup,
-    },
-    transactions::{
-        AddPartitionsToTxn, Call, InitProducerId, TransactionConfig, TransactionError, TransactionPartition,
-        Transactions,
     },
 };
 use proptest::prelude::*;
@@ -162,45 +158,21 @@ fn groups_are_loaded_above_the_limit() {
     assert_eq!(harness.memory.used(), 0);
 }
 
-/// Sends a request to the coordinator of transactions.
-fn ask<C: Call>(transactions: &mut Transactions, call: C, now: Now) -> C::Reply {
-    let mut replies = transactions.handle(Token(1), call.into(), now).replies;
-    C::reply(replies.remove(0).1).unwrap()
-}
-
 #[test]
-fn transactional_ids_share_the_limit_with_groups() {
+fn groups_without_members_and_offsets_make_room_early() {
     let mut harness = harness();
-    exhaust(&mut harness);
-    let (now, refused) = (harness.now(), TransactionError::MemoryExhausted { max: MAX });
-    let config = TransactionConfig { memory_bytes_max: MAX, ..TransactionConfig::default() };
-    let mut transactions = Transactions::new(config).with_memory_budget(harness.memory.clone());
-    let init = InitProducerId {
-        transactional_id: "x".into(),
-        transaction_timeout_ms: 60_000,
-        producer: None,
-        spare_id: ProducerId(1),
-    };
-    assert_eq!(ask(&mut transactions, init.clone(), now), Err(refused.clone()));
-    for number in 0..2 {
-        harness.ask(DeleteGroup { group_id: format!("random-{number}").into() }).unwrap();
-    }
-    let producer = ask(&mut transactions, init, now).unwrap();
-
-    // Existing ids have a reserve for ordinary transactions.
-    exhaust(&mut harness);
-    let add = |partitions| {
-        let topic = TopicName::new("t").unwrap();
-        let partition = |partition| TransactionPartition { topic: topic.clone(), partition };
-        let partitions = (0..partitions).map(partition).collect();
-        AddPartitionsToTxn { transactional_id: "x".into(), producer, partitions }
-    };
-    assert_eq!(ask(&mut transactions, add(10), now), Ok(()));
-    assert_eq!(ask(&mut transactions, add(5_000), now), Err(refused));
-    let of_groups = harness.coordinator.measure_memory();
-    assert_eq!(harness.memory.used(), of_groups + transactions.measure_memory());
-    drop(transactions);
-    assert_eq!(harness.memory.used(), of_groups);
+    assert_eq!(commit(&mut harness, "reader", 0, 0), Ok(()));
+    let refused = (0..10_000).find(|number| {
+        let request = |epoch| ConsumerGroupHeartbeat {
+            group_id: format!("left-{number}").into(),
+            ..heartbeat("m", epoch, &[])
+        };
+        harness.ask(request(0)).and_then(|_| harness.ask(request(-1))).is_err()
+    });
+    assert!(refused.is_some() && commit(&mut harness, "new", 0, 0).is_err());
+    harness.wait(10_000);
+    assert_eq!(commit(&mut harness, "new", 0, 0), Ok(()));
+    harness.ask(DeleteGroup { group_id: "reader".into() }).expect("groups with offsets stay");
 }
 
 #[derive(Debug, Clone)]

@@ -65,6 +65,7 @@ async fn init_transactional(
         transaction_timeout_ms: request.transaction_timeout_ms,
         producer,
         spare_id: ProducerId(spare_id),
+        owner: context.client.session.principal().name().to_string().into(),
     };
     context.call_transaction_coordinator(transactional_id, init).await
 }

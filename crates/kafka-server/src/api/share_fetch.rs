@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{operations::Read, quota::QuotaKey};
 use bytes::Bytes;
-use common::TopicId;
+use common::{TopicId, limits::GROUP_ID_BYTES_MAX};
 use futures_util::{FutureExt, future::join_all};
 use kafka_wire::{
     ErrorCode, Message, Records,
@@ -25,7 +25,7 @@ use kafka_wire::{
     },
 };
 use settings::broker_config;
-use share::Owner;
+use share::{Owner, StateError};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::{
@@ -146,6 +146,7 @@ fn check(request: &ShareFetchRequest) -> Result<SessionKey, ErrorCode> {
 /// Returns the key of a session. Both ids are required.
 pub(super) fn session_key(group_id: Option<&str>, member_id: Option<&str>) -> Result<SessionKey, ErrorCode> {
     match (group_id, member_id) {
+        (Some(group_id), _) if group_id.len() > GROUP_ID_BYTES_MAX => Err(ErrorCode::INVALID_GROUP_ID),
         (Some(group_id), Some(member_id)) if !group_id.is_empty() && !member_id.is_empty() => {
             Ok(SessionKey { group_id: group_id.to_owned(), member_id: member_id.to_owned() })
         }
@@ -301,6 +302,9 @@ impl ShareFetch<'_> {
             }
             if let Err(code) = self.read_partition(*key, waiter, &mut result).await {
                 result.data(*key).error_code = fetch_error(code);
+                if code == ErrorCode::GROUP_MAX_SIZE_REACHED {
+                    result.data(*key).error_message = Some(StateError::MemoryExhausted.to_string());
+                }
                 result.is_urgent |= *reported != Reported::Error;
             }
         }

@@ -9,6 +9,7 @@
 //! - [`leases`]: the same for the REST API, whose readers have no sessions.
 //! - [`dead_letters`]: records that are copied before they are archived.
 //! - [`stored_states`]: changes of stored states, for administrators.
+//! - [`orphaned_states`]: deletes states without a group when memory is scarce.
 //! - [`settings`]: the settings of a group.
 
 mod acknowledgements;
@@ -17,6 +18,7 @@ mod dead_letters;
 mod group_partition;
 mod group_partitions;
 mod leases;
+mod orphaned_states;
 mod read;
 pub(crate) mod sessions;
 mod settings;

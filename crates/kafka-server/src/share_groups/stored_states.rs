@@ -166,6 +166,14 @@ impl Server {
             topic.partitions.iter().map(key).collect::<Vec<_>>()
         };
         let keys: Vec<StateKey> = topics.iter().flat_map(of_topic).collect();
+        self.delete_states_by_key(keys, deadline).await
+    }
+
+    pub(super) async fn delete_states_by_key(
+        &self,
+        keys: Vec<StateKey>,
+        deadline: Instant,
+    ) -> Result<(), ErrorCode> {
         let deleted = stream::iter(keys).map(|key| self.delete_share_state(key, deadline));
         deleted.buffer_unordered(CONCURRENT_DELETIONS).try_collect().await
     }

@@ -58,6 +58,10 @@ pub struct TransactionLogValue {
     pub transaction_start_timestamp_ms: i64,
     /// `ClientTransactionVersion`, of type `int16` (since v1).
     pub client_transaction_version: i16,
+    /// `Owner`, of type `string` (since v1).
+    pub owner: String,
+    /// `EvictedUntilMs`, of type `int64` (since v1).
+    pub evicted_until_ms: i64,
 }
 
 impl Default for TransactionLogValue {
@@ -74,6 +78,8 @@ impl Default for TransactionLogValue {
             transaction_last_update_timestamp_ms: 0,
             transaction_start_timestamp_ms: 0,
             client_transaction_version: 0,
+            owner: Default::default(),
+            evicted_until_ms: -1,
         }
     }
 }
@@ -97,6 +103,8 @@ impl Struct for TransactionLogValue {
                 2 if version >= 1 => {
                     this.client_transaction_version = decoder.read("ClientTransactionVersion")?
                 }
+                1000 if version >= 1 => this.owner = decoder.read("Owner")?,
+                1001 if version >= 1 => this.evicted_until_ms = decoder.read("EvictedUntilMs")?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -142,6 +150,14 @@ impl Struct for TransactionLogValue {
                 "NextProducerEpoch",
                 &self.next_producer_epoch,
                 self.next_producer_epoch == -1,
+            )?;
+            encoder.tag(&mut tags, 1000, "Owner", &self.owner, self.owner.is_empty())?;
+            encoder.tag(
+                &mut tags,
+                1001,
+                "EvictedUntilMs",
+                &self.evicted_until_ms,
+                self.evicted_until_ms == -1,
             )?;
         } else {
             encoder.absent("PreviousProducerId", self.previous_producer_id == -1)?;

@@ -179,6 +179,11 @@ async fn start_partitions(
     let stored = stream::iter(starts).map(|(topic_id, id, offset)| async move {
         let stored = context.kafka.start_share_group(group_id, topic_id, id, offset).await;
         stored.map_err(|code| {
+            if code == kafka_wire::ErrorCode::GROUP_MAX_SIZE_REACHED {
+                let detail =
+                    format!("cannot start group `{group_id}`: {}", share::StateError::MemoryExhausted);
+                return Problem::new(ErrorCode::Overloaded, detail);
+            }
             let detail = format!("cannot store the offsets of group `{group_id}`: {code}");
             Problem::new(ErrorCode::CoordinatorNotAvailable, detail)
         })

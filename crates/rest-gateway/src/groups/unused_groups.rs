@@ -77,7 +77,9 @@ pub(super) fn report_poll(sender: &GroupSender, start: PollStart) {
 pub fn start_group_expiry(tasks: &Tasks, context: &Arc<Context>) {
     let context = Arc::clone(context);
     tasks.spawn(TaskKind::Background, "groups.expiry", move |stop| async move {
-        let _ = stop.or(delete_unused_groups(&context)).await;
+        let work =
+            async { tokio::join!(delete_unused_groups(&context), context.kafka.delete_orphaned_states()) };
+        let _ = stop.or(Box::pin(work)).await;
     });
 }
 

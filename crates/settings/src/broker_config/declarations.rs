@@ -89,10 +89,10 @@ settings! {
         "Remove a member of a consumer group after this time without a heartbeat.";
     PerBroker "group.coordinator.memory.max.bytes" GROUP_COORDINATOR_MEMORY_MAX_BYTES: usize =
         long(1_048_576), "1073741824",
-        "Maximum memory of the groups, committed offsets and transactional ids that this broker coordinates, \
-         in bytes (not in Kafka). At nine tenths, new groups and transactional ids are refused, and at the \
-         maximum also new members and offsets, and large transactions. Jobs have the same limit, and are \
-         counted separately.";
+        "Maximum memory of the groups and committed offsets that this broker coordinates, in bytes (not in \
+         Kafka). At nine tenths, new groups are refused, and at the maximum also new members and offsets. \
+         Jobs have the same limit. Transactional ids and the states of share groups each have half as much. \
+         All four are counted separately.";
     PerBroker "group.initial.rebalance.delay.ms" GROUP_INITIAL_REBALANCE_DELAY_MS: i32 = int(0), "3000",
         "Time that an empty classic group waits for more members before its first rebalance.";
     PerBroker "group.max.session.timeout.ms" GROUP_MAX_SESSION_TIMEOUT_MS: i32 = int(1), "1800000",

@@ -2,15 +2,18 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use common::{LeaderEpoch, Offset, TopicId};
+use common::{LeaderEpoch, Offset, TopicId, limits::GROUP_ID_BYTES_MAX};
 use thiserror::Error;
 
 use super::merge::{are_ascending, merge};
 use crate::{DeliveryState, StateBatch, count_finished, state_batch::STATE_BATCHES_MAX};
 
-/// The maximum number of states. Each group that a client names in ShareFetch gets one for each
-/// partition that it reads.
-const STATES_MAX: usize = 200_000;
+/// The memory charged for a state without its group id, in bytes. It includes the working copy at
+/// the leader of the partition, and [`INCLUDED_BATCHES`].
+const STATE_BYTES: usize = 4_096;
+
+/// A state can always have this many batches, so typical groups continue without free memory.
+const INCLUDED_BATCHES: usize = 64;
 
 /// A partition that a share group consumes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -120,6 +123,12 @@ pub enum StateError {
         /// The current epoch.
         current: LeaderEpoch,
     },
+    /// GROUP_MAX_SIZE_REACHED (81), as for other groups. Kafka has no such limit.
+    #[error(
+        "the memory for the states of share groups is exhausted; delete unused share groups, or raise \
+         `group.coordinator.memory.max.bytes`"
+    )]
+    MemoryExhausted,
     /// INVALID_REQUEST (42).
     #[error("{0}")]
     Invalid(&'static str),
@@ -128,22 +137,47 @@ pub enum StateError {
 /// The states of all share partitions in one partition of `__share_group_state`.
 ///
 /// Each change returns a record. The caller appends it, and responds when it is committed.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ShareStates {
     states: BTreeMap<StateKey, ShareState>,
+    bytes: usize,
+    /// New states must fit below this number of bytes.
+    creation_bytes_max: usize,
+    /// Existing states can grow up to this number of bytes.
+    bytes_max: usize,
+}
+
+impl Default for ShareStates {
+    fn default() -> Self {
+        Self { states: BTreeMap::new(), bytes: 0, creation_bytes_max: usize::MAX, bytes_max: usize::MAX }
+    }
 }
 
 impl ShareStates {
-    /// Applies a log record.
+    /// Applies a log record, even if it exceeds the memory limit.
     pub fn replay(&mut self, (key, state): StateRecord) {
-        match state {
-            Some(state) => {
-                self.states.insert(key, state);
-            }
-            None => {
-                self.states.remove(&key);
-            }
+        self.delete(&key);
+        if let Some(state) = state {
+            self.bytes += memory_of(&key, &state.batches);
+            self.states.insert(key, state);
         }
+    }
+
+    /// Returns the estimated memory of all states, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Limits the memory to `max` bytes, of which other partitions use `used_elsewhere`. The last
+    /// tenth is reserved for existing states.
+    pub fn limit_memory(&mut self, max: usize, used_elsewhere: usize) {
+        self.bytes_max = max.saturating_sub(used_elsewhere);
+        self.creation_bytes_max = self.bytes_max.saturating_sub(max / 10);
+    }
+
+    /// Returns the keys of all states, sorted by group.
+    pub fn keys(&self) -> impl Iterator<Item = &StateKey> {
+        self.states.keys()
     }
 
     /// Returns the number of states.
@@ -170,9 +204,10 @@ impl ShareStates {
             if requested == current {
                 return Ok(None);
             }
-        }
-        if !self.states.contains_key(&key) && self.states.len() >= STATES_MAX {
-            return Err(StateError::Invalid("there are too many share partition states"));
+        } else if !(1..=GROUP_ID_BYTES_MAX).contains(&key.group_id.len()) {
+            return Err(StateError::Invalid("the group id is empty or too long"));
+        } else if self.bytes + memory_of(&key, &[]) > self.creation_bytes_max {
+            return Err(StateError::MemoryExhausted);
         }
         let state = ShareState { state_epoch: requested, leader_epoch: None, start, batches: Vec::new() };
         Ok(Some(self.store(key, state)))
@@ -219,13 +254,18 @@ impl ShareStates {
         if batches.len() > STATE_BATCHES_MAX {
             return Err(StateError::Invalid("the state has too many batches"));
         }
+        let growth = memory_of(&key, &batches).saturating_sub(memory_of(&key, &state.batches));
+        if growth > 0 && self.bytes + growth > self.bytes_max {
+            return Err(StateError::MemoryExhausted);
+        }
         let leader_epoch = leader_epoch.or(state.leader_epoch);
         Ok(self.store(key, ShareState { state_epoch: current, leader_epoch, start, batches }))
     }
 
     /// Removes a state. Returns `None` if it does not exist.
     pub fn delete(&mut self, key: &StateKey) -> Option<StateRecord> {
-        let (key, _) = self.states.remove_entry(key)?;
+        let (key, state) = self.states.remove_entry(key)?;
+        self.bytes -= memory_of(&key, &state.batches);
         Some((key, None))
     }
 
@@ -255,9 +295,15 @@ impl ShareStates {
     }
 
     fn store(&mut self, key: StateKey, state: ShareState) -> StateRecord {
-        self.states.insert(key.clone(), state.clone());
+        self.replay((key.clone(), Some(state.clone())));
         (key, Some(state))
     }
+}
+
+/// Returns the memory of a state in bytes. The leader has a second copy of the id and the batches.
+fn memory_of(key: &StateKey, batches: &[StateBatch]) -> usize {
+    let extra_batches = batches.len().saturating_sub(INCLUDED_BATCHES);
+    STATE_BYTES + 2 * (key.group_id.len() + extra_batches * size_of::<StateBatch>())
 }
 
 /// Rejects a leader that has been superseded.

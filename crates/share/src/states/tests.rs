@@ -50,14 +50,23 @@ fn states_with_dead_letters_are_found_until_these_are_written() {
 }
 
 #[test]
-fn the_number_of_states_is_limited() {
+fn the_memory_of_states_is_limited() {
     let mut states = ShareStates::default();
+    states.limit_memory(100_000, 40_000);
+    states.initialize(initialize(0)).unwrap();
     let request = |group: usize| InitializeState { key: key(&group.to_string()), ..initialize(0) };
     let mut accepted = 0;
     while states.initialize(request(accepted)).is_ok() {
         accepted += 1;
     }
-    assert_eq!((accepted, states.len()), (200_000, 200_000));
+    assert_eq!((accepted, states.len()), (11, 12));
+    assert_eq!(states.initialize(request(accepted)), Err(StateError::MemoryExhausted));
+    let gaps = |count: i64| (0..count).map(|at| batch(2 * at, 2 * at, DeliveryState::Acknowledged)).collect();
+    let used = states.memory_bytes();
+    assert_eq!(states.write(write(0, 0, 0, gaps(1_000))), Err(StateError::MemoryExhausted));
+    states.write(write(0, 0, 0, gaps(100))).expect("existing states have a reserve");
+    states.write(write(0, 0, 200, Vec::new())).unwrap();
+    assert_eq!(states.memory_bytes(), used);
     assert_eq!(states.initialize(request(0)), Ok(None));
     states.delete(&key("7"));
     assert!(states.initialize(request(accepted)).is_ok());

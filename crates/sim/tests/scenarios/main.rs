@@ -16,6 +16,7 @@ mod groups;
 mod jobs;
 mod kafka;
 mod lifecycle;
+mod many_entries;
 mod own_client;
 mod permissions;
 mod quorum_identity;

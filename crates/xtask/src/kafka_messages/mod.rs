@@ -85,8 +85,9 @@ fn read_apis(root: &Path) -> Result<Vec<Api>, String> {
 fn read_records(root: &Path, topic: &InternalTopic) -> Result<Vec<CoordinatorRecord>, String> {
     let jar = jar::fetch(root, topic.artifact, KAFKA_VERSION)?;
     let records = topic.records.iter().map(|name| {
-        let (key, value) =
+        let (key, mut value) =
             (read_schema(&jar, &format!("{name}Key"))?, read_schema(&jar, &format!("{name}Value"))?);
+        own_fields::add(&mut value)?;
         CoordinatorRecord::new(name, key, value)
     });
     let mut records: Vec<CoordinatorRecord> = records.collect::<Result<_, _>>()?;

@@ -27,6 +27,20 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
         r#"{"name": "Proof", "type": "bytes", "versions": "1+", "taggedVersions": "1+", "tag": 1000,
             "ignorable": true}"#,
     ),
+    // The user whose share of the coordinator's memory the transactional id uses.
+    (
+        "TransactionLogValue",
+        "TransactionLogValue",
+        r#"{"name": "Owner", "type": "string", "versions": "1+", "taggedVersions": "1+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    // The last use of the newest transactional id that the partition has evicted.
+    (
+        "TransactionLogValue",
+        "TransactionLogValue",
+        r#"{"name": "EvictedUntilMs", "type": "int64", "versions": "1+", "taggedVersions": "1+", "tag": 1001,
+            "default": -1, "ignorable": true}"#,
+    ),
 ];
 
 /// Adds this project's own fields to a message schema.

@@ -14,7 +14,7 @@ use super::{
     partition::{Admission, Marked, Partition, Produce, Transaction},
     process::{Choice, Process, ProduceError},
 };
-use crate::{MemoryBudget, Now, ProducerId, Token, TransactionalId};
+use crate::{Now, ProducerId, Token, TransactionalId};
 
 /// The highest epoch of a producer id.
 const EPOCH_MAX: i16 = 3;
@@ -469,13 +469,17 @@ impl World {
 
     /// Checks that the state in memory matches the log, and that its memory is accounted for.
     fn check_log(&self) {
-        assert_eq!(self.coordinator.memory.used(), self.coordinator.measure_memory(), "memory in use");
+        assert_eq!(
+            self.coordinator.memory.process.used(),
+            self.coordinator.measure_memory(),
+            "memory in use"
+        );
         for (id, entry) in &self.coordinator.ids {
             let logged = self.latest[id].clone().expect("each id has a record");
-            let loaded = Transactional::from_value(logged.clone(), EPOCH_MAX, &MemoryBudget::default());
-            assert_eq!(loaded.to_value(), logged, "{id} changes when it is loaded");
+            let loaded = Transactional::from_value(logged.clone(), EPOCH_MAX);
+            assert_eq!(loaded.to_value(None), logged, "{id} changes when it is loaded");
             assert_eq!((loaded.client, loaded.previous), (entry.client, entry.previous), "{id}");
-            let mut memory = entry.to_value();
+            let mut memory = entry.to_value(None);
             if matches!(logged.status, TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort) {
                 // The log lists all partitions, including those that already have a marker.
                 memory.topics.clone_from(&logged.topics);

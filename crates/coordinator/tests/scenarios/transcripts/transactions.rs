@@ -114,7 +114,9 @@ impl TransactionTranscript {
         if command == "init" {
             let transaction_timeout_ms = words.get("timeout").map_or(60_000, |ms| ms.parse().unwrap());
             let spare_id = self.new_producer_id();
-            return InitProducerId { transactional_id, transaction_timeout_ms, producer, spare_id }.into();
+            let owner = "User:a".into();
+            return InitProducerId { transactional_id, transaction_timeout_ms, producer, spare_id, owner }
+                .into();
         }
         let producer = producer.unwrap();
         let partitions = words.rest().filter_map(words::partition);

@@ -1,0 +1,189 @@
+//! The eviction of idle transactional ids.
+
+use std::collections::BTreeMap;
+
+use common::{LeaderEpoch, TopicName};
+use coordinator::{
+    Now, ProducerId, Token, TransactionalId,
+    transactions::{
+        Action, AddPartitionsToTxn, Call, CompleteMarkers, EndTxn, InitProducerId, ProducerIdentity,
+        TransactionConfig, TransactionError, TransactionMemory, TransactionPartition, TransactionRecord,
+        Transactions, Verdict,
+    },
+};
+
+/// Enough for about 400 idle ids.
+const MAX: usize = 256 * 1024;
+
+/// A coordinator with its compacted log.
+struct Partition {
+    transactions: Transactions,
+    memory: TransactionMemory,
+    log: BTreeMap<TransactionalId, TransactionRecord>,
+    now_ms: i64,
+}
+
+impl Partition {
+    fn new(memory: &TransactionMemory) -> Self {
+        let config = TransactionConfig { memory_bytes_max: MAX, ..TransactionConfig::default() };
+        let transactions = Transactions::new(config).with_memory(memory.clone());
+        Self { transactions, memory: memory.clone(), log: BTreeMap::new(), now_ms: 0 }
+    }
+
+    fn now(&self) -> Now {
+        Now { monotonic_ms: self.now_ms, unix_ms: self.now_ms, is_confirmed: true }
+    }
+
+    fn ask<C: Call>(&mut self, call: C) -> C::Reply {
+        self.now_ms += 1;
+        let mut decision = self.transactions.handle(Token(1), call.into(), self.now());
+        for record in decision.records {
+            match record.value {
+                Some(_) => self.log.insert(record.transactional_id.clone(), record),
+                None => self.log.remove(&record.transactional_id),
+            };
+        }
+        for action in decision.actions {
+            let Action::WriteMarker(marker) = action else { panic!("{action:?}") };
+            self.ask(CompleteMarkers { markers: vec![marker] });
+        }
+        C::reply(decision.replies.remove(0).1).unwrap()
+    }
+
+    fn init(
+        &mut self,
+        user: &str,
+        id: &str,
+        producer: Option<ProducerIdentity>,
+    ) -> Result<ProducerIdentity, TransactionError> {
+        self.ask(InitProducerId {
+            transactional_id: id.into(),
+            transaction_timeout_ms: 60_000,
+            producer,
+            spare_id: ProducerId(self.now_ms),
+            owner: user.into(),
+        })
+    }
+
+    fn add(&mut self, id: &str, producer: ProducerIdentity) -> Result<(), TransactionError> {
+        let partitions = vec![TransactionPartition { topic: TopicName::new("t").unwrap(), partition: 0 }];
+        self.ask(AddPartitionsToTxn { transactional_id: id.into(), producer, partitions })
+    }
+
+    fn begin(&mut self, user: &str, id: &str) -> Result<ProducerIdentity, TransactionError> {
+        let producer = self.init(user, id, None)?;
+        self.add(id, producer).map(|()| producer)
+    }
+
+    fn commit(&mut self, id: &str, producer: ProducerIdentity) -> Result<(), TransactionError> {
+        self.ask(EndTxn {
+            transactional_id: id.into(),
+            producer,
+            verdict: Verdict::Commit,
+            raises_epoch: false,
+        })
+        .map(drop)
+    }
+
+    /// Commits one transaction with each of `count` ids. Returns the last producer.
+    fn checkpoints(&mut self, user: &str, count: usize, name: fn(usize) -> String) -> ProducerIdentity {
+        let mut last = None;
+        for id in (0..count).map(name) {
+            let producer = self.begin(user, &id).unwrap();
+            self.commit(&id, producer).unwrap();
+            last = Some(producer);
+        }
+        last.unwrap()
+    }
+
+    fn fail_over(&mut self) {
+        let used = self.memory.used();
+        self.transactions = Self::new(&self.memory).transactions;
+        self.log.values().for_each(|record| self.transactions.replay(record.clone()));
+        self.transactions.activate(LeaderEpoch(1), self.now());
+        assert_eq!((self.memory.used(), self.transactions.measure_memory()), (used, used));
+    }
+}
+
+fn flink(number: usize) -> String {
+    format!("job-{}-{}", number % 4, number / 4)
+}
+
+/// Each of these ids is a series of its own.
+fn unrelated(number: usize) -> String {
+    format!("x{number}x")
+}
+
+#[test]
+fn ended_ids_make_room_but_open_transactions_stay() {
+    let memory = TransactionMemory::default();
+    let mut partition = Partition::new(&memory);
+    let open = partition.begin("ann", "job-9-0").unwrap();
+    partition.checkpoints("ann", 2_000, flink);
+    assert!((MAX - 4_096..=MAX).contains(&memory.used()));
+    assert_eq!(memory.evictions() as usize + partition.log.len(), 2_001);
+    partition.fail_over();
+    assert_eq!(partition.commit("job-9-0", open), Ok(()));
+}
+
+#[test]
+fn a_flood_evicts_the_ids_of_its_own_user_also_after_a_failover() {
+    let mut partition = Partition::new(&TransactionMemory::default());
+    partition.checkpoints("ann", 150, flink);
+    for name in [unrelated, |number| flink(number + 1_000)] {
+        partition.checkpoints("eve", 1_000, name);
+        partition.fail_over();
+    }
+    assert!((0..150).all(|number| partition.log.contains_key(flink(number).as_str())));
+}
+
+#[test]
+fn a_stopped_job_commits_again_after_other_jobs_of_its_user_have_filled_the_memory() {
+    let mut partition = Partition::new(&TransactionMemory::default());
+    let stable = partition.init("ann", "copier-1", None).unwrap();
+    let last = partition.checkpoints("ann", 1_000, |number| format!("stopped-0-{number}"));
+    partition.checkpoints("ann", 1_000, flink);
+    partition.checkpoints("ann", 1_000, |number| format!("app-{number:08x}-4e1f"));
+    assert_eq!(partition.commit("stopped-0-999", last), Ok(()));
+    assert_eq!(partition.add("copier-1", stable), Ok(()));
+}
+
+#[test]
+fn a_fenced_producer_does_not_get_an_evicted_id_back() {
+    let mut partition = Partition::new(&TransactionMemory::default());
+    let zombie = partition.init("ann", "copier", None).unwrap();
+    partition.init("ann", "copier", None).unwrap();
+    partition.checkpoints("ann", 1_000, unrelated);
+    partition.fail_over();
+    assert_eq!(partition.add("copier", zombie), Err(TransactionError::InvalidProducerIdMapping));
+    assert_eq!(partition.commit("copier", zombie), Err(TransactionError::InvalidProducerIdMapping));
+    assert_eq!(partition.init("ann", "copier", Some(zombie)), Err(TransactionError::ProducerFenced));
+    assert_ne!(partition.begin("ann", "copier").unwrap().id, zombie.id);
+
+    // Afterwards, an unknown id has expired, and its producer can continue as in Kafka.
+    partition.now_ms += TransactionConfig::default().transactional_id_expiration_ms;
+    assert!(partition.init("ann", "expired", Some(zombie)).is_ok());
+}
+
+#[test]
+fn open_transactions_of_one_user_leave_room_for_others() {
+    let memory = TransactionMemory::default();
+    let mut partition = Partition::new(&memory);
+    let refused = (0..1_000).find_map(|number| partition.begin("eve", &unrelated(number)).err());
+    assert_eq!((refused, memory.refusals()), (Some(TransactionError::MemoryExhausted { max: MAX }), 1));
+    partition.checkpoints("ann", 500, flink);
+    assert!(memory.used() <= MAX);
+}
+
+#[test]
+fn coordinators_divide_the_memory_of_their_process() {
+    let memory = TransactionMemory::default();
+    let mut first = Partition::new(&memory);
+    first.checkpoints("ann", 500, flink);
+    let mut second = Partition::new(&memory);
+    second.checkpoints("ann", 500, flink);
+    first.checkpoints("ann", 2, unrelated);
+    assert!((MAX - 8_192..=MAX).contains(&memory.used()));
+    drop((first, second));
+    assert_eq!(memory.used(), 0);
+}

@@ -1,0 +1,83 @@
+//! Deletes stored states that belong to no share group, when their memory is scarce.
+//!
+//! ShareFetch creates a state even if its sender has never joined the group. Such a state does not
+//! expire with a group, and administrators cannot see it, so it would block new groups forever.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::{StreamExt as _, stream};
+use kafka_wire::{ErrorCode, messages::ShareGroupDescribeRequest};
+use share::StateKey;
+use tokio::time::{Instant, sleep};
+
+use crate::Server;
+
+/// The time between two searches.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Number of groups that are checked at the same time.
+const CONCURRENT_GROUPS: usize = 8;
+
+impl Server {
+    /// Periodically deletes the states on this broker that belong to no share group, while their
+    /// memory is scarce. Never returns.
+    pub async fn delete_orphaned_states(&self) {
+        let mut missing = BTreeSet::new();
+        loop {
+            sleep(SEARCH_INTERVAL).await;
+            let (memory, max_bytes) = self.share_states.memory();
+            missing = if memory.is_scarce(max_bytes) {
+                self.search_orphans(&missing).await
+            } else {
+                BTreeSet::new()
+            };
+        }
+    }
+
+    /// Returns the groups that are missing. Deletes only the states of those that were already
+    /// missing before, because a group may be in the middle of its creation.
+    async fn search_orphans(&self, missing_before: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
+        let mut groups: BTreeMap<Arc<str>, Vec<StateKey>> = BTreeMap::new();
+        for key in self.share_states.keys().await {
+            groups.entry(Arc::clone(&key.group_id)).or_default().push(key);
+        }
+        // A group needs its states to know which of its dead letters were redriven.
+        groups.retain(|group_id, _| {
+            let topic = self.dead_letter_topic(group_id);
+            topic.is_none_or(|name| self.image.read(|state| state.topic(&name).is_none()))
+        });
+        let checks = stream::iter(groups).map(|(group_id, keys)| async move {
+            if !self.is_share_group_missing(&group_id).await {
+                return None;
+            }
+            // After an error, the next search tries again.
+            let is_deleted = missing_before.contains(&group_id)
+                && self.delete_states_by_key(keys, Instant::now()).await.is_ok();
+            Some((group_id, is_deleted))
+        });
+        let results: Vec<_> = checks.buffer_unordered(CONCURRENT_GROUPS).collect().await;
+        let (deleted, remaining): (Vec<_>, Vec<_>) =
+            results.into_iter().flatten().partition(|(_, is_deleted)| *is_deleted);
+        if !deleted.is_empty() {
+            tracing::warn!(
+                event = "share.orphans_deleted",
+                groups = deleted.len(),
+                "deleted the states of share groups that no consumer has joined, because memory is scarce",
+            );
+        }
+        remaining.into_iter().map(|(group_id, _)| group_id).collect()
+    }
+
+    /// Whether the coordinator confirms that no share group has this id.
+    async fn is_share_group_missing(&self, group_id: &str) -> bool {
+        let Some(coordinator) = self.groups.topic().coordinator_of(group_id) else { return false };
+        let request =
+            ShareGroupDescribeRequest { group_ids: vec![group_id.to_owned()], ..Default::default() };
+        let Ok(response) = self.share_client.call(coordinator, &request).await else { return false };
+        matches!(response.groups.as_slice(), [group] if group.error_code == ErrorCode::GROUP_ID_NOT_FOUND)
+    }
+}
