@@ -65,6 +65,14 @@ groups:
           summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind."
           next: dmq group describe {{ $labels.consumergroup }}
 
+      - alert: ConsumerLagUnknown
+        expr: dmq_consumer_groups_unmeasured > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot measure the lag of {{ $value }} groups."
+          next: dmq cluster status
+
       - alert: ConsumerGroupsUnavailable
         expr: sum(kafka_server_group_coordinator_metrics_num_partitions{state="failed"}) > 0
         for: 1m
@@ -72,6 +80,28 @@ groups:
         annotations:
           summary: "The groups of {{ $value }} partitions of __consumer_offsets cannot be loaded."
           next: dmq cluster status
+
+      - alert: ShareStateMemoryFull
+        expr: dmq_share_state_memory_bytes / dmq_share_state_memory_max_bytes > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Share groups use {{ $value | humanizePercentage }} of their memory on {{ $labels.instance }}. New ones are refused above 90 %."
+          next: dmq group list
+
+      - alert: TransactionalIdsEvicted
+        expr: increase(dmq_transactional_ids_evicted_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} evicts idle transactional ids. Reuse ids, or lower transactional.id.expiration.ms."
+          next: dmq transaction list
+
+      - alert: TransactionsRefused
+        expr: increase(dmq_transaction_memory_refusals_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses transactions of a user who has too many open ones."
+          next: dmq transaction list
 
       - alert: CoordinatorMemoryFull
         expr: dmq_group_memory_bytes / dmq_group_memory_max_bytes > 0.8
