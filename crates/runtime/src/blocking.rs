@@ -13,7 +13,10 @@ use std::{
     task::{Context, Poll},
 };
 
-use tokio::task::JoinHandle;
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    task::JoinHandle,
+};
 use transport::simulation;
 
 /// Runs `work` on the blocking thread pool.
@@ -28,6 +31,15 @@ use transport::simulation;
 pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> BlockingWork<T> {
     let task = start(Box::new(move || -> AnyResult { Box::new(work()) }));
     BlockingWork { task: Some(task), result: PhantomData }
+}
+
+/// Runs `work` on this thread, after handing the thread's other tasks to another one. Unlike with
+/// [`run`], the work can borrow data and counts as the time of the calling task.
+pub(crate) fn in_place<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
+    }
 }
 
 /// Erases the result type, so that tokio's task code is compiled only once.

@@ -6,6 +6,7 @@
 //! | [`shutdown`] | request the end of a process; handle SIGINT and SIGTERM |
 //! | [`executor`] | the `main` function of a server, with a tokio runtime |
 //! | [`blocking`] | run blocking work outside of async tasks |
+//! | [`budget`] | share memory fairly between clients |
 //! | [`audit`] | collect logins and refused requests for the audit log |
 //! | [`authorizer`] | identify users and check their permissions |
 //! | [`quotas`] | enforce client quotas |
@@ -32,6 +33,7 @@ mod accept;
 pub mod audit;
 pub mod authorizer;
 pub mod blocking;
+pub mod budget;
 pub mod client_session;
 pub mod clock;
 pub mod executor;
