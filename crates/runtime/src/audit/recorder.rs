@@ -104,7 +104,7 @@ impl AuditRecorder {
     }
 
     /// Removes and returns all entries. `process` is the name of this process.
-    pub(super) fn take(&self, process: &str) -> Vec<AuditEntry> {
+    pub(crate) fn take(&self, process: &str) -> Vec<AuditEntry> {
         [Self::take_from(&self.events, process), self.take_changes(process)].concat()
     }
 

@@ -1,7 +1,7 @@
 //! Logs refused requests, each at most once per interval.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeSet, VecDeque},
     fmt,
     sync::{Mutex, PoisonError},
     time::Duration,
@@ -21,7 +21,14 @@ const CHARS_MAX: usize = 500;
 
 /// Recently logged denials, and when each was logged.
 #[derive(Debug, Default)]
-pub(super) struct DenialLog(Mutex<BTreeMap<String, Instant>>);
+pub(super) struct DenialLog(Mutex<LoggedDenials>);
+
+#[derive(Debug, Default)]
+struct LoggedDenials {
+    texts: BTreeSet<String>,
+    /// The same texts, oldest first, so that expiry needs no scan.
+    by_age: VecDeque<(Instant, String)>,
+}
 
 impl DenialLog {
     /// Logs the reason for a denial at most once per [`INTERVAL`].
@@ -40,16 +47,13 @@ impl DenialLog {
 
     fn is_new(&self, text: &str) -> bool {
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.get(text).is_some_and(|at| at.elapsed() < INTERVAL) {
+        while let Some((_, expired)) = logged.by_age.pop_front_if(|(at, _)| at.elapsed() >= INTERVAL) {
+            logged.texts.remove(&expired);
+        }
+        if logged.texts.len() >= REMEMBERED_MAX || !logged.texts.insert(text.to_owned()) {
             return false;
         }
-        if logged.len() >= REMEMBERED_MAX {
-            logged.retain(|_, at| at.elapsed() < INTERVAL);
-            if logged.len() >= REMEMBERED_MAX {
-                return false;
-            }
-        }
-        logged.insert(text.to_owned(), Instant::now());
+        logged.by_age.push_back((Instant::now(), text.to_owned()));
         true
     }
 }

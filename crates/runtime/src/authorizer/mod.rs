@@ -199,6 +199,18 @@ mod tests {
     }
 
     #[test]
+    fn a_request_with_many_refused_names_is_recorded_once() {
+        let session = ClientSession::anonymous(ListenerName::REST, "10.0.0.1:5000".parse().unwrap());
+        let authorizer = authorizer(AuthorizationMode::Enforce);
+        let connection = authorizer.permissions(&session);
+        for request in [connection.for_request(), connection.for_request()] {
+            assert!((0..100).all(|number| !request.group(Operation::Describe, &number.to_string())));
+        }
+        let counts: Vec<u64> = authorizer.audit().take("test").iter().map(|entry| entry.count).collect();
+        assert_eq!(counts, [2]);
+    }
+
+    #[test]
     fn a_connection_reads_the_rules_once_per_version() {
         let security =
             SecurityConfig { authorization: AuthorizationMode::Enforce, ..SecurityConfig::default() };

@@ -1,9 +1,12 @@
 //! [`Permissions`]: the permissions of a client.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{
+    Arc, Mutex, PoisonError,
+    atomic::{AtomicU32, Ordering},
+};
 
 use access::{
-    Acls, AllowedTopics, Gate, Operation, ResourceType, Subject, authorize_any,
+    Acls, AllowedTopics, Gate, Operation, ResourceType, Subject, authorize, authorize_any,
     binding::CLUSTER_NAME,
     gate::{self, Mode},
     operations::{Create, Delete, Write},
@@ -12,7 +15,7 @@ use common::PrincipalName;
 use settings::services_json::AuthorizationMode;
 
 use super::{Authorizer, Login, reported::Missing};
-use crate::{ClientSession, client_session::CREDENTIAL_CHECK_INTERVAL};
+use crate::{ClientSession, budget::Class, client_session::CREDENTIAL_CHECK_INTERVAL};
 
 /// The permissions of a client. Clones share a cache.
 #[derive(Debug, Clone)]
@@ -21,6 +24,8 @@ pub struct Permissions {
     subject: Arc<Subject>,
     login: Option<Arc<Login>>,
     cache: Arc<Mutex<PermissionCache>>,
+    /// For a single request: one bit for each operation whose denial has been recorded.
+    recorded: Option<Arc<AtomicU32>>,
 }
 
 /// Data shared by all requests on a connection.
@@ -37,6 +42,8 @@ struct ClientRules {
     acls: Acls,
     /// The client, with the roles that are stored for its user.
     subject: Subject,
+    /// Computed on first use.
+    class: Option<Class>,
 }
 
 impl Permissions {
@@ -83,19 +90,59 @@ impl Permissions {
         // A panic cannot leave a partial entry in the cache.
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let PermissionCache { rules, topics } = &mut *cache;
-        *rules = rules.take().filter(|known| version.is_some() && known.version == version);
-        let ClientRules { acls, subject, .. } = rules.get_or_insert_with(|| self.read_rules(version));
+        let ClientRules { acls, subject, .. } = self.refresh(rules, version);
         let mut gate = Gate::new(mode, &authorizer.policy, acls, subject, topics);
         let result = check(&mut gate);
         let (denials, _) = gate.into_denials();
         drop(cache);
         for denial in denials {
-            authorizer.record_denial(mode, &self.subject, &denial);
+            let bit = 1 << denial.operation.code();
+            if self.recorded.as_ref().is_none_or(|it| it.fetch_or(bit, Ordering::Relaxed) & bit == 0) {
+                authorizer.record_denial(mode, &self.subject, &denial);
+            }
             if mode == Mode::Report {
                 self.report(denial);
             }
         }
         result
+    }
+
+    /// Returns the same permissions for one request. They record only the first denial of each
+    /// operation, however many resources the request names.
+    #[must_use]
+    pub fn for_request(&self) -> Self {
+        Self { recorded: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// Returns the class that the client's current ACLs give it in budgets. Records no denial.
+    pub fn budget_class(&self) -> Class {
+        if self.is_unlimited() {
+            return Class::Ordinary;
+        }
+        let version = (self.authorizer.rules_version)();
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let ClientRules { acls, subject, class, .. } = self.refresh(&mut cache.rules, version);
+        let policy = &self.authorizer.policy;
+        let may_use = |resource_type: &ResourceType| {
+            Operation::VALUES.iter().any(|it| authorize_any(policy, acls, subject, *it, *resource_type))
+        };
+        *class.get_or_insert_with(|| {
+            if authorize(policy, acls, subject, Operation::Alter, ResourceType::Cluster, CLUSTER_NAME)
+                .is_allowed
+            {
+                Class::Administrator
+            } else if self.mode() == Mode::Report || ResourceType::VALUES.iter().any(may_use) {
+                Class::Ordinary
+            } else {
+                Class::Guest
+            }
+        })
+    }
+
+    /// Replaces the cached rules unless they have this version.
+    fn refresh<'a>(&self, rules: &'a mut Option<ClientRules>, version: Option<u64>) -> &'a mut ClientRules {
+        rules.take_if(|known| version.is_none() || known.version != version);
+        rules.get_or_insert_with(|| self.read_rules(version))
     }
 
     /// Returns the current rules, which are at least as new as `version`.
@@ -106,7 +153,7 @@ impl Permissions {
             Some(user) => self.subject.with_roles(&user.roles),
             None => Subject::clone(&self.subject),
         };
-        ClientRules { version, acls: rules.acls, subject }
+        ClientRules { version, acls: rules.acls, subject, class: None }
     }
 
     fn mode(&self) -> Mode {
@@ -272,6 +319,7 @@ impl Authorizer {
             subject: Arc::new(subject),
             login: session.login().cloned().map(Arc::new),
             cache: Arc::default(),
+            recorded: None,
         }
     }
 }

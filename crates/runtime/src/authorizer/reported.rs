@@ -21,6 +21,9 @@ const DENIALS_MAX: usize = 1_000;
 /// How long a denial is kept after it last occurred, in milliseconds.
 const KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
 
+/// The minimum time between two scans of a full list, in milliseconds.
+const SWEEP_INTERVAL_MS: u64 = 1_000;
+
 /// The denials, keyed by user and missing permission.
 #[derive(Debug, Default)]
 pub(super) struct ReportedDenials(Mutex<List>);
@@ -29,6 +32,8 @@ pub(super) struct ReportedDenials(Mutex<List>);
 struct List {
     denials: BTreeMap<(PrincipalName, Missing), Requests>,
     omitted: u64,
+    /// When old denials were last removed, in Unix milliseconds.
+    swept_at_ms: u64,
 }
 
 /// The reason why a request would be refused.
@@ -70,7 +75,7 @@ impl ReportedDenials {
             (requests.last_at, requests.last_address) = (now_ms, subject.host());
             return;
         }
-        if list.denials.len() >= DENIALS_MAX {
+        if list.denials.len() >= DENIALS_MAX && now_ms.abs_diff(list.swept_at_ms) >= SWEEP_INTERVAL_MS {
             list.remove_old(now_ms);
         }
         if list.denials.len() >= DENIALS_MAX || !key.1.is_valid() {
@@ -111,6 +116,7 @@ impl Authorizer {
 
 impl List {
     fn remove_old(&mut self, now_ms: u64) {
+        self.swept_at_ms = now_ms;
         self.denials.retain(|_, requests| now_ms.saturating_sub(requests.last_at) < KEPT_MS);
     }
 }
