@@ -13,6 +13,9 @@ use crate::{
 
 const FRAME_LENGTH_BYTES: usize = 4;
 
+/// Limits the number of tagged fields in a request header. Kafka defines none.
+const HEADER_COST_MAX: usize = 32 << 10;
+
 /// The first eight bytes of a request. They are the same in every version of every API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestPrefix {
@@ -68,6 +71,7 @@ impl RequestHeader {
         let mut body = decoder.into_rest();
         if flexible {
             let mut decoder = Decoder::new(&body, "RequestHeader", 2, true);
+            decoder.cost_limit.bytes_max = HEADER_COST_MAX;
             decoder.skip_tags()?;
             body = decoder.into_rest();
         }

@@ -5,7 +5,7 @@ use std::{fmt, ops::RangeInclusive};
 use bytes::Bytes;
 
 use crate::{
-    codec::{DecodeError, DecodeProblem, Decoder, EncodeError, Encoder, Insert, Struct},
+    codec::{CostLimit, DecodeError, DecodeProblem, Decoder, EncodeError, Encoder, Insert, Struct},
     messages::ApiKey,
 };
 
@@ -28,12 +28,21 @@ pub trait Message: Struct + Default + Clone + PartialEq + fmt::Debug {
     /// Returns an error if `body` is not a valid message of this type and `version`, or if it would
     /// need too much memory for its size. Kafka then closes the connection.
     fn from_body(body: &Bytes, version: i16) -> Result<Self, DecodeError> {
+        Self::from_body_within(body, version, CostLimit::NONE).map(|(message, _)| message)
+    }
+
+    /// Like [`Self::from_body`], but also returns the cost of the message in bytes.
+    ///
+    /// # Errors
+    /// Also returns [`DecodeProblem::Cost`], as soon as the cost exceeds `limit`.
+    fn from_body_within(body: &Bytes, version: i16, limit: CostLimit) -> Result<(Self, usize), DecodeError> {
         let mut decoder = Decoder::new(body, Self::NAME, version, version >= Self::FLEXIBLE_SINCE);
         if !Self::VERSIONS.contains(&version) {
             let (min, max) = Self::VERSIONS.into_inner();
             return Err(decoder.error("ApiVersion", DecodeProblem::Version { min, max }));
         }
-        Self::decode(&mut decoder)
+        decoder.cost_limit = limit;
+        Ok((Self::decode(&mut decoder)?, decoder.cost))
     }
 
     /// Appends the body to `bytes`. Records are not copied; they are returned as inserts.

@@ -17,6 +17,26 @@ pub const MEMORY_ALLOWANCE_BYTES: usize = 1 << 20;
 /// The maximum length of a string in bytes, in plain and in flexible versions.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
+/// A string exists in the request, the response, an error message and their encodings.
+const COST_PER_STRING_BYTE: usize = 6;
+
+/// The cost of a tagged field, and of an array element of one byte.
+const SMALL_ITEM_COST: usize = 32;
+
+/// Limits the cost of a message: an estimate of the memory that processing it needs.
+#[derive(Debug, Clone, Copy)]
+pub struct CostLimit {
+    /// The cost of an array element without its strings, in bytes.
+    pub item_bytes: usize,
+    /// The maximum cost in bytes.
+    pub bytes_max: usize,
+}
+
+impl CostLimit {
+    /// Accepts any cost.
+    pub const NONE: Self = Self { item_bytes: 0, bytes_max: usize::MAX };
+}
+
 /// Reads a message.
 ///
 /// A declared length never causes an allocation on its own. An array's element count is checked
@@ -30,6 +50,12 @@ pub struct Decoder<'a> {
     rest: &'a [u8],
     /// The memory that can still be allocated, in bytes.
     memory: usize,
+    pub(crate) cost_limit: CostLimit,
+    /// The cost of the fields that have been read, in bytes.
+    pub(crate) cost: usize,
+    /// The length of the longest string in the enclosing structures. It adds to the cost of each
+    /// element, because a name is often copied for each partition.
+    outer_name_bytes: usize,
     message: &'static str,
     version: i16,
     flexible: bool,
@@ -41,7 +67,17 @@ impl<'a> Decoder<'a> {
         // Set aside room for an error, which also allocates.
         let allowance = MEMORY_ALLOWANCE_BYTES - size_of::<DecodeProblem>();
         let memory = body.len().saturating_mul(MEMORY_PER_INPUT_BYTE).saturating_add(allowance);
-        Self { body, rest: body, memory, message, version, flexible }
+        Self {
+            body,
+            rest: body,
+            memory,
+            cost_limit: CostLimit::NONE,
+            cost: 0,
+            outer_name_bytes: 0,
+            message,
+            version,
+            flexible,
+        }
     }
 
     /// Returns the version of the message.
@@ -86,6 +122,7 @@ impl<'a> Decoder<'a> {
         }
         let count = self.varint(TAGS)?;
         for _ in 0..count {
+            self.add_cost(SMALL_ITEM_COST, TAGS)?;
             let tag = self.varint(TAGS)?;
             let size = self.varint(TAGS)? as usize;
             let value = self.take(size, TAGS)?;
@@ -208,6 +245,8 @@ impl<'a> Decoder<'a> {
         let bytes = self.take(length, field)?;
         let text = std::str::from_utf8(bytes)
             .map_err(|error| self.error(field, DecodeProblem::Utf8 { at: error.valid_up_to() }))?;
+        self.add_cost(length * COST_PER_STRING_BYTE, field)?;
+        self.outer_name_bytes = self.outer_name_bytes.max(length);
         self.charge(length, field)?;
         Ok(Some(text.to_owned()))
     }
@@ -223,8 +262,10 @@ impl<'a> Decoder<'a> {
     pub(crate) fn vec<T: Wire>(&mut self, field: &'static str) -> Result<Option<Vec<T>>, DecodeError> {
         let Some(count) = self.array_length(size_of::<T>(), field)? else { return Ok(None) };
         let mut elements = Vec::with_capacity(count);
+        let outer_name_bytes = self.outer_name_bytes;
         for _ in 0..count {
             elements.push(T::read(self, field)?);
+            self.outer_name_bytes = outer_name_bytes;
         }
         Ok(Some(elements))
     }
@@ -240,8 +281,18 @@ impl<'a> Decoder<'a> {
         if count > left {
             return Err(self.error(field, DecodeProblem::Count { count, left }));
         }
+        let item_bytes = self.cost_limit.item_bytes.saturating_add(2 * self.outer_name_bytes);
+        // Single bytes are codes, which get no entry in the response.
+        let item_bytes = if element_bytes == 1 { SMALL_ITEM_COST } else { item_bytes };
+        self.add_cost(count.saturating_mul(item_bytes), field)?;
         self.charge(count.saturating_mul(element_bytes), field)?;
         Ok(Some(count))
+    }
+
+    fn add_cost(&mut self, bytes: usize, field: &'static str) -> Result<(), DecodeError> {
+        self.cost = self.cost.saturating_add(bytes);
+        let max = self.cost_limit.bytes_max;
+        if self.cost > max { Err(self.error(field, DecodeProblem::Cost { max })) } else { Ok(()) }
     }
 
     /// Charges an upcoming allocation against the memory budget.

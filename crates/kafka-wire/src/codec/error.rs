@@ -54,6 +54,12 @@ pub enum DecodeProblem {
         /// The memory that the message can still use.
         left: usize,
     },
+    /// Processing the message would exceed its [`super::CostLimit`].
+    #[error("its items and names need more than {max} bytes of memory")]
+    Cost {
+        /// The limit in bytes.
+        max: usize,
+    },
     /// The length is below -1 or above the maximum.
     #[error("length {length} is outside the range 0 to {max}")]
     Length {

@@ -9,7 +9,7 @@ mod encode;
 mod error;
 mod wire;
 
-pub use decode::{Decoder, MEMORY_ALLOWANCE_BYTES, MEMORY_PER_INPUT_BYTE};
+pub use decode::{CostLimit, Decoder, MEMORY_ALLOWANCE_BYTES, MEMORY_PER_INPUT_BYTE};
 pub use encode::{Encoder, Insert, TagCount};
 pub use error::{DecodeError, DecodeProblem, EncodeError};
 pub use wire::{Struct, Wire};

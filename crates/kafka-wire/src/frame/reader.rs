@@ -98,11 +98,17 @@ impl FrameReader {
             self.shared.drain(..LENGTH_BYTES + length);
             return Ok(Some(frame));
         }
-        if LENGTH_BYTES + length > SHARED_BYTES {
+        if self.shared.len() >= SHARED_BYTES {
             self.frame = Some(Partial { length, bytes: rest.to_vec() });
             self.shared.clear();
         }
         Ok(None)
+    }
+
+    /// Returns the length of the incomplete frame once it has outgrown the buffer for small frames.
+    /// [`Self::space`] then allocates up to this many bytes.
+    pub fn large_frame_bytes(&self) -> Option<usize> {
+        self.frame.as_ref().map(|partial| partial.length)
     }
 
     /// Returns the number of received bytes that are not part of a returned frame, including
