@@ -57,6 +57,14 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} have no working disk."
           next: dmq broker list
 
+      - alert: MemoryPoolExhausted
+        expr: dmq_pool_waiting > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} requests on {{ $labels.instance }} wait for memory of {{ $labels.pool }}."
+          next: dmq quota list
+
       - alert: ConsumerGroupBehind
         expr: max by (consumergroup) (dmq_consumer_group_lag_seconds) > 300
         for: 5m

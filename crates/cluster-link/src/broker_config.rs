@@ -48,6 +48,11 @@ impl BrokerConfig {
     pub fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
         key.read(self.values.get(key.name()).map(String::as_str))
     }
+
+    /// Whether the broker was started with a value for this setting.
+    pub fn is_set<T: SettingValue>(&self, key: SettingKey<T>) -> bool {
+        self.values.contains_key(key.name())
+    }
 }
 
 /// The source of a setting's value, highest precedence first.

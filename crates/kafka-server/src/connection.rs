@@ -9,7 +9,9 @@ use std::{
 
 use bytes::Bytes;
 use common::ListenerName;
-use runtime::{ClientSession, ConnectionIdentity, StopSignal, client_session::CREDENTIAL_CHECK_INTERVAL};
+use runtime::{
+    ClientSession, ConnectionIdentity, StopSignal, budget::Class, client_session::CREDENTIAL_CHECK_INTERVAL,
+};
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, sleep, timeout, timeout_at},
@@ -21,6 +23,7 @@ use super::{
     api::{self, Client},
     clients::ConnectionInfo,
     http_clients,
+    memory::Accounts,
     quotas::ConnectionPause,
     reader::{ConnectionEnd, RequestReader},
     sasl::{LOGIN_BYTES_MAX, SaslEffect, SaslExchange, SaslReply},
@@ -75,14 +78,13 @@ pub(super) async fn serve(
     let _listed = server.open_connections.add(&client.connection);
     let (read, write) = stream.split();
     let (queue, responses) = mpsc::channel(server.limits.requests_per_connection_max);
-    let writer = ResponseWriter {
-        stream: write,
-        stall_timeout: server.limits.stall_timeout,
-        budget: server.fetch_memory.clone(),
-    };
+    let memory = Arc::clone(&client.memory);
+    let writer = ResponseWriter { stream: write, stall_timeout: server.limits.stall_timeout, memory };
     let mut writing = pin!(writer.run(responses));
     let (sessions, current) = watch::channel(Arc::clone(&client.session));
-    let reading = read_requests(RequestReader::new(read, &server), &server, client, queue, sessions);
+    let requests = RequestReader::new(read, &server, Arc::clone(&client.memory));
+    // Boxed, because the wrapping futures would otherwise each reserve space for this one.
+    let reading = Box::pin(read_requests(requests, &server, client, queue, sessions));
     let ended = tokio::select! {
         ended = stop.or(reading) => ended,
         reason = credential_end(&server, current) => Some(ConnectionEnd::Aborted(reason.to_owned())),
@@ -134,6 +136,7 @@ fn identify(
         session,
         name: stream.peer_name().cloned().map(Arc::new),
         share: Arc::new(server.share_groups.connect()),
+        memory: Arc::default(),
         stop: stop.clone(),
     })
 }
@@ -187,9 +190,16 @@ impl LoginGuard {
         }
     }
 
+    /// Returns the accounts that pay for the next request.
+    fn accounts(&self, server: &Server, client: &Client) -> Arc<Accounts> {
+        let class =
+            if self.is_login_missing(client) { Class::Guest } else { client.permissions.budget_class() };
+        client.memory.accounts(&server.memory, &client.session, class)
+    }
+
     /// Returns the maximum size of the next request.
-    fn request_bytes_max(&self, server: &Server, client: &Client) -> usize {
-        let is_login = self.is_login_missing(client) || self.sasl.is_in_progress();
+    fn request_bytes_max(&self, server: &Server, class: Class) -> usize {
+        let is_login = class == Class::Guest || self.sasl.is_in_progress();
         if is_login { LOGIN_BYTES_MAX } else { server.limits.request_bytes_max }
     }
 
@@ -230,7 +240,6 @@ async fn read_requests(
     let mut logins = LoginGuard::new(server, &client);
     let pause = Arc::<ConnectionPause>::default();
     loop {
-        requests.set_request_bytes_max(logins.request_bytes_max(server, &client));
         // Reserve a slot for the outcome first. If the client does not read responses, the server
         // stops reading requests.
         let Ok(slot) = queue.reserve().await else { return ConnectionEnd::Closed };
@@ -240,7 +249,10 @@ async fn read_requests(
             Err(_) => return ConnectionEnd::Idle,
         }
         let quota = pause.next_request(server.quotas()).await;
-        let request = match requests.read_request().await {
+        let accounts = logins.accounts(server, &client);
+        requests.set_request_bytes_max(logins.request_bytes_max(server, accounts.class));
+        let is_pipelined = queue.capacity() + 1 < queue.max_capacity();
+        let request = match requests.read_request(accounts, is_pipelined).await {
             Ok(Some(request)) => request,
             Ok(None) => continue,
             Err(ended) => {
@@ -270,7 +282,8 @@ async fn read_requests(
             }
             Err(reason) => return ConnectionEnd::Aborted(reason),
         }
-        match api::start(server, &client, request, quota).await {
+        // Boxed, so that idle connections do not reserve memory for this future.
+        match Box::pin(api::start(server, &client, request, quota)).await {
             Ok(pending) => slot.send(pending),
             Err(reason) => return ConnectionEnd::Aborted(reason),
         }

@@ -5,10 +5,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use tokio::net::TcpStream;
 
-use crate::{
-    limits::MemoryPermit,
-    writer::{EncodedResponse, PendingOutcome, RequestOutcome},
-};
+use crate::writer::{EncodedResponse, PendingOutcome, RequestOutcome};
 
 /// The first bytes of HTTP requests. Interpreted as the length of a Kafka request, they exceed the
 /// maximum size.
@@ -25,7 +22,7 @@ pub(super) fn is_http(first: [u8; 4]) -> bool {
 /// Returns the HTTP error response.
 pub(super) fn refusal() -> PendingOutcome {
     let response =
-        EncodedResponse { pieces: vec![Bytes::from_static(RESPONSE)], memory: MemoryPermit::default() };
+        EncodedResponse { pieces: vec![Bytes::from_static(RESPONSE)], ..EncodedResponse::default() };
     std::future::ready(RequestOutcome::Response(response)).boxed()
 }
 

@@ -7,7 +7,8 @@
 //! - Each connection processes its requests in order and responds in order. Produce requests are
 //!   appended as soon as they are read, so clients can pipeline them. Other requests run after all
 //!   earlier requests.
-//! - [`KafkaLimits`] bounds the resources that clients can use.
+//! - [`KafkaLimits`] bounds the resources that clients can use. `memory` shares memory between
+//!   users, and `cost` reserves it before a handler runs.
 //! - An invalid request closes the connection, as in Kafka. An ApiVersions request with an
 //!   unsupported version gets a response.
 //! - `quotas` delays clients that use more than their quota.
@@ -17,6 +18,7 @@
 mod api;
 mod clients;
 mod connection;
+mod cost;
 mod errors;
 mod fetch_sessions;
 mod followers;
@@ -24,6 +26,7 @@ mod http_clients;
 mod inherited_denials;
 mod limits;
 mod listener;
+mod memory;
 mod metrics;
 mod quotas;
 mod reader;

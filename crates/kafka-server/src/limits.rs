@@ -3,22 +3,16 @@
 use std::{
     collections::HashMap,
     net::IpAddr,
-    pin::pin,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use cluster_link::broker_config::BrokerConfig;
-use runtime::lock::abort_if_poisoned;
+use runtime::{budget::fit_to_memory_limit, lock::abort_if_poisoned};
 use settings::broker_config;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, watch},
-    time::{Instant, sleep_until, timeout},
-};
 
-/// A request that waits this long for memory signals a memory shortage. Requests that have held
-/// memory for longer than this must then release it.
-const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The minimum memory for processing requests, and for responses. Ordinary requests must fit.
+const BUDGET_BYTES_MIN: usize = 16 << 20;
 
 /// Limits of the Kafka listener. Kafka's names are in parentheses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,27 +30,31 @@ pub struct KafkaLimits {
     pub request_bytes_max: usize,
     /// Maximum total size of all requests in memory, in bytes (`queued.max.request.bytes`).
     pub queued_bytes_max: usize,
+    /// Memory for decoded requests and their results, in bytes. Also the maximum for one request.
+    pub processing_bytes_max: usize,
     /// Maximum number of outstanding requests per connection.
     pub requests_per_connection_max: usize,
     /// Maximum size of a fetch response in bytes (`fetch.max.bytes`). A single larger batch is
     /// still sent.
     pub fetch_bytes_max: usize,
-    /// Maximum total size of records that were read from disk for fetches and not sent yet, in
-    /// bytes.
+    /// Maximum total size of records and large responses that are not sent yet, in bytes.
     pub sending_bytes_max: usize,
     /// Maximum number of fetch sessions (`max.incremental.fetch.session.cache.slots`).
     pub fetch_sessions_max: usize,
     /// How long a fetch session is protected from eviction by other sessions
     /// (`min.incremental.fetch.session.eviction.ms`).
     pub fetch_session_eviction: Duration,
-    /// How long the transfer of a request or response may stall, and how long a request may wait
-    /// for memory.
+    /// How long the transfer of a request or response may stall.
     pub stall_timeout: Duration,
 }
 
 impl KafkaLimits {
     /// Reads the limits from the broker's settings. The connection limits can change later.
     pub fn new(config: &BrokerConfig) -> Self {
+        let mut queued_bytes_max = config.get(broker_config::QUEUED_MAX_REQUEST_BYTES);
+        if !config.is_set(broker_config::QUEUED_MAX_REQUEST_BYTES) {
+            queued_bytes_max = fit_to_memory_limit(queued_bytes_max);
+        }
         Self {
             connections_max: config.get(broker_config::MAX_CONNECTIONS),
             connections_per_ip_max: config.get(broker_config::MAX_CONNECTIONS_PER_IP),
@@ -64,7 +62,9 @@ impl KafkaLimits {
             session_max: Some(config.get(broker_config::CONNECTIONS_MAX_REAUTH_MS))
                 .filter(|time| !time.is_zero()),
             request_bytes_max: config.get(broker_config::SOCKET_REQUEST_MAX_BYTES),
-            queued_bytes_max: config.get(broker_config::QUEUED_MAX_REQUEST_BYTES),
+            queued_bytes_max,
+            processing_bytes_max: queued_bytes_max.max(BUDGET_BYTES_MIN),
+            sending_bytes_max: queued_bytes_max.max(BUDGET_BYTES_MIN),
             fetch_bytes_max: config.get(broker_config::FETCH_MAX_BYTES),
             fetch_sessions_max: config.get(broker_config::MAX_INCREMENTAL_FETCH_SESSION_CACHE_SLOTS),
             fetch_session_eviction: config.get(broker_config::MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS),
@@ -82,6 +82,7 @@ impl Default for KafkaLimits {
             session_max: None,
             request_bytes_max: 100 << 20,
             queued_bytes_max: 128 << 20,
+            processing_bytes_max: 128 << 20,
             requests_per_connection_max: 64,
             fetch_bytes_max: 55 << 20,
             sending_bytes_max: 128 << 20,
@@ -156,108 +157,9 @@ impl Drop for ConnectionSlot {
     }
 }
 
-/// A memory budget in bytes, shared by all connections.
-#[derive(Debug, Clone)]
-pub(super) struct MemoryBudget {
-    bytes: Arc<Semaphore>,
-    max: usize,
-    /// Number of requests that have waited for longer than [`SHORTAGE_TIMEOUT`].
-    starved_requests: watch::Sender<usize>,
-}
-
-/// Reserved memory. It returns to the budget when this is dropped.
-#[derive(Debug, Default)]
-pub(super) struct MemoryPermit(Option<OwnedSemaphorePermit>);
-
-impl MemoryBudget {
-    pub(super) fn new(max: usize) -> Self {
-        let max = max.clamp(1, u32::MAX as usize);
-        Self { bytes: Arc::new(Semaphore::new(max)), max, starved_requests: watch::Sender::new(0) }
-    }
-
-    pub(super) fn total_bytes(&self) -> usize {
-        self.max
-    }
-
-    /// Waits until `bytes` are available. A request that exceeds the budget gets the whole budget.
-    pub(super) async fn acquire(&self, bytes: usize) -> MemoryPermit {
-        if let Some(permit) = self.try_acquire(bytes) {
-            return permit;
-        }
-        let mut acquiring = pin!(Arc::clone(&self.bytes).acquire_many_owned(self.permits(bytes)));
-        // The semaphore is never closed.
-        if let Ok(acquired) = timeout(SHORTAGE_TIMEOUT, acquiring.as_mut()).await {
-            return MemoryPermit(acquired.ok());
-        }
-        let _starved = StarvedRequest::new(&self.starved_requests);
-        MemoryPermit(acquiring.await.ok())
-    }
-
-    /// Reserves `bytes` if they are available now. A request that already has memory must not wait
-    /// for more, because two such requests would wait for each other.
-    pub(super) fn try_acquire(&self, bytes: usize) -> Option<MemoryPermit> {
-        let acquired = Arc::clone(&self.bytes).try_acquire_many_owned(self.permits(bytes)).ok()?;
-        Some(MemoryPermit(Some(acquired)))
-    }
-
-    /// Waits until a request that has held memory since `since` must release it, because another
-    /// request is waiting for memory. Otherwise, clients that transfer a few bytes at a time could
-    /// hold all memory indefinitely.
-    pub(super) async fn release_requested(&self, since: Instant) {
-        sleep_until(since + SHORTAGE_TIMEOUT).await;
-        // The channel stays open as long as `self` exists.
-        let _ = self.starved_requests.subscribe().wait_for(|requests| *requests > 0).await;
-    }
-
-    /// Returns the number of semaphore permits for `bytes`.
-    fn permits(&self, bytes: usize) -> u32 {
-        u32::try_from(bytes.min(self.max)).unwrap_or(u32::MAX)
-    }
-}
-
-/// A request that has waited for longer than [`SHORTAGE_TIMEOUT`]. The count decreases when this is
-/// dropped.
-struct StarvedRequest<'a>(&'a watch::Sender<usize>);
-
-impl<'a> StarvedRequest<'a> {
-    fn new(count: &'a watch::Sender<usize>) -> Self {
-        count.send_modify(|requests| *requests += 1);
-        Self(count)
-    }
-}
-
-impl Drop for StarvedRequest<'_> {
-    fn drop(&mut self) {
-        self.0.send_modify(|requests| *requests = requests.saturating_sub(1));
-    }
-}
-
-impl MemoryPermit {
-    /// Adds the memory of another permit.
-    pub(super) fn add(&mut self, more: Self) {
-        match (&mut self.0, more.0) {
-            (Some(own), Some(more)) => own.merge(more),
-            (own, more) => *own = own.take().or(more),
-        }
-    }
-
-    /// Releases all memory above `bytes`.
-    pub(super) fn shrink_to(&mut self, bytes: usize) {
-        let surplus = self.bytes().saturating_sub(bytes);
-        drop(self.0.as_mut().and_then(|permit| permit.split(surplus)));
-    }
-
-    /// Returns the number of reserved bytes.
-    pub(super) fn bytes(&self) -> usize {
-        self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
-
-    use futures_util::FutureExt;
 
     use super::*;
 
@@ -275,37 +177,5 @@ mod tests {
         assert_eq!(connections.count(), 2);
         assert!(connections.acquire(a, &limits).is_ok());
         assert_eq!(connections.lock().by_address.len(), 2);
-    }
-
-    #[tokio::test]
-    async fn permits_return_their_memory() {
-        let budget = MemoryBudget::new(100);
-        let mut memory = budget.acquire(60).now_or_never().unwrap();
-        assert!(budget.acquire(60).now_or_never().is_none());
-        memory.add(budget.acquire(40).now_or_never().unwrap());
-        assert_eq!(memory.bytes(), 100);
-        memory.shrink_to(30);
-        assert_eq!((memory.bytes(), budget.try_acquire(70).unwrap().bytes()), (30, 70));
-        memory.shrink_to(50);
-        assert_eq!(memory.bytes(), 30);
-        drop(memory);
-        assert_eq!(budget.acquire(1_000).now_or_never().unwrap().bytes(), 100);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn memory_must_be_released_only_while_another_request_waits() {
-        let budget = MemoryBudget::new(100);
-        let started = Instant::now();
-        let memory = budget.acquire(100).await;
-        let requested = timeout(3 * SHORTAGE_TIMEOUT, budget.release_requested(started)).await;
-        assert!(requested.is_err(), "no request waits");
-        let waiting = async { budget.acquire(1).await.bytes() };
-        let releasing = async {
-            budget.release_requested(started).await;
-            drop(memory);
-        };
-        assert_eq!(tokio::join!(waiting, releasing).0, 1);
-        let requested = timeout(SHORTAGE_TIMEOUT, budget.release_requested(started)).await;
-        assert!(requested.is_err(), "memory is available again");
     }
 }

@@ -1,27 +1,31 @@
 //! Reads requests from a connection, one frame at a time.
 //!
-//! A frame's buffer takes its memory from a budget that all connections share. The buffer grows
-//! with the bytes that arrive, not with the announced length. A connection is closed if it waits
-//! too long for memory or if the client stops in the middle of a request. It is also closed if the
-//! client sends slowly while other requests wait for memory.
+//! Once a request outgrows the connection's small buffer, the reader reserves its whole length. It
+//! reads nothing while it waits, which slows the client down. A connection is closed if the client
+//! stops in the middle of a request, or makes no progress while it keeps other requests waiting.
 
-use std::{future::Future, io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use kafka_wire::{FrameError, FrameReader};
+use runtime::budget::Reservation;
 use tokio::time::{Instant, timeout};
 use transport::ReadHalf;
 
 use super::{
     Server, http_clients,
-    limits::{MemoryBudget, MemoryPermit},
+    memory::{Accounts, ConnectionMemory, TransferProgress},
+    sasl::LOGIN_BYTES_MAX,
 };
 
 /// A request without its length prefix, and the memory that it uses.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) bytes: Bytes,
-    pub(super) memory: MemoryPermit,
+    pub(super) memory: Reservation,
+    pub(super) accounts: Arc<Accounts>,
+    /// Whether earlier requests of the connection wait for their turn.
+    pub(super) is_pipelined: bool,
 }
 
 /// Why a connection stops reading requests.
@@ -42,6 +46,9 @@ impl From<FrameError> for ConnectionEnd {
         if http_clients::is_http(error.length.to_be_bytes()) {
             return Self::Http;
         }
+        if error.length > 0 && error.frame_bytes_max == LOGIN_BYTES_MAX {
+            return Self::Aborted(format!("{error} until the client logs in as a user with permissions"));
+        }
         Self::Aborted(error.to_string())
     }
 }
@@ -50,19 +57,16 @@ impl From<FrameError> for ConnectionEnd {
 pub(super) struct RequestReader<'a> {
     stream: ReadHalf<'a>,
     frames: FrameReader,
-    /// The memory reserved for the frame that is being received.
-    memory: MemoryPermit,
-    budget: MemoryBudget,
+    memory: Arc<ConnectionMemory>,
     stall_timeout: Duration,
 }
 
 impl<'a> RequestReader<'a> {
-    pub(super) fn new(stream: ReadHalf<'a>, server: &Arc<Server>) -> Self {
+    pub(super) fn new(stream: ReadHalf<'a>, server: &Server, memory: Arc<ConnectionMemory>) -> Self {
         Self {
             stream,
             frames: FrameReader::new(server.limits.request_bytes_max),
-            memory: MemoryPermit::default(),
-            budget: server.request_memory.clone(),
+            memory,
             stall_timeout: server.limits.stall_timeout,
         }
     }
@@ -79,40 +83,33 @@ impl<'a> RequestReader<'a> {
     }
 
     /// Reads the next request. Returns `None` if it has not begun to arrive.
-    pub(super) async fn read_request(&mut self) -> Result<Option<Request>, ConnectionEnd> {
-        let started = Instant::now();
+    pub(super) async fn read_request(
+        &mut self,
+        accounts: Arc<Accounts>,
+        is_pipelined: bool,
+    ) -> Result<Option<Request>, ConnectionEnd> {
+        let mut memory = Reservation::default();
+        let mut progress = TransferProgress::start();
         loop {
             if let Some(bytes) = self.frames.next_frame()? {
-                self.reserve(bytes.len()).await?;
-                return Ok(Some(Request { bytes, memory: std::mem::take(&mut self.memory) }));
+                if is_pipelined && memory.bytes() == 0 {
+                    memory = accounts.requests.reserve(bytes.len()).await;
+                }
+                return Ok(Some(Request { bytes, memory, accounts, is_pipelined }));
             }
-            let room = self.frames.space().remaining_mut();
-            self.reserve(self.frames.pending_bytes() + room).await?;
-            if !self.read_more(started).await? {
-                self.memory = MemoryPermit::default();
+            if let Some(length) = self.frames.large_frame_bytes().filter(|_| memory.bytes() == 0) {
+                memory = accounts.requests.reserve(length).await;
+                progress = TransferProgress::start();
+            }
+            if !self.read_more(progress.update(self.frames.pending_bytes(), memory.bytes())).await? {
                 return Ok(None);
             }
         }
     }
 
-    /// Grows the current frame's memory reservation to `bytes` in total.
-    async fn reserve(&mut self, bytes: usize) -> Result<(), ConnectionEnd> {
-        // A request that is larger than the budget must not wait for its own memory.
-        let more = bytes.min(self.budget.total_bytes()).saturating_sub(self.memory.bytes());
-        if more > 0 {
-            let permit = self.with_timeout(self.budget.acquire(more)).await;
-            let full = || {
-                let message = "timed out waiting for memory for the request (`queued.max.request.bytes`)";
-                ConnectionEnd::Aborted(message.to_owned())
-            };
-            self.memory.add(permit.ok_or_else(full)?);
-        }
-        Ok(())
-    }
-
-    /// Reads the available bytes. In the middle of a request, which began to arrive at `started`,
-    /// it waits for more. Between requests, it returns `false` if there are none.
-    async fn read_more(&mut self, started: Instant) -> Result<bool, ConnectionEnd> {
+    /// Reads the available bytes. In the middle of a request, it waits for more. Between requests,
+    /// it returns `false` if there are none.
+    async fn read_more(&mut self, last_progress: Instant) -> Result<bool, ConnectionEnd> {
         loop {
             match self.stream.try_read_buf(&mut self.frames.space()) {
                 Ok(0) if self.frames.pending_bytes() == 0 => return Err(ConnectionEnd::Closed),
@@ -129,8 +126,8 @@ impl<'a> RequestReader<'a> {
                 Err(error) => return Err(ConnectionEnd::Aborted(error.to_string())),
             }
             let readable = tokio::select! {
-                readable = self.with_timeout(self.stream.readable()) => readable,
-                () = self.budget.release_requested(started) => {
+                readable = timeout(self.stall_timeout, self.stream.readable()) => readable.ok(),
+                () = self.memory.release_requested(last_progress) => {
                     let message =
                         "the client is sending a request too slowly while other requests are waiting for \
                          memory";
@@ -147,15 +144,12 @@ impl<'a> RequestReader<'a> {
             }
         }
     }
-
-    async fn with_timeout<T>(&self, future: impl Future<Output = T>) -> Option<T> {
-        timeout(self.stall_timeout, future).await.ok()
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
+    use runtime::budget::{Class, Owner};
     use tokio::{
         io::AsyncWriteExt,
         net::{TcpListener, TcpStream},
@@ -163,6 +157,7 @@ mod tests {
     use transport::Stream;
 
     use super::*;
+    use crate::{KafkaLimits, memory::ServerMemory};
 
     /// A client that is idle between two requests has not stalled.
     #[tokio::test]
@@ -173,17 +168,20 @@ mod tests {
         let mut requests = RequestReader {
             stream: stream.split().0,
             frames: FrameReader::new(1 << 20),
-            memory: MemoryPermit::default(),
-            budget: MemoryBudget::new(1 << 20),
+            memory: Arc::default(),
             // Any wait in the middle of a request exceeds this timeout.
             stall_timeout: Duration::ZERO,
         };
+        let accounts = ServerMemory::new(&KafkaLimits::default()).accounts(Owner::Cluster, Class::Ordinary);
         for _ in 0..2 {
             client.write_all(b"\0\0\0\x02hi").await.unwrap();
             requests.wait_for_data().await.unwrap();
-            assert_eq!(&requests.read_request().await.unwrap().unwrap().bytes[..], b"hi");
-            assert!(requests.read_request().await.unwrap().is_none());
-            assert_eq!(requests.memory.bytes(), 0);
+            assert_eq!(
+                &requests.read_request(Arc::clone(&accounts), true).await.unwrap().unwrap().bytes[..],
+                b"hi"
+            );
+            assert!(requests.read_request(Arc::clone(&accounts), true).await.unwrap().is_none());
+            assert_eq!(accounts.requests.held_bytes(), 0);
             // The last read has found the socket empty, so it is not readable anymore.
             assert!(requests.wait_for_data().now_or_never().is_none());
         }
@@ -192,7 +190,9 @@ mod tests {
             requests.frames = FrameReader::new(1 << 20);
             client.write_all(part).await.unwrap();
             requests.wait_for_data().await.unwrap();
-            let Err(ConnectionEnd::Aborted(reason)) = requests.read_request().await else {
+            let Err(ConnectionEnd::Aborted(reason)) =
+                requests.read_request(Arc::clone(&accounts), true).await
+            else {
                 panic!("a part of a request")
             };
             assert_eq!(reason, "the client stopped sending in the middle of a request");

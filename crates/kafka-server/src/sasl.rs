@@ -35,11 +35,10 @@ use uuid::Uuid;
 
 use crate::{
     api::join_pieces,
-    limits::MemoryPermit,
     writer::{EncodedResponse, PendingOutcome, RequestOutcome},
 };
 
-/// The maximum size of login requests, and of any request that precedes a required login.
+/// The maximum size of login requests, and of all requests of clients without any permission.
 pub(crate) const LOGIN_BYTES_MAX: usize = 64 * 1024;
 
 /// The first version of SaslHandshake after which clients send SaslAuthenticate requests.
@@ -329,7 +328,7 @@ impl SaslExchange {
         };
         let length = i32::try_from(token.len()).unwrap_or(i32::MAX).to_be_bytes();
         let pieces = vec![Bytes::copy_from_slice(&length), token.into()];
-        let response = EncodedResponse { pieces, memory: MemoryPermit::default() };
+        let response = EncodedResponse { pieces, ..EncodedResponse::default() };
         SaslReply { outcome: std::future::ready(RequestOutcome::Response(response)).boxed(), effect }
     }
 }

@@ -28,7 +28,8 @@ use super::{
     clients::{ClientConnections, ClientIdentity, OpenConnections},
     fetch_sessions::FetchSessions,
     followers::FollowerCheck,
-    limits::{ConnectionLimiter, KafkaLimits, MemoryBudget},
+    limits::{ConnectionLimiter, KafkaLimits},
+    memory::ServerMemory,
     metrics::KafkaMetrics,
     share_groups::{DeadLetterTopics, GroupPartitions, ShareGroupCollector, ShareGroups, ShareServices},
     traces::{BatchTrace, RecentBatches, Traces},
@@ -100,10 +101,7 @@ pub struct Server {
     pub(super) connections: ConnectionLimiter,
     pub(super) fetch_sessions: FetchSessions,
     pub(super) followers: FollowerCheck,
-    /// Memory for requests.
-    pub(super) request_memory: MemoryBudget,
-    /// Memory for records that were read from disk.
-    pub(super) fetch_memory: MemoryBudget,
+    pub(super) memory: ServerMemory,
     /// Identifies users and checks their permissions. The REST API uses it, too.
     authorizer: Arc<Authorizer>,
     /// Limits clients to their quotas. The REST API uses it, too.
@@ -199,8 +197,7 @@ impl Server {
             traces: Traces::new(),
             connections: ConnectionLimiter::default(),
             fetch_sessions: FetchSessions::new(limits.fetch_sessions_max, limits.fetch_session_eviction),
-            request_memory: MemoryBudget::new(limits.queued_bytes_max),
-            fetch_memory: MemoryBudget::new(limits.sending_bytes_max),
+            memory: ServerMemory::new(&limits),
             open_listeners: AtomicUsize::new(0),
             is_open: AtomicBool::new(false),
         })
@@ -265,6 +262,7 @@ impl Server {
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.metrics.register(registry);
         self.fetch_sessions.register(registry);
+        registry.register_collector(Box::new(self.memory.collector()));
         let share_groups = ShareGroupCollector(Arc::clone(&self.share_groups), self.share_states.clone());
         registry.register_collector(Box::new(share_groups));
     }

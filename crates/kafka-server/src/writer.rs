@@ -8,18 +8,20 @@
 use std::{
     collections::VecDeque,
     io::{self, IoSlice},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::{Buf, Bytes};
 use futures_util::{FutureExt, future::BoxFuture};
+use runtime::budget::Reservation;
 use tokio::{
     sync::mpsc::{Receiver, error::TryRecvError},
-    time::{Instant, timeout},
+    time::timeout,
 };
 use transport::WriteHalf;
 
-use super::limits::{MemoryBudget, MemoryPermit};
+use super::memory::{ConnectionMemory, TransferProgress, UNRESERVED_BYTES};
 
 /// Maximum number of buffers per system call.
 const SLICES_MAX: usize = 64;
@@ -42,8 +44,16 @@ pub(super) enum RequestOutcome {
 #[derive(Debug, Default)]
 pub(super) struct EncodedResponse {
     pub(super) pieces: Vec<Bytes>,
-    /// The memory that the response uses until it is sent.
-    pub(super) memory: MemoryPermit,
+    /// The memory of the encoded fields.
+    pub(super) memory: Reservation,
+    /// The memory of the records. It is released as they are sent.
+    pub(super) records_memory: Reservation,
+}
+
+impl EncodedResponse {
+    pub(super) fn size_bytes(&self) -> usize {
+        self.pieces.iter().map(Bytes::len).sum()
+    }
 }
 
 pub(super) type PendingOutcome = BoxFuture<'static, RequestOutcome>;
@@ -52,8 +62,7 @@ pub(super) type PendingOutcome = BoxFuture<'static, RequestOutcome>;
 pub(super) struct ResponseWriter<'a> {
     pub(super) stream: WriteHalf<'a>,
     pub(super) stall_timeout: Duration,
-    /// The budget from which responses reserve their memory.
-    pub(super) budget: MemoryBudget,
+    pub(super) memory: Arc<ConnectionMemory>,
 }
 
 impl ResponseWriter<'_> {
@@ -72,7 +81,7 @@ impl ResponseWriter<'_> {
             let mut responses = Vec::new();
             let mut close_reason = push_response(&mut responses, pending.await);
             // Add the responses that are already ready.
-            while close_reason.is_none() && size_bytes(&responses) < WRITE_BYTES {
+            while close_reason.is_none() && has_room(&responses) {
                 let mut pending = match queue.try_recv() {
                     Ok(pending) => pending,
                     Err(TryRecvError::Empty | TryRecvError::Disconnected) => break,
@@ -85,29 +94,34 @@ impl ResponseWriter<'_> {
                     }
                 }
             }
-            self.send(&responses).await.map_err(|error| error.to_string())?;
+            self.send(responses).await.map_err(|error| error.to_string())?;
             if let Some(reason) = close_reason {
                 return Err(reason);
             }
         }
     }
 
-    async fn send(&mut self, responses: &[EncodedResponse]) -> io::Result<()> {
-        let started = Instant::now();
-        let uses_memory = responses.iter().any(|response| response.memory.bytes() > 0);
-        let pieces = responses.iter().flat_map(|response| &response.pieces);
-        let mut left: VecDeque<Bytes> = pieces.filter(|piece| !piece.is_empty()).cloned().collect();
+    async fn send(&mut self, mut responses: Vec<EncodedResponse>) -> io::Result<()> {
+        let mut progress = TransferProgress::start();
+        let total_bytes: usize = responses.iter().map(EncodedResponse::size_bytes).sum();
+        let pieces = responses.iter_mut().flat_map(|response| std::mem::take(&mut response.pieces));
+        let pieces = pieces.filter(|piece| !piece.is_empty()).collect();
+        let mut left = UnsentPieces { pieces, sent_bytes: 0, freed_bytes: 0 };
         while let Err(error) = self.try_send(&mut left) {
             if error.kind() != io::ErrorKind::WouldBlock {
                 return Err(error);
             }
+            for response in &mut responses {
+                response.records_memory.shrink_to(total_bytes - left.freed_bytes);
+            }
+            let last_progress = progress.update(left.sent_bytes, total_bytes);
             let timed_out = |message| Err(io::Error::new(io::ErrorKind::TimedOut, message));
             tokio::select! {
                 ready = timeout(self.stall_timeout, self.stream.writable()) => match ready {
                     Ok(ready) => ready?,
                     Err(_) => return timed_out("the client is not reading its responses"),
                 },
-                () = self.budget.release_requested(started), if uses_memory => {
+                () = self.memory.release_requested(last_progress) => {
                     return timed_out("the client is reading too slowly while other requests wait for memory");
                 }
             }
@@ -117,28 +131,40 @@ impl ResponseWriter<'_> {
 
     /// Sends everything in `left`, and removes what has been sent. Fails with `WouldBlock` if the
     /// socket's send buffer is full.
-    fn try_send(&self, left: &mut VecDeque<Bytes>) -> io::Result<()> {
-        while !left.is_empty() {
+    fn try_send(&self, left: &mut UnsentPieces) -> io::Result<()> {
+        while !left.pieces.is_empty() {
             let slices: Vec<IoSlice<'_>> =
-                left.iter().take(SLICES_MAX).map(|piece| IoSlice::new(piece)).collect();
+                left.pieces.iter().take(SLICES_MAX).map(|piece| IoSlice::new(piece)).collect();
             match self.stream.try_write_vectored(&slices)? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
-                written => advance(left, written),
+                written => left.advance(written),
             }
         }
         self.stream.try_flush()
     }
 }
 
-/// Removes the first `written` bytes.
-fn advance(left: &mut VecDeque<Bytes>, mut written: usize) {
-    while let Some(first) = left.front_mut() {
-        if written < first.len() {
-            first.advance(written);
-            return;
+/// The remaining buffers of the responses that are being sent.
+struct UnsentPieces {
+    pieces: VecDeque<Bytes>,
+    sent_bytes: usize,
+    /// The size of the buffers that have been sent completely.
+    freed_bytes: usize,
+}
+
+impl UnsentPieces {
+    /// Removes the first `written` bytes.
+    fn advance(&mut self, mut written: usize) {
+        self.sent_bytes += written;
+        while let Some(first) = self.pieces.front_mut() {
+            if written < first.len() {
+                first.advance(written);
+                return;
+            }
+            written -= first.len();
+            self.freed_bytes = self.sent_bytes - written;
+            self.pieces.pop_front();
         }
-        written -= first.len();
-        left.pop_front();
     }
 }
 
@@ -154,6 +180,9 @@ fn push_response(responses: &mut Vec<EncodedResponse>, outcome: RequestOutcome) 
     }
 }
 
-fn size_bytes(responses: &[EncodedResponse]) -> usize {
-    responses.iter().flat_map(|response| &response.pieces).map(Bytes::len).sum()
+/// Whether another response can be sent together with these.
+fn has_room(responses: &[EncodedResponse]) -> bool {
+    let bytes: usize = responses.iter().map(EncodedResponse::size_bytes).sum();
+    let reserved: usize = responses.iter().map(|it| it.memory.bytes() + it.records_memory.bytes()).sum();
+    bytes < WRITE_BYTES.min(reserved + UNRESERVED_BYTES)
 }

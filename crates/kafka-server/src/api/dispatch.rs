@@ -1,11 +1,15 @@
 //! Dispatches requests to their handlers and encodes the responses.
 
-use std::{future::Future, sync::Arc};
+use std::{
+    future::Future,
+    sync::{Arc, Mutex},
+};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kafka_wire::{ApiKey, encode_response, header::IncomingRequest};
 use runtime::{
+    budget::Reservation,
     quotas::{BROKER_CLIENT_IDS, measure},
     spans::{self, Span},
 };
@@ -31,7 +35,8 @@ use super::{
 };
 use crate::{
     Server,
-    limits::MemoryPermit,
+    cost::{self, Bounded, DecodedRequest, RequestBody, StartedRequest},
+    memory::ConnectionMemory,
     quotas::{RequestQuota, TimeCharge},
     reader::Request,
     rights::{self, Guarded, Verdict},
@@ -57,8 +62,20 @@ pub(crate) async fn start(
             return Ok(std::future::ready(RequestOutcome::Response(join_pieces(&frame, Vec::new()))).boxed());
         }
     };
-    let (server, client) = (Arc::clone(server), Arc::clone(client));
-    let context = RequestContext { server, client, header, memory: request.memory, arrived, quota };
+    let context = RequestContext {
+        server: Arc::clone(server),
+        client: Arc::clone(client),
+        header,
+        memory: request.memory,
+        processing_memory: Mutex::default(),
+        accounts: request.accounts,
+        permissions: (!client.permissions.is_unlimited()).then(|| client.permissions.for_request()),
+        body_bytes: body.len(),
+        is_pipelined: request.is_pipelined,
+        is_long_work: false,
+        arrived,
+        quota,
+    };
     context.client.connection.note_request(context.client_id(), arrived);
     match request_span(&context) {
         Some(span) => Box::pin(start_traced(context, body, span)).await,
@@ -107,22 +124,22 @@ async fn start_traced(
     Ok(outcome.boxed())
 }
 
-/// Like [`start_handler`], but also charges the processing time to the client if a request quota
+/// Like [`cost::admit`], but also charges the processing time to the client if a request quota
 /// applies.
 async fn start_charged(context: RequestContext, body: Bytes) -> Result<PendingOutcome, String> {
     match context.time_charge() {
         Some(charge) => Box::pin(start_timed(context, body, charge)).await,
-        None => start_handler(context, &body).await,
+        None => cost::admit(context, &body, decode).await,
     }
 }
 
-/// Like [`start_handler`], but also charges the processing time to the client.
+/// Like [`cost::admit`], but also charges the processing time to the client.
 async fn start_timed(
     context: RequestContext,
     body: Bytes,
     charge: TimeCharge,
 ) -> Result<PendingOutcome, String> {
-    let (pending, started) = measure(start_handler(context, &body)).await;
+    let (pending, started) = measure(cost::admit(context, &body, decode)).await;
     let pending = pending?;
     let outcome = async move {
         let (outcome, finished) = measure(pending).await;
@@ -132,134 +149,171 @@ async fn start_timed(
     Ok(outcome.boxed())
 }
 
-/// Calls the handler for the request's API.
-async fn start_handler(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
-    match context.header.key {
-        // Boxed, so that idle connections do not reserve memory for this future.
-        ApiKey::Produce => Box::pin(produce::start(context, body)).await,
-        ApiKey::Fetch => fetch::start(context, body),
-        ApiKey::ListOffsets => run_in_turn(context, body, list_offsets::handle),
-        ApiKey::Metadata => run_in_turn(context, body, metadata::handle),
-        ApiKey::OffsetCommit => Box::pin(offset_commit::start(context, body)).await,
-        ApiKey::OffsetFetch => run_in_turn(context, body, offset_fetch::handle),
-        ApiKey::FindCoordinator => run_in_turn(context, body, find_coordinator::handle),
-        ApiKey::JoinGroup => run_in_turn(context, body, join_group::handle),
-        ApiKey::Heartbeat => run_in_turn(context, body, heartbeat::handle),
-        ApiKey::LeaveGroup => run_in_turn(context, body, leave_group::handle),
-        ApiKey::SyncGroup => run_in_turn(context, body, sync_group::handle),
-        ApiKey::DescribeGroups => run_in_turn(context, body, describe_groups::handle),
-        ApiKey::ListGroups => run_in_turn(context, body, list_groups::handle),
-        ApiKey::ApiVersions => run_in_turn(context, body, api_versions::handle),
+/// Decodes a request for the handler of its API.
+fn decode(body: RequestBody<'_>) -> DecodedRequest {
+    match body.context.header.key {
+        ApiKey::Produce => run_pipelined(body, produce::start),
+        ApiKey::Fetch => run_fetch(body, fetch::handle),
+        ApiKey::ListOffsets => run_in_turn(body, list_offsets::handle),
+        ApiKey::Metadata => run_in_turn(body, metadata::handle),
+        ApiKey::OffsetCommit => run_pipelined(body, offset_commit::start),
+        ApiKey::OffsetFetch => run_in_turn(body, offset_fetch::handle),
+        ApiKey::FindCoordinator => run_in_turn(body, find_coordinator::handle),
+        ApiKey::JoinGroup => run_in_turn(body, join_group::handle),
+        ApiKey::Heartbeat => run_in_turn(body, heartbeat::handle),
+        ApiKey::LeaveGroup => run_in_turn(body, leave_group::handle),
+        ApiKey::SyncGroup => run_in_turn(body, sync_group::handle),
+        ApiKey::DescribeGroups => run_in_turn(body, describe_groups::handle),
+        ApiKey::ListGroups => run_in_turn(body, list_groups::handle),
+        ApiKey::ApiVersions => run_in_turn(body, api_versions::handle),
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
-            Err("SASL requests must be handled before dispatch".to_owned())
+            DecodedRequest::Invalid("SASL requests must be handled before dispatch".to_owned())
         }
-        ApiKey::CreateTopics => run_in_turn(context, body, create_topics::handle),
-        ApiKey::DeleteTopics => run_in_turn(context, body, delete_topics::handle),
-        ApiKey::DeleteRecords => run_in_turn(context, body, delete_records::handle),
-        ApiKey::InitProducerId => run_in_turn(context, body, init_producer_id::handle),
-        ApiKey::OffsetForLeaderEpoch => run_in_turn(context, body, offset_for_leader_epoch::handle),
-        ApiKey::AddPartitionsToTxn => run_in_turn(context, body, add_partitions_to_txn::handle),
-        ApiKey::AddOffsetsToTxn => run_in_turn(context, body, add_offsets_to_txn::handle),
-        ApiKey::EndTxn => run_in_turn(context, body, end_txn::handle),
-        ApiKey::WriteTxnMarkers => run_in_turn(context, body, write_txn_markers::handle),
-        ApiKey::TxnOffsetCommit => run_in_turn(context, body, txn_offset_commit::handle),
-        ApiKey::DescribeAcls => run_in_turn(context, body, describe_acls::handle),
-        ApiKey::CreateAcls => run_in_turn(context, body, create_acls::handle),
-        ApiKey::DeleteAcls => run_in_turn(context, body, delete_acls::handle),
-        ApiKey::DescribeConfigs => run_in_turn(context, body, describe_configs::handle),
-        ApiKey::AlterConfigs => run_in_turn(context, body, alter_configs::handle),
-        ApiKey::DescribeLogDirs => run_in_turn(context, body, describe_log_dirs::handle),
-        ApiKey::AlterReplicaLogDirs => run_in_turn(context, body, alter_replica_log_dirs::handle),
-        ApiKey::CreatePartitions => run_in_turn(context, body, create_partitions::handle),
-        ApiKey::DeleteGroups => run_in_turn(context, body, delete_groups::handle),
-        ApiKey::ElectLeaders => run_in_turn(context, body, elect_leaders::handle),
-        ApiKey::IncrementalAlterConfigs => run_in_turn(context, body, incremental_alter_configs::handle),
-        ApiKey::AlterPartitionReassignments => {
-            run_in_turn(context, body, alter_partition_reassignments::handle)
-        }
-        ApiKey::ListPartitionReassignments => {
-            run_in_turn(context, body, list_partition_reassignments::handle)
-        }
-        ApiKey::OffsetDelete => run_in_turn(context, body, offset_delete::handle),
-        ApiKey::DescribeClientQuotas => run_in_turn(context, body, describe_client_quotas::handle),
-        ApiKey::AlterClientQuotas => run_in_turn(context, body, alter_client_quotas::handle),
-        ApiKey::DescribeUserScramCredentials => {
-            run_in_turn(context, body, describe_user_scram_credentials::handle)
-        }
-        ApiKey::AlterUserScramCredentials => run_in_turn(context, body, alter_user_scram_credentials::handle),
-        ApiKey::DescribeQuorum => run_in_turn(context, body, describe_quorum::handle),
-        ApiKey::UpdateFeatures => run_in_turn(context, body, update_features::handle),
-        ApiKey::DescribeProducers => run_in_turn(context, body, describe_producers::handle),
-        ApiKey::UnregisterBroker => run_in_turn(context, body, unregister_broker::handle),
-        ApiKey::DescribeTransactions => run_in_turn(context, body, describe_transactions::handle),
-        ApiKey::ListTransactions => run_in_turn(context, body, list_transactions::handle),
-        ApiKey::DescribeCluster => run_in_turn(context, body, describe_cluster::handle),
-        ApiKey::ListConfigResources => run_in_turn(context, body, list_config_resources::handle),
-        ApiKey::DescribeTopicPartitions => run_in_turn(context, body, describe_topic_partitions::handle),
-        ApiKey::ConsumerGroupHeartbeat => run_in_turn(context, body, consumer_group_heartbeat::handle),
-        ApiKey::ConsumerGroupDescribe => run_in_turn(context, body, consumer_group_describe::handle),
-        _ => Box::pin(start_share_handler(context, body)).await,
+        ApiKey::CreateTopics => run_in_turn(body, create_topics::handle),
+        ApiKey::DeleteTopics => run_in_turn(body, delete_topics::handle),
+        ApiKey::DeleteRecords => run_in_turn(body, delete_records::handle),
+        ApiKey::InitProducerId => run_in_turn(body, init_producer_id::handle),
+        ApiKey::OffsetForLeaderEpoch => run_in_turn(body, offset_for_leader_epoch::handle),
+        ApiKey::AddPartitionsToTxn => run_in_turn(body, add_partitions_to_txn::handle),
+        ApiKey::AddOffsetsToTxn => run_in_turn(body, add_offsets_to_txn::handle),
+        ApiKey::EndTxn => run_in_turn(body, end_txn::handle),
+        ApiKey::WriteTxnMarkers => run_in_turn(body, write_txn_markers::handle),
+        ApiKey::TxnOffsetCommit => run_in_turn(body, txn_offset_commit::handle),
+        ApiKey::DescribeAcls => run_in_turn(body, describe_acls::handle),
+        ApiKey::CreateAcls => run_in_turn(body, create_acls::handle),
+        ApiKey::DeleteAcls => run_in_turn(body, delete_acls::handle),
+        ApiKey::DescribeConfigs => run_in_turn(body, describe_configs::handle),
+        ApiKey::AlterConfigs => run_in_turn(body, alter_configs::handle),
+        ApiKey::DescribeLogDirs => run_in_turn(body, describe_log_dirs::handle),
+        ApiKey::AlterReplicaLogDirs => run_in_turn(body, alter_replica_log_dirs::handle),
+        ApiKey::CreatePartitions => run_in_turn(body, create_partitions::handle),
+        ApiKey::DeleteGroups => run_in_turn(body, delete_groups::handle),
+        ApiKey::ElectLeaders => run_in_turn(body, elect_leaders::handle),
+        ApiKey::IncrementalAlterConfigs => run_in_turn(body, incremental_alter_configs::handle),
+        ApiKey::AlterPartitionReassignments => run_in_turn(body, alter_partition_reassignments::handle),
+        ApiKey::ListPartitionReassignments => run_in_turn(body, list_partition_reassignments::handle),
+        ApiKey::OffsetDelete => run_in_turn(body, offset_delete::handle),
+        ApiKey::DescribeClientQuotas => run_in_turn(body, describe_client_quotas::handle),
+        ApiKey::AlterClientQuotas => run_in_turn(body, alter_client_quotas::handle),
+        ApiKey::DescribeUserScramCredentials => run_in_turn(body, describe_user_scram_credentials::handle),
+        ApiKey::AlterUserScramCredentials => run_in_turn(body, alter_user_scram_credentials::handle),
+        ApiKey::DescribeQuorum => run_in_turn(body, describe_quorum::handle),
+        ApiKey::UpdateFeatures => run_in_turn(body, update_features::handle),
+        ApiKey::DescribeProducers => run_in_turn(body, describe_producers::handle),
+        ApiKey::UnregisterBroker => run_in_turn(body, unregister_broker::handle),
+        ApiKey::DescribeTransactions => run_in_turn(body, describe_transactions::handle),
+        ApiKey::ListTransactions => run_in_turn(body, list_transactions::handle),
+        ApiKey::DescribeCluster => run_in_turn(body, describe_cluster::handle),
+        ApiKey::ListConfigResources => run_in_turn(body, list_config_resources::handle),
+        ApiKey::DescribeTopicPartitions => run_in_turn(body, describe_topic_partitions::handle),
+        ApiKey::ConsumerGroupHeartbeat => run_in_turn(body, consumer_group_heartbeat::handle),
+        ApiKey::ConsumerGroupDescribe => run_in_turn(body, consumer_group_describe::handle),
+        _ => decode_share_request(body),
     }
 }
 
-/// Calls the handler for a share group API.
-async fn start_share_handler(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
-    let (key, level) = (context.header.key, context.server.config.feature_level());
+/// Decodes a request of a share group API.
+fn decode_share_request(body: RequestBody<'_>) -> DecodedRequest {
+    let key = body.context.header.key;
+    let level = body.context.server.config.feature_level();
     if !features::is_supported(key, level) {
-        return Err(format!("{} requires a feature level higher than {level}", key.name()));
+        return DecodedRequest::Invalid(format!(
+            "{} requires a feature level higher than {level}",
+            key.name()
+        ));
     }
     match key {
-        ApiKey::ShareGroupHeartbeat => run_in_turn(context, body, share_group_heartbeat::handle),
-        ApiKey::ShareGroupDescribe => run_in_turn(context, body, share_group_describe::handle),
-        ApiKey::ShareFetch => share_fetch::start(context, body),
-        ApiKey::ShareAcknowledge => run_in_turn(context, body, share_acknowledge::handle),
-        ApiKey::DescribeShareGroupOffsets => run_in_turn(context, body, describe_share_group_offsets::handle),
-        ApiKey::AlterShareGroupOffsets => run_in_turn(context, body, alter_share_group_offsets::handle),
-        ApiKey::DeleteShareGroupOffsets => run_in_turn(context, body, delete_share_group_offsets::handle),
-        ApiKey::InitializeShareGroupState => run_in_turn(context, body, initialize_share_group_state::handle),
-        ApiKey::ReadShareGroupState => run_in_turn(context, body, read_share_group_state::handle),
-        ApiKey::WriteShareGroupState => write_share_group_state::start(context, body).await,
-        ApiKey::DeleteShareGroupState => run_in_turn(context, body, delete_share_group_state::handle),
-        ApiKey::ReadShareGroupStateSummary => {
-            run_in_turn(context, body, read_share_group_state_summary::handle)
-        }
-        key => Err(format!("{} has no handler", key.name())),
+        ApiKey::ShareGroupHeartbeat => run_in_turn(body, share_group_heartbeat::handle),
+        ApiKey::ShareGroupDescribe => run_in_turn(body, share_group_describe::handle),
+        ApiKey::ShareFetch => run_fetch(body, share_fetch::handle),
+        ApiKey::ShareAcknowledge => run_in_turn(body, share_acknowledge::handle),
+        ApiKey::DescribeShareGroupOffsets => run_in_turn(body, describe_share_group_offsets::handle),
+        ApiKey::AlterShareGroupOffsets => run_in_turn(body, alter_share_group_offsets::handle),
+        ApiKey::DeleteShareGroupOffsets => run_in_turn(body, delete_share_group_offsets::handle),
+        ApiKey::InitializeShareGroupState => run_in_turn(body, initialize_share_group_state::handle),
+        ApiKey::ReadShareGroupState => run_in_turn(body, read_share_group_state::handle),
+        ApiKey::WriteShareGroupState => run_pipelined(body, write_share_group_state::start),
+        ApiKey::DeleteShareGroupState => run_in_turn(body, delete_share_group_state::handle),
+        ApiKey::ReadShareGroupStateSummary => run_in_turn(body, read_share_group_state_summary::handle),
+        key => DecodedRequest::Invalid(format!("{} has no handler", key.name())),
     }
+}
+
+/// Starts a request as soon as it is read. The handler checks the permissions.
+fn run_pipelined<R: Bounded, F>(body: RequestBody<'_>, start: fn(RequestContext, R) -> F) -> DecodedRequest
+where
+    F: Future<Output = PendingOutcome> + Send + 'static,
+{
+    body.decode(move |context, request| StartedRequest::Pipelined(start(context, request).boxed()))
+}
+
+/// Runs a fetch in its turn. The handler checks the permissions and reserves memory for records.
+fn run_fetch<R: Bounded, F>(body: RequestBody<'_>, handle: fn(RequestContext, R) -> F) -> DecodedRequest
+where
+    F: Future<Output = RequestOutcome> + Send + 'static,
+{
+    body.decode(move |context, request| StartedRequest::InTurn(handle(context, request).boxed()))
 }
 
 /// Checks the permissions for a request, and runs it after the earlier requests on the connection.
-fn run_in_turn<R, F>(
-    mut context: RequestContext,
-    body: &Bytes,
-    handle: impl FnOnce(Arc<RequestContext>, R) -> F + Send + 'static,
-) -> Result<PendingOutcome, String>
+fn run_in_turn<R, F>(body: RequestBody<'_>, handle: fn(Arc<RequestContext>, R) -> F) -> DecodedRequest
 where
-    R: Guarded + Send + 'static,
+    R: Guarded + Bounded,
     R::Response: Send,
-    F: Future<Output = R::Response> + Send,
+    F: Future<Output = R::Response> + Send + 'static,
 {
-    let request = R::from_body(body, context.header.version).map_err(|error| error.to_string())?;
-    // Release the memory early: these requests can wait minutes for other group members, and their
-    // handlers copy any data that they keep.
-    let releases_memory_early = matches!(context.header.key, ApiKey::JoinGroup | ApiKey::SyncGroup);
-    let mut memory = std::mem::take(&mut context.memory);
-    let context = Arc::new(context);
-    let outcome = async move {
-        let (request, finish) = match rights::check(&context, request) {
-            Verdict::Allowed(request, finish) => (request, finish),
-            Verdict::Refused(response) => {
-                return context.respond(response, Vec::new(), MemoryPermit::default());
+    body.decode(move |mut context, request: R| {
+        let early_memory = context
+            .waits_for_group()
+            .then(|| [std::mem::take(&mut context.memory), context.take_processing_memory()]);
+        let connection = early_memory.is_some().then(|| Arc::clone(&context.client.memory));
+        let context = Arc::new(context);
+        let outcome = async move {
+            drop(early_memory);
+            if !R::IS_REPEATABLE {
+                return context.respond(run_checked(&context, request, handle).await);
+            }
+            let mut memory = Reservation::default();
+            loop {
+                let attempt = run_checked(&context, request.clone(), handle);
+                let bytes = match context.try_respond(attempt.await, memory) {
+                    Ok(outcome) => return outcome,
+                    Err(bytes) => bytes,
+                };
+                // The state can grow during the wait.
+                memory = context.accounts.responses.reserve(bytes + bytes / 8).await;
             }
         };
-        context.audit_request();
-        let response = handle(Arc::clone(&context), request);
-        if releases_memory_early {
-            memory = MemoryPermit::default();
-        }
-        let mut response = response.await;
-        rights::finish(&context, finish, &mut response);
-        drop(memory);
-        context.respond(response, Vec::new(), MemoryPermit::default())
+        StartedRequest::InTurn(match connection {
+            Some(connection) => end_at_shortage(outcome.boxed(), connection).boxed(),
+            None => outcome.boxed(),
+        })
+    })
+}
+
+/// Runs a handler for the parts of a request that the client's permissions allow.
+async fn run_checked<R: Guarded, F: Future<Output = R::Response>>(
+    context: &Arc<RequestContext>,
+    request: R,
+    handle: fn(Arc<RequestContext>, R) -> F,
+) -> R::Response {
+    let (request, finish) = match rights::check(context, request) {
+        Verdict::Allowed(request, finish) => (request, finish),
+        Verdict::Refused(response) => return response,
     };
-    Ok(outcome.boxed())
+    context.audit_request();
+    let mut response = handle(Arc::clone(context), request).await;
+    rights::finish(context, finish, &mut response);
+    response
+}
+
+/// Closes the connection if the requests behind a long wait hold memory that others need.
+async fn end_at_shortage(outcome: PendingOutcome, memory: Arc<ConnectionMemory>) -> RequestOutcome {
+    tokio::select! {
+        biased;
+        outcome = outcome => outcome,
+        () = memory.release_requested(Instant::now()) => {
+            RequestOutcome::Close("requests that wait for a rebalance hold memory that others need".to_owned())
+        }
+    }
 }

@@ -5,7 +5,7 @@
 //!   shutdown, and if records were read from disk, because such records are far from the end of the
 //!   log.
 //! - If records are available, the response contains at least one batch, however large it is.
-//!   Further batches respect the limits.
+//!   Further batches respect the limits, which shrink with the free memory of the user.
 //! - A consumer that sends its rack is redirected to a replica in that rack if that replica has the
 //!   records. Since version 11, followers return committed records to consumers (KIP-392). For
 //!   everything else, they redirect consumers to the leader.
@@ -20,6 +20,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -27,14 +28,13 @@ use std::{
 use access::{Allowed, operations::Read, quota::QuotaKey};
 use bytes::Bytes;
 use common::{BrokerEpoch, BrokerId, LeaderEpoch, ListenerName, Offset, TopicId, TopicName};
-use futures_util::FutureExt;
 use kafka_wire::{
-    ErrorCode, Message, Records,
+    ErrorCode, Records,
     messages::{
         FetchRequest, FetchResponse,
         fetch::{
-            AbortedTransaction, EpochEndOffset, FetchPartition, FetchableTopicResponse, LeaderIdAndEpoch,
-            NodeEndpoint, PartitionData,
+            AbortedTransaction, EpochEndOffset, FetchPartition, FetchTopic, FetchableTopicResponse,
+            LeaderIdAndEpoch, NodeEndpoint, PartitionData,
         },
     },
 };
@@ -43,7 +43,11 @@ use replica::{FollowerFetch, Isolation};
 use replica_manager::partition::{
     Partition, PartitionError, PartitionEvent, PlannedRead, ReadRecords, Reader, Watch,
 };
-use runtime::{blocking, spans};
+use runtime::{
+    blocking,
+    budget::{Class, Reservation},
+    spans,
+};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout_at},
@@ -55,11 +59,12 @@ use super::shared::{
     topics::{Node, ROLE_WAIT, TopicRef, needs_new_leader},
 };
 use crate::{
+    cost::{Bounded, LONG_WORK_BYTES},
     errors,
     fetch_sessions::{CaughtUpPartition, FetchContext, SessionOwner},
-    limits::MemoryPermit,
+    memory::{FIRST_BATCH_BYTES, UNRESERVED_BYTES},
     rights::NamedTopic,
-    writer::PendingOutcome,
+    writer::RequestOutcome,
 };
 
 /// First version that identifies topics by id.
@@ -78,19 +83,17 @@ const NO_REPLICA: i32 = -1;
 /// Maximum duration of a long poll.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
-pub(super) fn start(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
-    let request = FetchRequest::from_body(body, context.version()).map_err(|error| error.to_string())?;
-    Ok(fetch(context, request).boxed())
-}
-
-async fn fetch(context: RequestContext, mut request: FetchRequest) -> crate::writer::RequestOutcome {
+pub(super) async fn handle(context: RequestContext, mut request: FetchRequest) -> RequestOutcome {
     let server = Arc::clone(&context.server);
     let follower = match server.followers.identify(&request, context.client.name.as_deref()).await {
         Ok(follower) => follower,
         Err(error_code) => {
-            return context.respond(reject(&request, error_code), Vec::new(), MemoryPermit::default());
+            return context.respond(reject(&request, error_code));
         }
     };
+    if let Some((id, _)) = follower {
+        context.client.memory.follower.get_or_init(|| id);
+    }
     let owner = match follower {
         Some((id, _)) => SessionOwner::Follower(id),
         None => SessionOwner::Consumer(context.client.session.principal().name().clone()),
@@ -100,16 +103,35 @@ async fn fetch(context: RequestContext, mut request: FetchRequest) -> crate::wri
         Ok(session) => session,
         Err(error_code) => {
             let response = FetchResponse { error_code, ..FetchResponse::default() };
-            return context.respond(response, Vec::new(), MemoryPermit::default());
+            return context.respond(response);
         }
     };
     if follower.is_none() && !context.charge(QuotaKey::ConsumerByteRate, 0.0).is_zero() {
-        return context.respond(session.empty_response(), Vec::new(), MemoryPermit::default());
+        return context.respond(session.empty_response());
     }
-    let fetch = Fetch::new(context, &request, follower);
+    // A small request can stand for all partitions of a large session.
+    let cost = |it: &FetchTopic| (1 + it.partitions.len()) * FetchRequest::ITEM_BYTES + 2 * it.topic.len();
+    let cost: usize = request.topics.iter().map(cost).sum();
+    let mut thread = None;
+    if follower.is_none() && cost >= LONG_WORK_BYTES {
+        if context.accounts.class == Class::Guest || !context.try_raise_cost(cost) {
+            // The client then sends a full request, which waits for its memory.
+            let error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
+            return context.respond(FetchResponse { error_code, ..FetchResponse::default() });
+        }
+        thread = context.long_work_thread().filter(|_| !context.is_long_work);
+    }
+    let outcome = pin!(read_and_respond(Fetch::new(context, &request, follower), request, session));
+    match thread {
+        Some(thread) => thread.run(outcome).await,
+        None => outcome.await,
+    }
+}
+
+async fn read_and_respond(fetch: Fetch, mut request: FetchRequest, session: FetchContext) -> RequestOutcome {
     let result = fetch.read_until_enough(&mut request, &session).await;
     session.set_idle(result.caught_up);
-    if follower.is_none() {
+    if fetch.follower.is_none() {
         // As in Kafka, a response has either records or a throttle time.
         fetch.context.charge_silently(QuotaKey::ConsumerByteRate, result.bytes as f64);
     }
@@ -122,12 +144,12 @@ async fn fetch(context: RequestContext, mut request: FetchRequest) -> crate::wri
         let (topic, topic_id) = (topic.topic.clone(), topic.topic_id);
         response.responses.push(FetchableTopicResponse { topic, topic_id, partitions });
     }
-    session.finish(&server.fetch_sessions, &request, &mut response, Instant::now());
+    session.finish(&fetch.context.server.fetch_sessions, &request, &mut response, Instant::now());
     if fetch.context.version() >= LEADERS_SINCE {
         fetch.add_leaders(&mut response);
     }
     fetch.update_metrics(&response);
-    fetch.context.respond(response, records, result.memory)
+    fetch.context.respond_with_records(response, records, result.memory)
 }
 
 /// Rejects each partition of the request, or the whole request if it contains none. The request has
@@ -189,8 +211,12 @@ struct FetchResult {
     bytes: usize,
     /// Whether the response must be sent without waiting for more records.
     urgent: bool,
-    /// The memory reserved for records that were read from disk.
-    memory: MemoryPermit,
+    /// The maximum of `bytes`, except for the first batch.
+    bytes_max: usize,
+    /// The memory that the first read from disk needs, if it was not available. Otherwise 0.
+    missing_bytes: usize,
+    /// The memory reserved for the records.
+    memory: Reservation,
     /// The partitions in which a follower lacks nothing.
     caught_up: Vec<CaughtUpPartition>,
 }
@@ -236,11 +262,12 @@ impl Fetch {
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
         let deadline = self.context.arrived + wait;
         let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0);
-        let mut result = self.read_partitions(request).await;
+        let result = self.read_partitions(request).await;
         let has_no_partitions = result.partitions.is_empty() && !session.is_incremental();
         if result.is_enough(bytes_min) || wait.is_zero() || has_no_partitions {
             return result;
         }
+        drop(result);
         let _span = spans::start_part("wait for records");
         let news = session.news();
         let mut _watches = self.watch(request, &news);
@@ -251,7 +278,7 @@ impl Fetch {
                 _watches = self.watch(request, &news);
             }
             // The watch started before this read, so no change is missed.
-            result = self.read_partitions(request).await;
+            let result = self.read_partitions(request).await;
             let is_over = must_release_memory || stop.is_requested() || Instant::now() >= deadline;
             if result.is_enough(bytes_min) || is_over {
                 return result;
@@ -262,7 +289,7 @@ impl Fetch {
             must_release_memory = tokio::select! {
                 _ = timeout_at(deadline, stop.or(news.notified())) => false,
                 // The request itself uses memory while it waits.
-                () = self.context.server.request_memory.release_requested(self.context.arrived) => true,
+                () = self.context.client.memory.release_requested(self.context.arrived) => true,
             };
         }
     }
@@ -279,8 +306,31 @@ impl Fetch {
         partitions.map(|partition| partition.watch(news, notify)).collect()
     }
 
+    /// Reads as many records as the user's memory allows. Keeps none while it waits for memory.
     async fn read_partitions(&self, request: &FetchRequest) -> FetchResult {
-        let mut result = FetchResult::default();
+        let account = &self.context.accounts.responses;
+        let mut memory = Reservation::default();
+        let mut bytes_max = account.offer(self.bytes_max);
+        loop {
+            let mut result =
+                self.read_once(request, FetchResult { bytes_max, memory, ..FetchResult::default() }).await;
+            let needs_no_memory = result.bytes <= UNRESERVED_BYTES / 2;
+            if result.missing_bytes == 0
+                && (needs_no_memory || account.try_grow(&mut result.memory, result.bytes))
+            {
+                result.memory.shrink_to(result.bytes);
+                // A reduced response might never reach the client's minimum size.
+                result.urgent |= bytes_max < self.bytes_max && result.bytes >= bytes_max / 2;
+                return result;
+            }
+            let needed = result.bytes.max(result.missing_bytes);
+            drop(result);
+            memory = account.reserve(needed).await;
+            bytes_max = self.bytes_max.min(needed);
+        }
+    }
+
+    async fn read_once(&self, request: &FetchRequest, mut result: FetchResult) -> FetchResult {
         let changes = self.context.server.image.change_count();
         // Checked on each read, because permissions can change during a long poll.
         let readable = self.readable_topics(request);
@@ -377,7 +427,7 @@ impl Fetch {
         readable: &ReadableTopic<'_>,
         result: &mut FetchResult,
     ) -> Result<FetchedPartition, PartitionError> {
-        let bytes_left = self.bytes_max.saturating_sub(result.bytes);
+        let bytes_left = result.bytes_max.saturating_sub(result.bytes);
         let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or(0).min(bytes_left);
         let from = Offset(requested.fetch_offset);
         let preferred = self.preferred_replica(partition, from);
@@ -388,11 +438,15 @@ impl Fetch {
         result.urgent |= offsets.diverged.is_some() || offsets.has_new_high_watermark || preferred.is_some();
         let is_first = result.bytes == 0;
         let mut read = ReadRecords::default();
-        if preferred.is_none() && (is_first || bytes_max > 0) {
+        if preferred.is_none() && result.missing_bytes == 0 && (is_first || bytes_max > 0) {
             let is_ready = planned.is_ready();
             read = self.read(planned, bytes_max, result).await?;
             if !is_first && read.size_bytes() > bytes_left {
                 read.pieces.clear();
+                if !is_ready {
+                    // Do not read and discard a batch of each remaining partition.
+                    result.bytes_max = result.bytes;
+                }
             }
             result.urgent |= !is_ready && !read.pieces.is_empty();
         }
@@ -422,9 +476,8 @@ impl Fetch {
         Ok(FetchedPartition { data, records: read.pieces })
     }
 
-    /// Reads cached records directly, and on-disk records on another thread, within the memory
-    /// limit for such reads. If no memory is available and the response already contains records
-    /// from disk, returns no records.
+    /// Reads cached records directly, and on-disk records on another thread. Returns no records if
+    /// no memory is available for a read from disk.
     async fn read(
         &self,
         planned: PlannedRead,
@@ -434,19 +487,13 @@ impl Fetch {
         if planned.is_ready() {
             return planned.read();
         }
-        let budget = &self.context.server.fetch_memory;
-        let mut memory = match result.memory.bytes() {
-            0 => budget.acquire(bytes_max).await,
-            _ => match budget.try_acquire(bytes_max) {
-                Some(memory) => memory,
-                None => return Ok(ReadRecords::default()),
-            },
-        };
-        let read = blocking::run(move || planned.read()).await?;
-        // Release the unused memory: partitions often have fewer bytes than the client accepts.
-        memory.shrink_to(read.size_bytes());
-        result.memory.add(memory);
-        Ok(read)
+        let is_first = result.bytes == 0;
+        let needed = if is_first { bytes_max.max(FIRST_BATCH_BYTES) } else { result.bytes + bytes_max };
+        if !self.context.accounts.responses.try_grow(&mut result.memory, needed) {
+            result.missing_bytes = if is_first { needed } else { 0 };
+            return Ok(ReadRecords::default());
+        }
+        blocking::run(move || planned.read()).await
     }
 
     fn reader(&self, requested: &FetchPartition, readable: &ReadableTopic<'_>) -> Reader {

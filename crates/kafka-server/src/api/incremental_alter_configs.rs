@@ -2,7 +2,7 @@
 //! a broker or all brokers. APPEND and SUBTRACT work on lists. APPEND ignores values that the list
 //! already contains.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use kafka_wire::{
     ErrorCode,
@@ -80,17 +80,21 @@ fn apply(configs: &mut Configs, setting: &Setting, change: &AlterableConfig) -> 
         text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned).collect()
     };
     let mut list = words(configs.get(name).map_or(setting.default, String::as_str));
+    let mut kept: BTreeSet<String> = list.iter().cloned().collect();
     for word in words(value) {
         match operation {
-            2 if list.contains(&word) => {}
-            2 => list.push(word),
-            3 => list.retain(|known| *known != word),
+            2 if kept.insert(word.clone()) => list.push(word),
+            2 => {}
+            3 => {
+                kept.remove(&word);
+            }
             other => {
                 let message = format!("operation {other} does not exist");
                 return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
             }
         }
     }
+    list.retain(|word| kept.contains(word));
     configs.insert(name.to_owned(), list.join(","));
     Ok(())
 }

@@ -33,6 +33,7 @@ use tokio::time::{Instant, timeout_at};
 use super::shared::{
     RequestContext,
     fields::{isolation, known_epoch},
+    request_items::find_duplicates,
     topics::TopicRef,
 };
 use crate::errors;
@@ -56,8 +57,15 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: ListOffsetsReq
     let mut response = ListOffsetsResponse::default();
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
+        let repeated = find_duplicates(topic.partitions.iter().map(|it| it.partition_index));
         for requested in &topic.partitions {
-            let response = match find(&context, &topic.name, requested, isolation, deadline).await {
+            // As in Kafka. Each mention could cause a search of the log.
+            let found = if repeated.contains(&requested.partition_index) {
+                Err(ErrorCode::INVALID_REQUEST)
+            } else {
+                find(&context, &topic.name, requested, isolation, deadline).await
+            };
+            let response = match found {
                 Ok(mut found) => {
                     if let Some(found) = found.as_mut().filter(|_| context.version() < LEADER_EPOCH_SINCE) {
                         found.leader_epoch = None;

@@ -1,6 +1,9 @@
 //! ListPartitionReassignments (46), version 0: returns the reassignments in progress.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use common::{Partition, PartitionId, Topic};
 use kafka_wire::messages::{
@@ -14,10 +17,12 @@ pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    let requested = request.topics;
+    let requested: Option<BTreeMap<String, BTreeSet<i32>>> = request.topics.map(|topics| {
+        topics.into_iter().map(|it| (it.name, it.partition_indexes.into_iter().collect())).collect()
+    });
     let is_requested = |topic: &str, partition: PartitionId| {
         requested.as_ref().is_none_or(|requested| {
-            requested.iter().any(|it| it.name == topic && it.partition_indexes.contains(&partition.0))
+            requested.get(topic).is_some_and(|indexes| indexes.contains(&partition.0))
         })
     };
     let topics = context.server.image.read(|state| {

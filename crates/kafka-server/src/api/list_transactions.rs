@@ -1,7 +1,7 @@
 //! ListTransactions (66), versions 0 to 2: lists the transactional ids that this broker
 //! coordinates. Clients send it to every broker.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use coordinator::{
     ProducerId,
@@ -18,6 +18,10 @@ use crate::errors;
 /// Kafka transaction states that this broker never uses. They are still valid in a filter.
 const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
+/// Each coordinator copies the producer ids, and compares each with each transaction. The handler
+/// applies longer filters itself.
+const COORDINATOR_FILTERS_MAX: usize = 100;
+
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: ListTransactionsRequest,
@@ -32,14 +36,19 @@ pub(super) async fn handle(
     if matches_none {
         return response;
     }
+    let producer_ids: BTreeSet<i64> = request.producer_id_filters.into_iter().collect();
+    let is_long_filter = producer_ids.len() > COORDINATOR_FILTERS_MAX;
     let list = ListTransactions {
         statuses,
-        producer_ids: request.producer_id_filters.into_iter().map(ProducerId).collect(),
+        producer_ids: producer_ids.iter().copied().filter(|_| !is_long_filter).map(ProducerId).collect(),
         duration_ms: Some(request.duration_filter).filter(|duration_ms| *duration_ms >= 0),
         pattern: request.transactional_id_pattern.filter(|pattern| !pattern.is_empty()),
     };
     match list_all(&context, &list).await {
-        Ok(transaction_states) => ListTransactionsResponse { transaction_states, ..response },
+        Ok(mut transaction_states) => {
+            transaction_states.retain(|it| !is_long_filter || producer_ids.contains(&it.producer_id));
+            ListTransactionsResponse { transaction_states, ..response }
+        }
         Err(error_code) => ListTransactionsResponse { error_code, ..response },
     }
 }

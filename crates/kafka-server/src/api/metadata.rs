@@ -39,6 +39,9 @@ use crate::{Server, share_groups::dead_letter_configs};
 /// How long a client waits for a topic that is created automatically.
 const AUTO_CREATE_WAIT: Duration = Duration::from_secs(5);
 
+/// The maximum number of topics that one request creates. Clients ask again for the others.
+const AUTO_CREATE_MAX: usize = 100;
+
 /// First version that lists replicas on unavailable brokers.
 const OFFLINE_REPLICAS_SINCE: i16 = 1;
 
@@ -169,7 +172,9 @@ async fn create_missing(context: &RequestContext, names: BTreeSet<&str>) {
         }
     });
     // Topics that are not ready after the timeout are reported as unknown.
-    let _ = tokio::time::timeout(AUTO_CREATE_WAIT, run_concurrently(creations.collect())).await;
+    let _ =
+        tokio::time::timeout(AUTO_CREATE_WAIT, run_concurrently(creations.take(AUTO_CREATE_MAX).collect()))
+            .await;
 }
 
 fn broker(node: Node) -> MetadataResponseBroker {

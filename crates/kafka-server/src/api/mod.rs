@@ -75,7 +75,9 @@ mod write_txn_markers;
 
 pub(super) use dispatch::start;
 pub(super) use shared::{
-    Client, RequestContext, join_pieces,
+    Client, RequestContext,
+    configs::BROKER as BROKER_RESOURCE,
+    join_pieces,
     operations::NOT_REQUESTED as OPERATIONS_NOT_REQUESTED,
     topics::{TopicRef, is_listed},
 };

@@ -8,7 +8,6 @@
 use std::sync::Arc;
 
 use access::{Operation, operations::Read};
-use bytes::Bytes;
 use common::{Offset, Topic};
 use coordinator::{
     GroupError,
@@ -20,7 +19,7 @@ use coordinator::{
 use coordinator_runtime::{CoordinatorError, PendingReply};
 use futures_util::FutureExt;
 use kafka_wire::{
-    ErrorCode, Message,
+    ErrorCode,
     messages::{
         OffsetCommitRequest, OffsetCommitResponse,
         offset_commit::{
@@ -34,7 +33,6 @@ use tokio::time::timeout_at;
 use super::shared::{RequestContext, topics::TopicRef};
 use crate::{
     errors,
-    limits::MemoryPermit,
     writer::{PendingOutcome, RequestOutcome},
 };
 
@@ -47,13 +45,11 @@ const TOPIC_IDS_SINCE: i16 = 10;
 /// Last version in which a client sets the retention time of its offsets.
 const RETENTION_UNTIL: i16 = 4;
 
-pub(super) async fn start(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
-    let request =
-        OffsetCommitRequest::from_body(body, context.version()).map_err(|error| error.to_string())?;
+pub(super) async fn start(context: RequestContext, request: OffsetCommitRequest) -> PendingOutcome {
     let group_id = request.group_id.clone();
-    if !context.client.permissions.group(Operation::Read, &group_id) {
+    if !context.permissions().group(Operation::Read, &group_id) {
         let response = refuse(request, ErrorCode::GROUP_AUTHORIZATION_FAILED);
-        return Ok(std::future::ready(context.respond(response, Vec::new(), MemoryPermit::default())).boxed());
+        return std::future::ready(context.respond(response)).boxed();
     }
     let is_member = request.generation_id_or_member_epoch >= 0;
     let (commit, topics) = prepare(&context, request);
@@ -67,7 +63,7 @@ pub(super) async fn start(context: RequestContext, body: &Bytes) -> Result<Pendi
         None => None,
     };
     let context = Arc::new(context);
-    Ok(async move { finish(&context, submitted, topics).await }.boxed())
+    async move { finish(&context, submitted, topics).await }.boxed()
 }
 
 /// Refuses all partitions of a request.
@@ -177,7 +173,7 @@ async fn finish(
         }
     }
     let response = OffsetCommitResponse { topics, ..OffsetCommitResponse::default() };
-    context.respond(response, Vec::new(), MemoryPermit::default())
+    context.respond(response)
 }
 
 /// Fills in the coordinator's results. Returns the error if one applies to all partitions.

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use commit_log::{RejectedBatch, TransactionGuard};
 use futures_util::FutureExt;
 use kafka_wire::{
-    ErrorCode, Message,
+    ErrorCode,
     messages::{
         ProduceRequest, ProduceResponse,
         produce::{
@@ -47,7 +47,6 @@ use super::shared::{
 };
 use crate::{
     errors,
-    limits::MemoryPermit,
     rights::{NamedTopic, check_write_permission},
     writer::{PendingOutcome, RequestOutcome},
 };
@@ -62,6 +61,9 @@ const LEADERS_SINCE: i16 = 10;
 /// typical clients are at most 1 MiB.
 const RETAINED_BYTES_MAX: usize = 2 << 20;
 
+/// The maximum number of invalid records that a response lists. An error is larger than a record.
+const RECORD_ERRORS_MAX: usize = 1_000;
+
 /// A partition whose acknowledgement is pending, with its position in the response.
 struct PendingPartition {
     topic_index: usize,
@@ -70,9 +72,8 @@ struct PendingPartition {
     ack: PendingAck,
 }
 
-pub(super) async fn start(mut context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
-    let request = ProduceRequest::from_body(body, context.version()).map_err(|error| error.to_string())?;
-    context.charge(QuotaKey::ProducerByteRate, body.len() as f64);
+pub(super) async fn start(mut context: RequestContext, request: ProduceRequest) -> PendingOutcome {
+    context.charge(QuotaKey::ProducerByteRate, context.body_bytes as f64);
     let acks = match request.acks {
         0 => Some(Acks::None),
         1 => Some(Acks::Leader),
@@ -83,8 +84,8 @@ pub(super) async fn start(mut context: RequestContext, body: &Bytes) -> Result<P
     let (response, pending) = append_all(&context, &request, acks).await;
     // The records are in the log now, so the request no longer uses memory.
     drop(request);
-    context.memory = MemoryPermit::default();
-    Ok(finish(context, response, pending, deadline, acks).boxed())
+    context.memory.shrink_to(0);
+    finish(context, response, pending, deadline, acks).boxed()
 }
 
 /// Appends the batches of a request. Returns the response for all partitions, and the pending
@@ -106,6 +107,7 @@ async fn append_all(
     };
     let mut response = ProduceResponse::default();
     let mut pending = Vec::new();
+    let mut record_errors = 0;
     for (topic_index, (topic, allowed)) in request.topic_data.iter().zip(&topics).enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for data in &topic.partition_data {
@@ -115,10 +117,14 @@ async fn append_all(
                 (Ok(topic), Some(acks)) => append(context, topic, data, begun, acks).await,
                 (Ok(_), None) => Err((ErrorCode::INVALID_REQUIRED_ACKS, None)),
             };
-            let (response, ack) = match appended {
+            let (mut response, ack) = match appended {
                 Ok(appended) => appended,
                 Err((code, error)) => (failed_partition(data.index, code, error.as_ref()), None),
             };
+            record_errors += response.record_errors.len();
+            if record_errors > RECORD_ERRORS_MAX {
+                response.record_errors = Vec::new();
+            }
             if let Some((partition, ack)) = ack {
                 let partition_index = partition_responses.len();
                 pending.push(PendingPartition { topic_index, partition_index, partition, ack });
@@ -174,7 +180,7 @@ async fn finish(
     if failures > 0 && context.version() >= LEADERS_SINCE {
         add_leaders(&context, &mut response);
     }
-    context.respond(response, Vec::new(), MemoryPermit::default())
+    context.respond(response)
 }
 
 /// A topic to which the client may write.
@@ -220,7 +226,7 @@ async fn append(
     if !has_begun && BatchHeader::parse(&batch).is_ok_and(|header| header.attributes.is_transactional()) {
         return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, None));
     }
-    if context.memory.bytes() > batch.len() + RETAINED_BYTES_MAX {
+    if context.body_bytes > batch.len() + RETAINED_BYTES_MAX {
         // Copy the batch. The log caches its latest batches, and a slice would keep the whole
         // request in memory.
         batch = Bytes::copy_from_slice(&batch);

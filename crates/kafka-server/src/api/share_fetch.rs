@@ -14,9 +14,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use access::{operations::Read, quota::QuotaKey};
 use bytes::Bytes;
 use common::{TopicId, limits::GROUP_ID_BYTES_MAX};
-use futures_util::{FutureExt, future::join_all};
+use futures_util::future::join_all;
 use kafka_wire::{
-    ErrorCode, Message, Records,
+    ErrorCode, Records,
     messages::{
         ShareFetchRequest, ShareFetchResponse,
         share_fetch::{
@@ -24,6 +24,7 @@ use kafka_wire::{
         },
     },
 };
+use runtime::budget::Reservation;
 use settings::broker_config;
 use share::{Owner, StateError};
 use tokio::time::{Instant, timeout_at};
@@ -34,14 +35,13 @@ use super::shared::{
 };
 use crate::{
     errors,
-    limits::MemoryPermit,
     rights::{self, Verdict},
     share_groups::{
         AcquireOptions, GroupPartition, MissingStart, OWNER_TIMEOUT, PendingAcknowledgement, RecordWaiter,
         RequestedBatch, ShareGroupSettings, retry_until_owned,
         sessions::{CLOSE, OPEN, PartitionKey, Reported, SessionKey, SessionPartition},
     },
-    writer::PendingOutcome,
+    writer::RequestOutcome,
 };
 
 /// The maximum duration of a long poll.
@@ -56,26 +56,20 @@ const RECORD_LIMIT: i8 = 1;
 /// The sentinel for an unknown leader. The default of 0 would look like a broker id to clients.
 const NO_LEADER: LeaderIdAndEpoch = LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 };
 
-pub(super) fn start(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
-    let request = ShareFetchRequest::from_body(body, context.version()).map_err(|error| error.to_string())?;
-    let outcome = async move {
-        let (request, finish) = match rights::check(&context, request) {
-            Verdict::Allowed(request, finish) => (request, finish),
-            Verdict::Refused(response) => {
-                return context.respond(response, Vec::new(), MemoryPermit::default());
-            }
-        };
-        let (mut response, memory) = fetch(&context, request).await;
-        rights::finish(&context, finish, &mut response);
-        context.respond(response, Vec::new(), memory)
+pub(super) async fn handle(context: RequestContext, request: ShareFetchRequest) -> RequestOutcome {
+    let (request, finish) = match rights::check(&context, request) {
+        Verdict::Allowed(request, finish) => (request, finish),
+        Verdict::Refused(response) => return context.respond(response),
     };
-    Ok(outcome.boxed())
+    let (mut response, memory) = fetch(&context, request).await;
+    rights::finish(&context, finish, &mut response);
+    context.respond_with_records(response, Vec::new(), memory)
 }
 
 async fn fetch(
     context: &RequestContext,
     mut request: ShareFetchRequest,
-) -> (ShareFetchResponse, MemoryPermit) {
+) -> (ShareFetchResponse, Reservation) {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
     let deadline = context.arrived + wait;
     let (groups, connection) = (&context.server.share_groups, context.client.share.id);
@@ -90,7 +84,7 @@ async fn fetch(
     });
     let key = match begun {
         Ok(key) => key,
-        Err(error_code) => return (reject(context, error_code, deadline).await, MemoryPermit::default()),
+        Err(error_code) => return (reject(context, error_code, deadline).await, Reservation::default()),
     };
     let owner = Owner::from(key.member_id.as_str());
     let acknowledged = acknowledge(context, &key, &owner, &mut request).await;
@@ -107,7 +101,7 @@ async fn fetch(
         let removed: Vec<PartitionKey> = removed.collect();
         let partitions = match groups.sessions.update(&key, &added, &removed) {
             Ok(partitions) => partitions,
-            Err(code) => return (reject(context, code, deadline).await, MemoryPermit::default()),
+            Err(code) => return (reject(context, code, deadline).await, Reservation::default()),
         };
         // As in Kafka, a response has either records or a throttle time.
         let is_throttled = !context.charge(QuotaKey::ConsumerByteRate, 0.0).is_zero();
@@ -166,6 +160,7 @@ async fn reject(context: &RequestContext, error_code: ErrorCode, deadline: Insta
 fn options(context: &RequestContext, request: &ShareFetchRequest) -> AcquireOptions {
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0);
     let bytes_max = bytes_max.min(context.server.limits.fetch_bytes_max).min(context.fetch_quota_bytes());
+    let bytes_max = context.accounts.responses.offer(bytes_max);
     AcquireOptions {
         // Read at least 1 byte, because a 0-byte read would find no batch on disk.
         bytes_max: if request.max_bytes > 0 { bytes_max.max(1) } else { 0 },
@@ -237,7 +232,7 @@ struct FetchResult {
     is_urgent: bool,
     /// `None`: no records were acquired.
     lock_duration_ms: Option<i64>,
-    memory: MemoryPermit,
+    memory: Reservation,
 }
 
 impl FetchResult {
@@ -266,7 +261,7 @@ impl ShareFetch<'_> {
             must_release_memory = tokio::select! {
                 _ = timeout_at(self.deadline, stop.or(waiter.notified())) => false,
                 // The request itself uses memory while it waits.
-                () = self.context.server.request_memory.release_requested(self.context.arrived) => true,
+                () = self.context.client.memory.release_requested(self.context.arrived) => true,
             };
         }
     }
@@ -337,7 +332,7 @@ impl ShareFetch<'_> {
             may_wait: result.records == 0,
             ..self.options
         };
-        let acquired = partition.acquire(&self.owner, options, &self.context.server.fetch_memory).await;
+        let acquired = partition.acquire(&self.owner, options, &self.context.accounts.responses).await;
         let acquired = acquired.map_err(|error| errors::from_partition_error(&error))?;
         if acquired.ranges.is_empty() {
             return Ok(());
@@ -346,7 +341,7 @@ impl ShareFetch<'_> {
         let records = acquired.ranges.iter().map(|range| (range.last - range.first).saturating_add(1));
         result.records = result.records.saturating_add(records.sum());
         result.lock_duration_ms = Some(partition.settings().share.record_lock_duration_ms);
-        result.memory.add(acquired.memory);
+        result.memory.merge(acquired.memory);
         let range = |range: share::AcquiredRange| AcquiredRecords {
             first_offset: range.first.0,
             last_offset: range.last.0,

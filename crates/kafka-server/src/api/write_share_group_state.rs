@@ -6,18 +6,12 @@
 //!
 //! `DeliveryCompleteCount` is ignored. The number of finished records is derived from the state.
 
-use bytes::Bytes;
 use common::{Offset, TopicId};
 use coordinator_runtime::{CoordinatorError, PendingStateWrite};
 use futures_util::FutureExt;
-use kafka_wire::{
-    Message,
-    messages::{
-        WriteShareGroupStateRequest, WriteShareGroupStateResponse,
-        write_share_group_state::{
-            PartitionData, PartitionResult, StateBatch, WriteStateData, WriteStateResult,
-        },
-    },
+use kafka_wire::messages::{
+    WriteShareGroupStateRequest, WriteShareGroupStateResponse,
+    write_share_group_state::{PartitionData, PartitionResult, StateBatch, WriteStateData, WriteStateResult},
 };
 use share::{DeliveryState, StateKey, WriteState};
 use uuid::Uuid;
@@ -28,7 +22,6 @@ use super::shared::{
     share_states::{flatten, known_offset},
 };
 use crate::{
-    limits::MemoryPermit,
     rights::{self, Verdict},
     writer::PendingOutcome,
 };
@@ -36,23 +29,21 @@ use crate::{
 /// The id of a topic, and the queued write for each of its partitions.
 type SubmittedTopic = (Uuid, Vec<(i32, Result<PendingStateWrite, CoordinatorError>)>);
 
-pub(super) async fn start(context: RequestContext, body: &Bytes) -> Result<PendingOutcome, String> {
-    let request =
-        WriteShareGroupStateRequest::from_body(body, context.version()).map_err(|error| error.to_string())?;
+pub(super) async fn start(context: RequestContext, request: WriteShareGroupStateRequest) -> PendingOutcome {
     let (request, finish) = match rights::check(&context, request) {
         Verdict::Allowed(request, finish) => (request, finish),
         Verdict::Refused(response) => {
-            let outcome = context.respond(response, Vec::new(), MemoryPermit::default());
-            return Ok(std::future::ready(outcome).boxed());
+            let outcome = context.respond(response);
+            return std::future::ready(outcome).boxed();
         }
     };
     let submitted = submit(&context, request).await;
     let outcome = async move {
         let mut response = wait_until_stored(submitted).await;
         rights::finish(&context, finish, &mut response);
-        context.respond(response, Vec::new(), MemoryPermit::default())
+        context.respond(response)
     };
-    Ok(outcome.boxed())
+    outcome.boxed()
 }
 
 async fn submit(context: &RequestContext, request: WriteShareGroupStateRequest) -> Vec<SubmittedTopic> {

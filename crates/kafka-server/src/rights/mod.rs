@@ -56,7 +56,7 @@ pub(crate) struct Guard<'a> {
 
 /// Checks the permissions for `request`. Returns the response if the whole request is refused.
 pub(crate) fn check<R: Guarded>(context: &RequestContext, request: R) -> Verdict<R> {
-    if context.client.permissions.is_unlimited() {
+    if context.permissions().is_unlimited() {
         return allowed(request);
     }
     request.guard(&Guard { context })
@@ -74,7 +74,7 @@ fn allowed<R: Request>(request: R) -> Verdict<R> {
 
 impl Guard<'_> {
     fn permissions(&self) -> &Permissions {
-        &self.context.client.permissions
+        self.context.permissions()
     }
 
     fn version(&self) -> i16 {

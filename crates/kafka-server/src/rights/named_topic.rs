@@ -57,7 +57,7 @@ impl RequestContext {
         &self,
         topics: impl IntoIterator<Item = TopicRef<'a>>,
     ) -> Vec<Result<Allowed<O, NamedTopic<'a>>, ErrorCode>> {
-        let permissions = &self.client.permissions;
+        let permissions = self.permissions();
         let topics = topics.into_iter();
         let named: Vec<Result<NamedTopic<'a>, ErrorCode>> = if permissions.is_unlimited() {
             topics.map(|topic| Ok(NamedTopic { topic, name: None })).collect()
@@ -77,7 +77,7 @@ impl RequestContext {
         &self,
         topic: TopicRef<'a>,
     ) -> Result<Allowed<O, NamedTopic<'a>>, ErrorCode> {
-        let permissions = &self.client.permissions;
+        let permissions = self.permissions();
         let named = if permissions.is_unlimited() {
             NamedTopic { topic, name: None }
         } else {

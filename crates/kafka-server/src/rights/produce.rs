@@ -13,7 +13,7 @@ pub(crate) fn check_write_permission<'a>(
     topics: impl Iterator<Item = TopicRef<'a>>,
 ) -> Vec<Result<Allowed<Write, NamedTopic<'a>>, ErrorCode>> {
     let may_write =
-        |id: &str| context.client.permissions.allow(Operation::Write, ResourceType::TransactionalId, id);
+        |id: &str| context.permissions().allow(Operation::Write, ResourceType::TransactionalId, id);
     if transactional_id.is_none_or(may_write) {
         return context.check_topics(topics);
     }

@@ -9,14 +9,11 @@ use kafka_wire::ErrorCode;
 use metadata_core::command::SHARE_GROUPS_LEVEL;
 use replica::Isolation;
 use replica_manager::partition::{Partition, PartitionError, ReadRecords};
+use runtime::budget::{self, Account, Class, Reservation};
 use share::{AcknowledgedRange, AcquiredRange, LeaseAcknowledgement, LeaseReply, OffsetRange, Owner};
 
 use super::{AcquireOptions, GroupPartition, MissingStart, PendingAcknowledgement, RecordWaiter};
-use crate::{
-    Server,
-    api::TopicRef,
-    limits::{MemoryBudget, MemoryPermit},
-};
+use crate::{Server, api::TopicRef};
 
 /// The maximum size of the batches for one lease, in bytes. A single larger batch is still read.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -25,8 +22,8 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Clone)]
 pub struct SharedPartition {
     state: Arc<GroupPartition>,
-    /// Memory for records that are read from disk.
-    memory: MemoryBudget,
+    /// Memory for leased records.
+    memory: Account,
 }
 
 /// Leased records.
@@ -37,7 +34,7 @@ pub struct LeasedRecords {
     /// The leased records, in ascending order.
     pub ranges: Vec<AcquiredRange>,
     /// The memory reserved for the batches.
-    _memory: MemoryPermit,
+    _memory: Reservation,
 }
 
 impl Server {
@@ -61,7 +58,8 @@ impl Server {
     ) -> Result<SharedPartition, ErrorCode> {
         let partition = self.leader_partition(TopicRef::Id(topic.0), partition.0).await?;
         let state = self.share_groups.partitions.get(group_id, &partition, missing_start).await?;
-        Ok(SharedPartition { state, memory: self.fetch_memory.clone() })
+        let memory = self.memory.responses.account(budget::Owner::Cluster, Class::Ordinary);
+        Ok(SharedPartition { state, memory })
     }
 }
 

@@ -9,11 +9,14 @@ use common::Offset;
 use record_batch::{BatchError, BatchHeader};
 use replica::Isolation;
 use replica_manager::partition::{PartitionError, PlannedRead, ReadRecords, Reader};
-use runtime::blocking;
+use runtime::{
+    blocking,
+    budget::{Account, Reservation},
+};
 use share::{AcquiredRange, Acquisition, Owner, ReadBatch};
 
 use super::GroupPartition;
-use crate::limits::{MemoryBudget, MemoryPermit};
+use crate::memory::FIRST_BATCH_BYTES;
 
 /// The maximum number of reads in one call. Several can be needed, because a read may return only
 /// batches that are invisible to consumers.
@@ -45,8 +48,8 @@ pub(crate) struct AcquiredRecords {
     /// The batches, in buffers that are sent one after the other.
     pub(crate) pieces: Vec<Bytes>,
     pub(crate) ranges: Vec<AcquiredRange>,
-    /// The memory reserved for records that were read from disk.
-    pub(crate) memory: MemoryPermit,
+    /// The memory reserved for the batches.
+    pub(crate) memory: Reservation,
 }
 
 /// A batch, with the byte position at which it ends in the data that was read.
@@ -65,7 +68,7 @@ impl GroupPartition {
         &self,
         owner: &Owner,
         options: AcquireOptions,
-        memory: &MemoryBudget,
+        memory: &Account,
     ) -> Result<AcquiredRecords, PartitionError> {
         let _reading = match self.reading.try_lock() {
             Ok(reading) => reading,
@@ -76,6 +79,7 @@ impl GroupPartition {
         // Consumers allow 50 MiB by default, but the requested number of records usually takes much
         // less.
         let mut wanted = options.records_max.min(self.settings().share.record_locks_max);
+        let mut reserved = Reservation::default();
         for _ in 0..READS_MAX {
             let settings = self.settings();
             let (from, last) = {
@@ -87,7 +91,7 @@ impl GroupPartition {
             let isolation = options.isolation.unwrap_or(settings.isolation);
             let Some(mut planned) = self.plan(from, isolation, options.bytes_max)? else { continue };
             planned.stop_after(last);
-            let (read, permit) = read(planned, options, memory).await?;
+            let Some(read) = read(planned, options, memory, &mut reserved).await? else { continue };
             let batches = parse(&read).map_err(|_| PartitionError::OffsetNotAvailable)?;
             if batches.is_empty() {
                 return Ok(AcquiredRecords::default());
@@ -120,7 +124,7 @@ impl GroupPartition {
             let pieces = truncate(read.pieces, bytes);
             self.after_acquisition();
             let ranges = split(join(ranges), &log_batches, options.range_records_max);
-            return Ok(AcquiredRecords { pieces, ranges, memory: permit });
+            return Ok(AcquiredRecords { pieces, ranges, memory: reserved });
         }
         // Wake the next fetch now. It may be waiting for records after these batches, and no append
         // would wake it.
@@ -153,23 +157,30 @@ impl GroupPartition {
 }
 
 /// Reads cached records directly, and on-disk records on another thread. Returns no records if no
-/// memory is available and waiting is not allowed.
+/// memory is available and waiting is not allowed. Returns `None` after a wait, because records are
+/// not kept without memory; `reserved` then has the memory for the next attempt.
 async fn read(
     planned: PlannedRead,
     options: AcquireOptions,
-    memory: &MemoryBudget,
-) -> Result<(ReadRecords, MemoryPermit), PartitionError> {
-    if planned.is_ready() {
-        return Ok((planned.read()?, MemoryPermit::default()));
+    memory: &Account,
+    reserved: &mut Reservation,
+) -> Result<Option<ReadRecords>, PartitionError> {
+    let mut bytes = if planned.is_ready() { 0 } else { options.bytes_max.max(FIRST_BATCH_BYTES) };
+    if memory.try_grow(reserved, bytes) {
+        let read =
+            if planned.is_ready() { planned.read()? } else { blocking::run(move || planned.read()).await? };
+        bytes = read.size_bytes();
+        if memory.try_grow(reserved, bytes) {
+            reserved.shrink_to(bytes);
+            return Ok(Some(read));
+        }
     }
-    let mut permit = match memory.try_acquire(options.bytes_max) {
-        Some(permit) => permit,
-        None if options.may_wait => memory.acquire(options.bytes_max).await,
-        None => return Ok((ReadRecords::default(), MemoryPermit::default())),
-    };
-    let read = blocking::run(move || planned.read()).await?;
-    permit.shrink_to(read.size_bytes());
-    Ok((read, permit))
+    if !options.may_wait {
+        return Ok(Some(ReadRecords::default()));
+    }
+    reserved.shrink_to(0);
+    *reserved = memory.reserve(bytes).await;
+    Ok(None)
 }
 
 /// Finds the batches. A piece can end between the header and the records of a batch.

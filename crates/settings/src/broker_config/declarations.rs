@@ -204,7 +204,7 @@ settings! {
     PerBroker "producer.id.expiration.ms" PRODUCER_ID_EXPIRATION_MS: i32 = int(1), "86400000",
         "Forget an idempotent producer that has not written for longer than this.";
     ReadOnly "queued.max.request.bytes" QUEUED_MAX_REQUEST_BYTES: usize = int(1_048_576), "134217728",
-        "Maximum size of all requests in memory, in bytes.";
+        "Size of each memory pool for Kafka clients, in bytes. The default follows the cgroup's limit.";
     ReadOnly "remote.storage.cache.bytes" REMOTE_STORAGE_CACHE_BYTES: usize = long(16_777_216), "67108864",
         "Memory for records that are read from object storage, in bytes (not in Kafka).";
     ReadOnly "remote.storage.url" REMOTE_STORAGE_URL: String = ValueKind::Text, "",

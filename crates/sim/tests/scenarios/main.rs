@@ -17,6 +17,7 @@ mod jobs;
 mod kafka;
 mod lifecycle;
 mod many_entries;
+mod memory;
 mod own_client;
 mod permissions;
 mod quorum_identity;

@@ -1,7 +1,7 @@
 //! The context of a request: its server, its client and its header. Also encodes responses.
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 
@@ -13,14 +13,14 @@ use kafka_wire::{
     frame::{Frame, Piece},
 };
 use metadata_client::{Call, CallError};
-use runtime::{ClientSession, Permissions, StopSignal};
+use runtime::{ClientSession, Permissions, StopSignal, budget::Reservation, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::{
     Server,
     clients::{ClientIdentity, ConnectionInfo},
-    limits::MemoryPermit,
+    memory::{Accounts, ConnectionMemory, UNRESERVED_BYTES},
     quotas::RequestQuota,
     share_groups::ShareConnection,
     writer::{EncodedResponse, RequestOutcome},
@@ -43,6 +43,7 @@ pub(crate) struct Client {
     pub(crate) connection: Arc<ConnectionInfo>,
     /// Ends the client's share sessions when the connection closes.
     pub(crate) share: Arc<ShareConnection>,
+    pub(crate) memory: Arc<ConnectionMemory>,
     /// Ends long polls when the broker shuts down.
     pub(crate) stop: StopSignal,
 }
@@ -65,25 +66,112 @@ pub(crate) struct RequestContext {
     pub(crate) header: RequestHeader,
     /// The memory reserved for the request. It is released with the response, or earlier by
     /// handlers that no longer need it.
-    pub(crate) memory: MemoryPermit,
+    pub(crate) memory: Reservation,
+    /// The memory reserved for the cost of the request. The response takes it over.
+    pub(crate) processing_memory: Mutex<Reservation>,
+    pub(crate) accounts: Arc<Accounts>,
+    /// The permissions for this request. `None` if the client is exempt from ACLs.
+    pub(crate) permissions: Option<Permissions>,
+    pub(crate) body_bytes: usize,
+    /// Whether earlier requests of the connection waited for their turn when this one arrived.
+    pub(crate) is_pipelined: bool,
+    /// Whether the handler runs on its owner's thread for long work.
+    pub(crate) is_long_work: bool,
     pub(crate) arrived: Instant,
     pub(crate) quota: RequestQuota,
 }
 
 impl RequestContext {
+    /// Returns the client's permissions. They record a refusal of this request only once.
+    pub(crate) fn permissions(&self) -> &Permissions {
+        self.permissions.as_ref().unwrap_or(&self.client.permissions)
+    }
+
+    /// Encodes a response without records.
+    pub(crate) fn respond<R: kafka_wire::Response>(&self, response: R) -> RequestOutcome {
+        self.respond_with_records(response, Vec::new(), Reservation::default())
+    }
+
     /// Encodes a response. `records` replace the deferred records of the response, in order.
-    pub(crate) fn respond<R: kafka_wire::Response>(
+    pub(crate) fn respond_with_records<R: kafka_wire::Response>(
         &self,
-        mut response: R,
+        response: R,
         records: Vec<Vec<Bytes>>,
-        memory: MemoryPermit,
+        records_memory: Reservation,
     ) -> RequestOutcome {
+        self.finish_response(self.encode(response), records, records_memory)
+    }
+
+    /// Encodes the response of a request that can run again. If the response exceeds the cost of
+    /// the request, it uses `memory` from the budget for responses. The error is the size of a
+    /// response for which no memory is available.
+    pub(crate) fn try_respond<R: kafka_wire::Response>(
+        &self,
+        response: R,
+        mut memory: Reservation,
+    ) -> Result<RequestOutcome, usize> {
+        let frame = self.encode(response);
+        let bytes = frame.as_ref().map_or(0, Frame::len);
+        let reserved = abort_if_poisoned(self.processing_memory.lock()).bytes();
+        if bytes > reserved.max(UNRESERVED_BYTES) && !self.accounts.responses.try_grow(&mut memory, bytes) {
+            return Err(bytes);
+        }
+        memory.shrink_to(bytes);
+        Ok(self.finish_response(frame, Vec::new(), memory))
+    }
+
+    fn encode<R: kafka_wire::Response>(&self, mut response: R) -> Result<Frame, EncodeError> {
         let throttle_time_ms = self.measure_request();
         if throttle_time_ms > 0 {
             response.set_throttle_time_ms(throttle_time_ms);
         }
-        let frame = encode_response(self.header.correlation_id, self.header.version, &response);
-        finish_response(frame, records, memory)
+        encode_response(self.header.correlation_id, self.header.version, &response)
+    }
+
+    /// Joins an encoded response and its records, and keeps memory for all of its bytes.
+    fn finish_response(
+        &self,
+        frame: Result<Frame, EncodeError>,
+        records: Vec<Vec<Bytes>>,
+        records_memory: Reservation,
+    ) -> RequestOutcome {
+        let frame = match frame {
+            Ok(frame) => frame,
+            Err(error) => {
+                tracing::error!(event = "kafka.unencodable", "cannot encode a response: {error}");
+                return RequestOutcome::Close(error.to_string());
+            }
+        };
+        let bytes = frame.len().saturating_sub(records_memory.bytes());
+        let mut memory = self.take_processing_memory();
+        if bytes <= UNRESERVED_BYTES {
+            memory.shrink_to(0);
+        } else if self.accounts.processing.try_grow(&mut memory, bytes) {
+            memory.shrink_to(bytes);
+        } else {
+            // The response cannot wait, because it already exists.
+            let reason = format!(
+                "the user has no memory left for a {} response of {bytes} bytes; read earlier \
+                 responses, or raise `queued.max.request.bytes`",
+                self.header.key.name()
+            );
+            self.server.metrics.connection_aborted();
+            let peer = self.client.session.peer();
+            tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {reason}");
+            return RequestOutcome::Close(reason);
+        }
+        RequestOutcome::Response(EncodedResponse { memory, records_memory, ..join_pieces(&frame, records) })
+    }
+
+    pub(crate) fn take_processing_memory(&self) -> Reservation {
+        std::mem::take(&mut *abort_if_poisoned(self.processing_memory.lock()))
+    }
+
+    /// Raises the cost of a request whose session has added partitions. Returns `false` if the
+    /// memory is not available.
+    pub(crate) fn try_raise_cost(&self, bytes: usize) -> bool {
+        let mut memory = abort_if_poisoned(self.processing_memory.lock());
+        self.accounts.processing.try_grow(&mut memory, bytes)
     }
 
     /// Updates the metrics at the end of the request. Returns the client's throttle time.
@@ -116,21 +204,6 @@ impl RequestContext {
     }
 }
 
-/// Joins an encoded response and its records.
-fn finish_response(
-    frame: Result<Frame, EncodeError>,
-    records: Vec<Vec<Bytes>>,
-    memory: MemoryPermit,
-) -> RequestOutcome {
-    match frame {
-        Ok(frame) => RequestOutcome::Response(EncodedResponse { memory, ..join_pieces(&frame, records) }),
-        Err(error) => {
-            tracing::error!(event = "kafka.unencodable", "cannot encode a response: {error}");
-            RequestOutcome::Close(error.to_string())
-        }
-    }
-}
-
 /// Joins the pieces of a frame. `records` replace its deferred pieces, in order.
 pub(crate) fn join_pieces(frame: &Frame, records: Vec<Vec<Bytes>>) -> EncodedResponse {
     let mut records = records.into_iter();
@@ -141,5 +214,5 @@ pub(crate) fn join_pieces(frame: &Frame, records: Vec<Vec<Bytes>>) -> EncodedRes
             Piece::Deferred(_) => pieces.extend(records.next().unwrap_or_default()),
         }
     }
-    EncodedResponse { pieces, memory: MemoryPermit::default() }
+    EncodedResponse { pieces, ..EncodedResponse::default() }
 }

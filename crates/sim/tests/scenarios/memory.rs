@@ -1,0 +1,121 @@
+//! Kafka clients that together need more memory than the broker has for them.
+
+use bytes::Bytes;
+use futures_util::future::{join, join_all};
+use kafka_wire::{
+    ErrorCode, encode_request,
+    messages::{
+        FetchRequest, ListOffsetsRequest, ProduceRequest,
+        list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
+    },
+};
+use sim::{Stopwatch, scenario, sleep_ms};
+
+use crate::support::kafka::{
+    Client, batch, fetch_partition, fetch_request, produce_batch, produce_request, record_values, start,
+};
+
+/// Too little for the share of one client to hold a [`large_batch`].
+const SMALL_BUDGET: &str = "queued.max.request.bytes=1048576";
+
+fn large_batch() -> Bytes {
+    batch(&[&"x".repeat(900_000)])
+}
+
+fn large_frame() -> Bytes {
+    encode_request(7, None, 9, &produce_request(-1, 0, large_batch())).unwrap().into_bytes().unwrap()
+}
+
+#[test]
+fn slow_large_requests_all_finish_and_small_ones_do_not_wait() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &[SMALL_BUDGET]).await;
+        let frame = large_frame();
+        // Each transfer takes 15 s, so the requests that wait signal a shortage.
+        let producers = (0..5).map(async |_| {
+            let mut client = Client::new(&broker).await;
+            client.allow_long_waits();
+            for piece in frame.chunks(frame.len() / 30) {
+                client.write_bytes(piece).await;
+                sleep_ms(500).await;
+            }
+            client.receive::<ProduceRequest>(9).await.1.responses[0].partition_responses[0].error_code
+        });
+        let bystander = async {
+            let mut client = Client::new(&broker).await;
+            for _ in 0..15 {
+                let sent = Stopwatch::start();
+                assert!(produce_batch(&mut client, batch(&[&"x".repeat(20_000)])).await.error_code.is_none());
+                sent.assert_ms(0..=100);
+                sleep_ms(1_000).await;
+            }
+        };
+        assert_eq!(join(join_all(producers), bystander).await.0, [ErrorCode::NONE; 5]);
+    });
+}
+
+#[test]
+fn a_stalled_request_loses_its_memory_when_another_has_waited() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &[SMALL_BUDGET]).await;
+        let mut stalled = Client::new(&broker).await;
+        stalled.write_bytes(&large_frame()[..10_000]).await;
+        sleep_ms(100).await;
+        let sent = Stopwatch::start();
+        assert!(produce_batch(&mut Client::new(&broker).await, large_batch()).await.error_code.is_none());
+        sent.assert_ms(10_000..=12_000);
+        assert!(stalled.is_closed().await);
+    });
+}
+
+#[test]
+fn fetch_responses_shrink_and_then_wait_while_earlier_ones_are_unread() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &[SMALL_BUDGET]).await;
+        let mut producer = Client::new(&broker).await;
+        for _ in 0..4 {
+            assert!(produce_batch(&mut producer, large_batch()).await.error_code.is_none());
+        }
+        let mut request = fetch_request(0, 0, 0);
+        request.max_bytes = i32::MAX;
+        request.topics[0].partitions[0].partition_max_bytes = i32::MAX;
+        let mut consumers = Vec::new();
+        for _ in 0..16 {
+            let mut consumer = Client::new(&broker).await;
+            consumer.send(7, 12, &request).await;
+            consumers.push(consumer);
+            sleep_ms(50).await;
+        }
+        let metrics = String::from_utf8_lossy(&broker.get("/metrics").await.body).into_owned();
+        let waiting =
+            metrics.lines().find_map(|it| it.strip_prefix(r#"dmq_pool_waiting{pool="kafka_responses"} "#));
+        assert_ne!(waiting.unwrap(), "0");
+        let counts = join_all(consumers.iter_mut().map(async |consumer| {
+            record_values(&consumer.receive::<FetchRequest>(12).await.1.responses[0].partitions[0]).len()
+        }))
+        .await;
+        assert!(counts[0] == 2 && counts[2..].iter().all(|count| *count == 1), "{counts:?}");
+        assert_eq!(record_values(&fetch_partition(&mut producer, &request).await).len(), 2);
+    });
+}
+
+#[test]
+fn fetch_merges_repeated_partitions_and_list_offsets_refuses_them() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &[]).await;
+        let topics = [0, 1, 0].map(|partition| fetch_request(partition, 0, 0).topics.remove(0));
+        let fetched =
+            broker.call(12, &FetchRequest { topics: topics.into(), ..fetch_request(0, 0, 0) }).await;
+        let partitions = fetched.responses.iter().flat_map(|topic| &topic.partitions);
+        assert_eq!(Vec::from_iter(partitions.map(|it| it.partition_index)), [0, 1]);
+
+        let topics = [0, 1, 0].map(|partition_index| ListOffsetsTopic {
+            name: "orders".into(),
+            partitions: vec![ListOffsetsPartition { partition_index, timestamp: -1, ..Default::default() }],
+        });
+        let listed =
+            broker.call(6, &ListOffsetsRequest { topics: topics.into(), ..Default::default() }).await;
+        let codes = Vec::from_iter(listed.topics[0].partitions.iter().map(|it| it.error_code));
+        assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
+    });
+}
