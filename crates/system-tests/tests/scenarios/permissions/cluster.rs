@@ -64,8 +64,14 @@ pub(super) struct SecureCluster {
 
 impl SecureCluster {
     pub(super) async fn start() -> Self {
+        Self::start_with(&[]).await
+    }
+
+    /// Starts the cluster with these settings of the broker.
+    pub(super) async fn start_with(settings: &[String]) -> Self {
         let cluster = Cluster::launch(dmq(), Storage::Sqlite, |spec| {
             (spec.nodes, spec.brokers) = (1, 1);
+            spec.settings.extend_from_slice(settings);
             (spec.security, spec.authorization) = (SecurityMode::Required, AuthorizationMode::Enforce);
         })
         .await;
@@ -216,10 +222,23 @@ impl SecureCluster {
         parts(&exchange(stream, headers, "GET", path, None).await)
     }
 
+    /// Returns the most memory that the broker has used so far, in bytes.
+    pub(super) fn peak_broker_bytes(&mut self) -> usize {
+        let pid = self.cluster.local().process("broker-101").unwrap().pid().unwrap();
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+        peak.split_whitespace().next().unwrap().parse::<usize>().unwrap() << 10
+    }
+
+    /// Opens a Kafka connection without a login.
+    pub(super) async fn connect(&self) -> KafkaConnection {
+        let port = self.cluster.config().brokers[0].kafka_port.unwrap();
+        KafkaConnection(self.others.connect(HOST, port).await.unwrap())
+    }
+
     /// Opens a Kafka connection and logs in.
     pub(super) async fn log_in(&self, token: &Token) -> KafkaConnection {
-        let port = self.cluster.config().brokers[0].kafka_port.unwrap();
-        let mut client = KafkaConnection(self.others.connect(HOST, port).await.unwrap());
+        let mut client = self.connect().await;
         let handshake = client.call(1, &SaslHandshakeRequest { mechanism: "PLAIN".into() }).await;
         assert_eq!(handshake.error_code, ErrorCode::NONE);
         let auth_bytes = format!("\0{}\0{}", token.user, token.token).into();
