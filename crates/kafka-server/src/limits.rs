@@ -49,6 +49,11 @@ pub struct KafkaLimits {
 }
 
 impl KafkaLimits {
+    /// Returns the memory for REST bodies, in bytes. It holds both the bodies and their results.
+    pub(crate) fn rest_body_bytes_max(&self) -> usize {
+        self.processing_bytes_max.saturating_mul(2)
+    }
+
     /// Reads the limits from the broker's settings. The connection limits can change later.
     pub fn new(config: &BrokerConfig) -> Self {
         let mut queued_bytes_max = config.get(broker_config::QUEUED_MAX_REQUEST_BYTES);

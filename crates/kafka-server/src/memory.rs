@@ -40,6 +40,7 @@ pub(crate) struct ServerMemory {
     requests: Budget,
     processing: Budget,
     pub(crate) responses: Budget,
+    pub(crate) rest_bodies: Budget,
     pub(crate) long_work: LongWork,
 }
 
@@ -49,12 +50,18 @@ impl ServerMemory {
             requests: Budget::new("kafka_requests", limits.queued_bytes_max),
             processing: Budget::new("kafka_processing", limits.processing_bytes_max),
             responses: Budget::new("kafka_responses", limits.sending_bytes_max),
+            rest_bodies: Budget::new("rest_bodies", limits.rest_body_bytes_max()),
             long_work: LongWork::default(),
         }
     }
 
     pub(crate) fn collector(&self) -> BudgetCollector {
-        BudgetCollector(vec![self.requests.clone(), self.processing.clone(), self.responses.clone()])
+        BudgetCollector(vec![
+            self.requests.clone(),
+            self.processing.clone(),
+            self.responses.clone(),
+            self.rest_bodies.clone(),
+        ])
     }
 
     pub(crate) fn accounts(&self, owner: Owner, class: Class) -> Arc<Accounts> {

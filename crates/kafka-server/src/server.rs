@@ -16,7 +16,10 @@ use coordinator_runtime::{Groups, ShareGroupStates, ShareStateClient, Transactio
 use metadata_client::{Call, CallError, ControllerDiscovery, HttpClient, MetadataClient};
 use prometheus_client::registry::Registry;
 use replica_manager::partition::{Partition, PartitionError, Partitions};
-use runtime::{AccessRules, Authorizer, ClientSession, QuotaLimiter, StartError, Tasks};
+use runtime::{
+    AccessRules, Authorizer, ClientSession, QuotaLimiter, StartError, Tasks,
+    budget::{Budget, LongWork},
+};
 use serde::de::DeserializeOwned;
 use settings::{
     broker_config,
@@ -216,6 +219,21 @@ impl Server {
     /// Returns the object that protects copies of records.
     pub fn inherited_denials(&self) -> &InheritedDenials {
         &self.inherited_denials
+    }
+
+    /// Returns the budget for the bodies of REST requests.
+    pub fn body_memory(&self) -> &Budget {
+        &self.memory.rest_bodies
+    }
+
+    /// Returns the size of [`Self::body_memory`] in bytes.
+    pub fn body_memory_bytes(&self) -> usize {
+        self.limits.rest_body_bytes_max()
+    }
+
+    /// Returns the threads for expensive requests. The REST API uses them, too.
+    pub fn long_work(&self) -> &LongWork {
+        &self.memory.long_work
     }
 
     /// Returns the states of share groups that this broker stores.

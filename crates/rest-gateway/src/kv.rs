@@ -33,9 +33,6 @@ use crate::{body_reader::BodyReader, breaker::CircuitBreakers, context::Context,
 /// Maximum size of a request body in bytes: enough for a full batch, including whitespace.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum total size of the large request bodies that are forwarded at the same time, in bytes.
-const MEMORY_MAX: usize = 64 << 20;
-
 /// How long to keep trying to get a response, in addition to the client's requested wait time.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -62,7 +59,6 @@ pub struct KvGateway {
     /// The node for the next read, as an index into `nodes`.
     next: AtomicUsize,
     breakers: CircuitBreakers<usize>,
-    bodies: BodyReader,
 }
 
 /// The parts of a request body that determine how long the response can take.
@@ -84,7 +80,6 @@ impl KvGateway {
             // Start at a random node, because all brokers have the same list.
             next: AtomicUsize::new(fastrand::usize(..)),
             breakers: CircuitBreakers::default(),
-            bodies: BodyReader::new(MEMORY_MAX),
         }
     }
 
@@ -186,7 +181,7 @@ pub(crate) async fn forward(
     request: Request,
 ) -> Result<Response, ProblemResponse> {
     let (parts, body) = request.into_parts();
-    let (body, _memory) = context.kv.bodies.read(body, BODY_BYTES_MAX).await?;
+    let (body, _memory) = BodyReader::new(&context, &parts).read(body, BODY_BYTES_MAX).await?;
     let wait = Duration::from_millis(wait_ms(&parts, &body).min(WAIT_MS_MAX));
     let request = prepare(&context, &parts, body)?;
     let response = context.kv.send(request, wait).await?;

@@ -31,7 +31,7 @@ use super::{
     problems::{from_jobs_error, invalid, unavailable},
     requests,
 };
-use crate::{context::Context, forward::CoordinatorRequest};
+use crate::{body_reader::BodyReader, context::Context, forward::CoordinatorRequest};
 
 /// Maximum size of a request with several jobs, in bytes.
 const LIST_BYTES_MAX: usize = 16 << 20;
@@ -65,7 +65,7 @@ pub(crate) async fn post(
     request: Request,
 ) -> Result<Response, ProblemResponse> {
     let (parts, body) = request.into_parts();
-    let (bytes, _memory) = context.jobs.bodies.read(body, LIST_BYTES_MAX).await?;
+    let (bytes, _memory) = BodyReader::new(&context, &parts).read(body, LIST_BYTES_MAX).await?;
     let mut jobs = parse(&parts.headers, &bytes)?;
     drop(bytes);
     let mut ids = GeneratedIds::new();
@@ -237,7 +237,7 @@ pub(crate) async fn put(
     check_id("id", &id)?;
     let (parts, body) = request.into_parts();
     prepare(&context, &permissions, &queue, query.create).await?;
-    let (bytes, _memory) = context.jobs.bodies.read(body, BODY_BYTES_MAX).await?;
+    let (bytes, _memory) = BodyReader::new(&context, &parts).read(body, BODY_BYTES_MAX).await?;
     let forwarded = CoordinatorRequest::for_queue(&context, &queue, &parts)
         .with_body(|| bytes.clone())
         .wait_until(Instant::now() + STORE_TIMEOUT);

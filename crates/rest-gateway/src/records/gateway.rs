@@ -34,9 +34,6 @@ const TOPIC_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for the other brokers when aggregating their responses.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum total size of the request bodies that are processed at the same time, in bytes.
-const BODY_BYTES_MAX: usize = 128 << 20;
-
 /// Maximum number of open streams.
 const STREAMS_MAX: usize = 500;
 
@@ -54,8 +51,6 @@ pub struct RecordGateway {
     producers: [OnceLock<Producer>; 3],
     pub(super) transactional_producers: TransactionalProducers,
     breakers: CircuitBreakers<BrokerId>,
-    /// Memory for the bodies that [`request_body`](super::request_body) reads.
-    pub(super) body_bytes: Arc<Semaphore>,
     streams: Arc<Semaphore>,
     pub(super) searches: SearchBudget,
     /// Held while a record that is too large for a page is in memory.
@@ -93,7 +88,6 @@ impl RecordGateway {
             producers: Default::default(),
             transactional_producers: TransactionalProducers::new(broker_id),
             breakers: CircuitBreakers::default(),
-            body_bytes: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             searches: SearchBudget::new(),
             large_records: Arc::default(),

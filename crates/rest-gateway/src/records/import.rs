@@ -7,7 +7,6 @@ use axum::{
     Json,
     body::Body,
     extract::{Request, State},
-    http::header::CONTENT_LENGTH,
 };
 use bytes::Bytes;
 use common::{Offset, PartitionId};
@@ -27,7 +26,7 @@ use tokio::{
 };
 
 use super::problems;
-use crate::context::Context;
+use crate::{body_reader::BodyReader, context::Context};
 
 /// Maximum time allowed for receiving a body. It is limited because the body holds memory that
 /// other requests cannot use.
@@ -79,16 +78,13 @@ pub(crate) async fn import(
     };
     let replica = context.partitions.get(&topic, partition);
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
-    let length = request.headers().get(CONTENT_LENGTH);
-    let length: Option<usize> = length.and_then(|length| length.to_str().ok()?.parse().ok());
+    let (parts, body) = request.into_parts();
+    let reader = BodyReader::new(&context, &parts);
+    let length = reader.length;
     let bytes_max = length.unwrap_or(IMPORT_BYTES_MAX).min(IMPORT_BYTES_MAX);
-    let permits = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-    let Ok(memory) = Arc::clone(&context.records.body_bytes).try_acquire_many_owned(permits) else {
-        let detail = "too many other records are being written; retry later";
-        return Err(ProblemResponse::because(ErrorCode::Overloaded, detail));
-    };
+    let memory = reader.reserve(bytes_max).await?;
     let capacity = if length.is_some() { bytes_max } else { 0 };
-    let body = timeout(TRANSFER_TIMEOUT, read_body(request.into_body(), capacity, bytes_max)).await;
+    let body = timeout(TRANSFER_TIMEOUT, read_body(body, capacity, bytes_max)).await;
     let Ok(Some(records)) = body else {
         let detail = format!("the body did not arrive, or is larger than {IMPORT_BYTES_MAX} bytes");
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));

@@ -75,16 +75,24 @@ pub(crate) async fn produce(
         let response = bulk::write(gateway, &topic, &permissions, request.into_body()).await?;
         return Ok(Json(response).into_response());
     }
-    let (ProduceRequest { records, acks }, _memory) =
-        request_body::read(&gateway.body_bytes, request).await?;
+    request_body::process(&context, request, |body| produce_json(gateway, &topic, idempotency_key, body))
+        .await
+}
+
+async fn produce_json(
+    gateway: &RecordGateway,
+    topic: &Topic,
+    idempotency_key: Option<Uuid>,
+    ProduceRequest { records, acks }: ProduceRequest,
+) -> Result<Response, ProblemResponse> {
     if records.is_empty() {
         let problem = Problem::new(ErrorCode::InvalidRequest, "`records` is empty; send at least one record");
         return Err(problem.with("field", "records").into());
     }
     match idempotency_key {
         Some(_) if acks != Acks::All => Err(unsupported_key("a request without `acks: all`").into()),
-        Some(key) => respond(idempotent::write(gateway, &topic, &records, key).await),
-        None => respond(write(gateway, &topic, &records, acks).await),
+        Some(key) => respond(idempotent::write(gateway, topic, &records, key).await),
+        None => respond(write(gateway, topic, &records, acks).await),
     }
 }
 

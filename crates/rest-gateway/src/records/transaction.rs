@@ -56,8 +56,15 @@ pub(crate) async fn write_transaction(
     if idempotency_key(request.headers())?.is_some() {
         return Err(unsupported_key("a transaction").into());
     }
-    let gateway = &context.records;
-    let (TransactionRequest { topics }, _memory) = request_body::read(&gateway.body_bytes, request).await?;
+    request_body::process(&context, request, |body| check_and_commit(&context.records, &permissions, body))
+        .await
+}
+
+async fn check_and_commit(
+    gateway: &RecordGateway,
+    permissions: &Permissions,
+    TransactionRequest { topics }: TransactionRequest,
+) -> Result<Json<TransactionResponse>, ProblemResponse> {
     if topics.iter().all(|topic| topic.records.is_empty()) {
         let problem = Problem::new(ErrorCode::InvalidRequest, "`topics` has no records; send at least one");
         return Err(problem.with("field", "topics").into());

@@ -1,4 +1,4 @@
-//! Kafka clients that together need more memory than the broker has for them.
+//! Clients that together need more memory than the broker has for them.
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
@@ -9,6 +9,7 @@ use kafka_wire::{
         list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
     },
 };
+use serde_json::json;
 use sim::{Stopwatch, scenario, sleep_ms};
 
 use crate::support::kafka::{
@@ -96,6 +97,17 @@ fn fetch_responses_shrink_and_then_wait_while_earlier_ones_are_unread() {
         .await;
         assert!(counts[0] == 2 && counts[2..].iter().all(|count| *count == 1), "{counts:?}");
         assert_eq!(record_values(&fetch_partition(&mut producer, &request).await).len(), 2);
+    });
+}
+
+#[test]
+fn a_rest_body_with_too_many_records_is_refused() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &[SMALL_BUDGET]).await;
+        for (count, status) in [(140_000, 413), (20_000, 200)] {
+            let body = json!({"records": vec![json!({"value": 1}); count]});
+            assert_eq!(broker.post("/api/v1/topics/orders/records", &body).await.status, status);
+        }
     });
 }
 
