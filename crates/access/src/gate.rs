@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fmt, marker::PhantomData};
 
-use common::TopicName;
+use common::{TopicName, topic_name::TOPIC_NAME_LENGTH_MAX};
 
 use crate::{
     acls::Acls,
@@ -356,7 +356,8 @@ impl<'a> Gate<'a> {
             return true;
         }
         let decision = authorize(self.policy, self.acls, self.subject, operation, resource_type, name);
-        if is_cached && decision.is_allowed {
+        // A wildcard also allows invalid names, which could fill the cache with megabytes.
+        if is_cached && decision.is_allowed && name.len() <= TOPIC_NAME_LENGTH_MAX {
             self.cache.insert(operation, name);
         }
         decision.is_allowed
