@@ -91,6 +91,24 @@ pub struct Controllers {
 }
 
 impl Controllers {
+    /// Fails if the user may not see one of these topics. Unlike a snapshot, lists omit such topics
+    /// without a sign.
+    async fn check_not_hidden(&self, mut topics: BTreeSet<String>) -> Result<(), BackupError> {
+        if topics.is_empty() {
+            return Ok(());
+        }
+        // A topic may just have been created or deleted.
+        for visible in self.metadata.call(&api::latest_topics()).await? {
+            topics.remove(visible.topic_name.as_str());
+        }
+        let existing = topic_names(&self.metadata.call(&api::snapshot()).await?);
+        let Some(hidden) = topics.intersection(&existing).next() else { return Ok(()) };
+        Err(BackupError::Request(format!(
+            "the backup would lack topic `{hidden}`, which you may not describe; use a user with Read on \
+             all topics, or select topics with --topic"
+        )))
+    }
+
     /// Sends a read to one broker after another, until one of them can process it.
     pub(crate) async fn call_any_broker<T: DeserializeOwned>(
         &self,
@@ -169,6 +187,12 @@ impl Source {
         let is_copied = |name: &str| !is_internal_topic(name) || (name == JOBS_TOPIC && metadata.is_some());
         let topics = cluster.topics.values().filter(|it| is_requested(&it.name) && is_copied(&it.name));
         let topics: Vec<_> = topics.cloned().collect();
+        if let (Some(controllers), Some(metadata)) = (&self.controllers, &metadata) {
+            let mut omitted = topic_names(metadata);
+            omitted
+                .retain(|it| is_requested(it) && is_copied(it) && !cluster.topics.contains_key(it.as_str()));
+            controllers.check_not_hidden(omitted).await?;
+        }
         if let Some(missing) = only.iter().find(|name| !topics.iter().any(|topic| *topic.name == ***name)) {
             return Err(BackupError::Request(format!("topic `{missing}` does not exist")));
         }
@@ -400,6 +424,14 @@ impl Source {
 /// Whether the topic is internal. `__jobs` is the only internal topic that is backed up.
 pub fn is_internal_topic(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name) || name == KAFKA_INTERNAL_TOPIC
+}
+
+fn topic_names(metadata: &[Box<RawValue>]) -> BTreeSet<String> {
+    let names = metadata.iter().filter_map(|record| match serde_json::from_str(record.get()) {
+        Ok(Record::Topic { topic }) => Some(topic.topic_name.to_string()),
+        _ => None,
+    });
+    names.collect()
 }
 
 /// Returns the values that topics inherit from cluster-wide broker settings.

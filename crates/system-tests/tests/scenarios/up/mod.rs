@@ -473,6 +473,15 @@ async fn users_have_only_their_permissions() {
     cluster.expect_write("orders", &["-H", &bearer], "401").await;
     let why = cluster.admin(&["acl", "why", "alice", "write", "billing"]).await;
     assert_eq!(why["allowed"], false);
+    cluster.admin(&["acl", "add", "alice", "all", "--cluster"]).await;
+    let login = format!("DMQ_PASSWORD={password}");
+    let dmq = testkit::dmq().display().to_string();
+    let backup = [login.as_str(), &dmq, "backup", "create", "all", "--user", "alice"];
+    let is_refused = async || {
+        let text = stderr(&cluster.run("env", &backup, "").await);
+        if text.contains("would lack topic `billing`") { Ok(()) } else { Err(text) }
+    };
+    wait_for("the backup notices the hidden topic", DEADLINE, is_refused).await.unwrap();
     cluster.admin(&["deny", "alice", "produce", "*"]).await;
     cluster.expect_write("orders", &alice, "403").await;
     cluster.admin(&["user", "delete", "alice"]).await;
