@@ -38,6 +38,7 @@ pub mod promote;
 mod record_scan;
 mod returned_records;
 pub mod runner;
+mod source_writer;
 pub mod status;
 pub mod store;
 pub mod switch_back;

@@ -22,8 +22,8 @@ use std::{
 
 use common::{Offset, PartitionId};
 use kafka_client::{
-    CommittedOffset, CommittedOffsets, Consumer, ConsumerOptions, Delivery, FetchedRecords, IsolationLevel,
-    NewRecord, OffsetSpec, Producer, ProducerOptions, RecordHeader, StartAt, TopicPartition,
+    CommittedOffset, CommittedOffsets, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, OffsetSpec,
+    StartAt, TopicPartition,
 };
 use record_batch::Batch;
 use tokio::time::{Instant, timeout};
@@ -37,15 +37,13 @@ use crate::{
     offsets::read,
     record_scan::{offset, unreadable},
     returned_records::last_equal_positions,
+    source_writer::{OwnedRecord, SourceWriter},
     store::Side,
 };
 
 /// How often committed offsets are copied. Copying ends once no new records have arrived for this
 /// long.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The maximum size of a request to the source.
-const REQUEST_BYTES: usize = 16 << 20;
 
 /// The number of deleted keys that are listed for a partition.
 const LISTED_KEYS: usize = 100;
@@ -111,7 +109,7 @@ pub struct SwitchBack<'a> {
     /// The subjects of the checks that may fail.
     accepted: &'a [String],
     consumer: Consumer,
-    producer: Producer,
+    writer: SourceWriter,
     groups: GroupCopier<'a>,
     returned: ReturnedRecords,
     /// The most recently stored progress for each topic.
@@ -171,8 +169,7 @@ impl<'a> SwitchBack<'a> {
             .map(|(partition, it)| (partition.clone(), StartAt::Offset(it.start.max(it.log_start))));
         let starts: Vec<_> = starts.collect();
         consumer.assign(starts).await?;
-        let options = ProducerOptions { request_bytes_max: REQUEST_BYTES, ..ProducerOptions::default() };
-        let producer = Producer::new(mirror.source.cluster.clone(), options);
+        let writer = SourceWriter::new(&mirror.source.cluster);
         let groups = GroupCopier::new(mirror, Side::Source);
         let (returned, stored) = (ReturnedRecords::default(), BTreeMap::new());
         let mut back = Self {
@@ -182,7 +179,7 @@ impl<'a> SwitchBack<'a> {
             promoted,
             accepted,
             consumer,
-            producer,
+            writer,
             groups,
             returned,
             stored,
@@ -304,20 +301,7 @@ impl<'a> SwitchBack<'a> {
                 here.topic, here.partition
             ))
         })?;
-        let source = &partition.source;
-        let mut deliveries = Vec::with_capacity(new.len());
-        for record in &new {
-            deliveries.push((record.offset, record.send(&self.producer, source).await?));
-        }
-        self.producer.flush().await;
-        for (offset, delivery) in deliveries {
-            let written = delivery.acked().await?.offset;
-            if written.is_some_and(|written| written != offset) {
-                let (topic, id) = (&source.topic, source.partition);
-                let reason = format!("another client is writing to partition {topic}-{id} at the source");
-                return Err(MirrorError::Request(format!("{reason}; stop it and copy the topic again")));
-            }
-        }
+        self.writer.write(&partition.source, &new).await?;
         partition.advance(records.next);
         self.returned.records += new.len() as u64;
         Ok(())
@@ -386,9 +370,10 @@ async fn check_ids(
 ) -> Result<Vec<Check>, MirrorError> {
     let known = mirror.target.cluster.refresh_all().await?;
     let failures = promoted.values().filter_map(|state| {
-        let id = known.topics.get(state.name.as_str())?.id;
+        let id = known.topics.get(state.name.as_str()).map(|topic| topic.id);
         let reason = match state.promoted_id {
-            Some(promoted) if promoted == id => return None,
+            _ if id.is_none() => "it was deleted here",
+            promoted if promoted == id => return None,
             Some(_) => "it was deleted and created again here",
             None => "its promotion stored no id, so it may have been created again here",
         };
@@ -477,31 +462,6 @@ fn deleted_records(
     let first = state.promoted_at.get(index).map_or(Offset(0), |start| *start + 1);
     let start = state.returned_to.get(index).map_or(first, |(here, _)| first.max(*here));
     (start < log_start).then_some(MissingRecords { partition, start, end: log_start })
-}
-
-/// A record for the source.
-struct OwnedRecord {
-    /// The expected offset.
-    offset: Offset,
-    timestamp_ms: i64,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
-    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-}
-
-impl OwnedRecord {
-    async fn send(&self, producer: &Producer, partition: &TopicPartition) -> Result<Delivery, MirrorError> {
-        let headers = self.headers.iter();
-        let headers: Vec<RecordHeader<'_>> =
-            headers.map(|(key, value)| RecordHeader { key, value: value.as_deref() }).collect();
-        let record = NewRecord {
-            timestamp_ms: self.timestamp_ms,
-            key: self.key.as_deref(),
-            value: self.value.as_deref(),
-            headers: &headers,
-        };
-        Ok(producer.send(&partition.topic, Some(partition.partition), &record).await?)
-    }
 }
 
 impl ReturnedPartition {

@@ -198,3 +198,32 @@ async fn dead_letters_move_only_if_a_redrive_stays_correct() {
     assert_eq!(["first", "second", "third"].map(|mail| mails.matches(mail).count()), [2; 3], "{mails}");
     expect(&new, "mirror back old", 1, &["that were redriven here"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_record_overtakes_one_that_the_source_refuses() {
+    let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    command(&old, "topic create mails -p 1").await;
+    produce(&old, "mails", "old\n").await;
+    command(&new, &format!("mirror start old --from {}", addresses(&source))).await;
+    expect(&new, PROMOTE, 0, &[]).await;
+    command(&old, "topic config mails -c max.message.bytes=10000").await;
+    eventually("the broker applies the limit", DEADLINE, async || {
+        let cluster = kafka_client::Cluster::new(
+            [addresses(&source).parse().unwrap()],
+            kafka_client::ClusterOptions::default(),
+        );
+        let value =
+            cluster.topic_configs("mails").await.unwrap().values["max.message.bytes"][0].value.clone();
+        if value == "10000" { Ok(()) } else { Err(value) }
+    })
+    .await;
+    let compressible = format!("a\n{}\n", "b".repeat(70_000));
+    let random: String = (0..2_000).map(|_| uuid::Uuid::new_v4().to_string()).collect();
+    let all = format!("{compressible}{random}\nc\n");
+    produce(&new, "mails", &all).await;
+    expect(&new, "mirror back old", 1, &["MESSAGE_TOO_LARGE"]).await;
+    assert!(command(&old, "consume mails").await == format!("old\n{compressible}"));
+    command(&old, "topic config mails --reset max.message.bytes").await;
+    expect(&new, "mirror back old", 0, &[]).await;
+    assert!(command(&old, "consume mails").await == format!("old\n{all}"));
+}
