@@ -27,6 +27,7 @@ use kafka_wire::messages::{
     produce::{PartitionProduceData, TopicProduceData},
 };
 use record_batch::{BatchBuilder, Compression, ProducerId, ProducerStamp};
+use settings::broker_config::SOCKET_REQUEST_MAX_BYTES;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -43,6 +44,9 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The last `Produce` version that identifies topics by name.
 const VERSION_WITH_NAMES: i16 = 12;
+
+/// An upper bound for the bytes of a request around its batch.
+const REQUEST_OVERHEAD_BYTES: usize = 400;
 
 /// All in-sync replicas must acknowledge the batch.
 const ACKS_ALL: i16 = -1;
@@ -216,6 +220,13 @@ impl<'a> Delivery<'a> {
         let batch = batch.build(Offset(0)).map_err(|error| {
             Problem::new(ErrorCode::RecordTooLarge, format!("cannot build a record batch: {error}"))
         })?;
+        // The leader would close the connection, so the outcome would stay unknown forever.
+        let bytes_max = self.gateway.partitions.services().config().get(SOCKET_REQUEST_MAX_BYTES);
+        if batch.len() + REQUEST_OVERHEAD_BYTES > bytes_max {
+            let detail =
+                format!("the batch has {} bytes; `socket.request.max.bytes` is {bytes_max}", batch.len());
+            return Err(Problem::new(ErrorCode::RecordTooLarge, detail));
+        }
         let request = ProduceRequest {
             acks: ACKS_ALL,
             timeout_ms: i32::try_from(REPLICATION_TIMEOUT.as_millis()).unwrap_or(i32::MAX),

@@ -223,3 +223,23 @@ fn a_delayed_record_reaches_a_new_partition_at_once() {
         assert_eq!(page.json::<Value>().unwrap()["records"][0]["value"], "new");
     });
 }
+
+#[test]
+fn a_delayed_record_that_exceeds_a_request_stops_no_other() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create(cluster, "orders", &[101]).await;
+        create(cluster, "due", &[101]).await;
+        let large = json!({"records": [{"value": "x".repeat(90_000)}]});
+        assert_eq!(broker.post("/api/v1/topics/orders/records", &large).await.status, 200);
+        broker.stop().await;
+        let broker = BrokerFixture::start(cluster, &["socket.request.max.bytes=80000"]).await;
+        let queue = "/api/v1/queues/orders";
+        assert_eq!(broker.put(queue, br#"{"deliverTo": "due"}"#.to_vec()).await.status, 200);
+        eventually("the job is dead", async || broker.get(queue).await.json::<Value>().unwrap()["dead"] == 1)
+            .await;
+        write(&broker, 1).await;
+        let page = broker.get("/api/v1/topics/due/partitions/0/records?offset=0&maxWaitMs=3000").await;
+        assert_eq!(page.json::<Value>().unwrap()["records"][0]["value"], "v0");
+    });
+}
