@@ -112,7 +112,13 @@ impl KnownPermissions {
     /// This includes current ACLs, because the original topic may have been restricted since.
     fn denials(&self, original: &str, name: &str) -> BTreeSet<AclBinding> {
         let mut denials = BTreeSet::new();
-        for acl in denials_of(&self.backup, original) {
+        // An inherited DENY has no effect in a cluster that lacks the ACLs of its source.
+        let sources = denials_of(&self.backup, original).filter_map(AclBinding::source_topic);
+        let of_sources = sources.flat_map(|source| denials_of(&self.backup, source));
+        let missing = of_sources.filter(|acl| {
+            matches!(acl.operation, Operation::Read | Operation::All) && !self.current.contains(acl)
+        });
+        for acl in denials_of(&self.backup, original).chain(missing) {
             if let AclPrincipal::Role(role) = &acl.principal {
                 for user in self.former_members.get(role).into_iter().flatten() {
                     let principal = AclPrincipal::User(user.clone());
@@ -188,5 +194,12 @@ mod tests {
         let inherited = AclBinding { operation: Operation::All, ..deny("DeniedOn:orders", "copy") };
         assert_eq!(known.inherited_denial("orders", "copy"), Some(inherited));
         assert_eq!(known.inherited_denial("orders", "orders"), None);
+    }
+
+    #[test]
+    fn dead_letters_get_the_denials_of_a_source_that_is_not_restored() {
+        let backup = vec![deny("DeniedOn:pay", "dlq.g"), deny("User:eve", "pay")];
+        let known = KnownPermissions { backup, ..KnownPermissions::default() };
+        assert!(known.denials("dlq.g", "dlq.g").contains(&deny("User:eve", "dlq.g")));
     }
 }

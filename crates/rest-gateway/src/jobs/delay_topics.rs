@@ -192,7 +192,16 @@ impl Delivery {
     async fn run(self) {
         let partitions = (0..self.topic.partitions).filter_map(|id| i32::try_from(id).ok());
         let readers = join_all(partitions.map(|partition| self.read_partition(partition)));
-        tokio::join!(readers, self.deliver());
+        tokio::join!(readers, self.deliver(), self.inherit_denials());
+    }
+
+    /// A topic that was purged and created again has lost the DENY ACLs of its target.
+    async fn inherit_denials(&self) {
+        let DelayTopic { name, target, partitions, .. } = &self.topic;
+        let denials = self.context.kafka.inherited_denials();
+        while *partitions > 0 && denials.add(target, name.as_str()).await.is_err() {
+            sleep(CHECK_INTERVAL).await;
+        }
     }
 
     /// Enqueues the records of a partition until the task ends.

@@ -67,6 +67,14 @@ fn a_later_deny_applies_to_dead_letters_and_delay_topics() {
         assert!(is_denied(&broker, "dlq.g").await && is_denied(&broker, "later").await);
         assert_eq!(broker.get("/api/v1/groups/g/dead").await.status, 403);
         assert!(!is_denied(&broker, "orders").await);
+
+        let acls = async || cluster.call(api::acls(&AclFilter::default())).await.acls;
+        let protected = acls().await;
+        let id = TopicId(id_of_topic(cluster, "later").await);
+        delete_topic(cluster, "later").await;
+        cluster.call(api::purge_topic(id)).await;
+        create_topic(cluster, "later", 1, &[101]).await;
+        eventually("the new delay topic is protected", async || acls().await == protected).await;
     });
 }
 
