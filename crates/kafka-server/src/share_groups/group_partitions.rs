@@ -286,9 +286,8 @@ fn reset_after_loss(
     epoch: LeaderEpoch,
     stored: &ShareState,
 ) -> Result<Option<InitializeState>, ErrorCode> {
-    let end = partition.offset_of_replica(OffsetSpec::Latest, Some(epoch));
-    let end = end.map_err(|error| errors::from_partition_error(&error))?;
-    let OffsetLookup::Known(end, _) = end else { return Err(ErrorCode::OFFSET_NOT_AVAILABLE) };
+    // This fails on a leader that lacks committed records and is about to step down.
+    let end = partition.leader_log_range(epoch).map_err(|error| errors::from_partition_error(&error))?.end;
     let used = stored.batches.last().map(|batch| batch.last + 1).max(stored.start);
     if used <= Some(end) {
         return Ok(None);
