@@ -6,7 +6,7 @@ use runtime::clock::as_ms;
 use settings::services_json::ClusterConfig;
 
 use super::sim_cluster::{FOREVER_MS, SimCluster};
-use crate::{child, plan::Plan, simulation::Simulation};
+use crate::{child, entropy, plan::Plan, simulation::Simulation};
 
 /// A script that runs for longer than this fails. It probably waits for an event that never occurs.
 const DURATION_MAX_MS: u64 = 10 * 60 * 1_000;
@@ -21,6 +21,8 @@ pub(super) type Script = Box<dyn FnOnce(SimCluster) -> Pin<Box<dyn Future<Output
 pub(super) fn run(seed: u64, nodes: u16, script: Script) -> Result<u64, String> {
     let directory = child::temporary_directory();
     let directory = directory.map_err(|error| format!("cannot create a directory: {error}"))?;
+    // With seeded names, the directories of scenarios would collide, and retries would use entropy.
+    entropy::seed(seed);
     let plan = calm_plan(seed, nodes);
     let mut simulation = Simulation::new(&plan, directory.path())?;
     for machine in &mut simulation.machines {

@@ -18,7 +18,7 @@ use super::{
     SimCluster,
     driver::{self, Script},
 };
-use crate::{child::STACK_BYTES, entropy, logs, panics};
+use crate::{child::STACK_BYTES, logs, panics};
 
 /// The variable that marks the process of a scenario.
 const IS_CHILD: &str = "DMQ_SIM_CHILD";
@@ -94,10 +94,7 @@ fn run_here(nodes: u16, script: Script) {
         panics::record();
     });
     let seed = variable(SEED).unwrap_or(1);
-    let simulation = move || {
-        entropy::seed(seed);
-        driver::run(seed, nodes, script)
-    };
+    let simulation = move || driver::run(seed, nodes, script);
     let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn(simulation);
     let result = thread.expect("a thread can be started").join();
     match result.unwrap_or_else(|_| Err(panics::first().unwrap_or_default())) {
