@@ -12,6 +12,7 @@
 
 mod address;
 mod check;
+mod checksum;
 mod error;
 mod remote;
 mod simulated;

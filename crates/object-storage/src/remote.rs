@@ -10,7 +10,7 @@ use object_store::{
     local::LocalFileSystem, path::Path,
 };
 
-use crate::{ObjectInfo, StorageAddress, StorageError, web::StorageConnector};
+use crate::{ObjectInfo, StorageAddress, StorageError, checksum::UploadChecksums, web::StorageConnector};
 
 /// The option that names a file of CA certificates to trust instead of the system's.
 const CA_FILE_OPTION: &str = "SSL_CERT_FILE";
@@ -74,9 +74,11 @@ impl RemoteStorage {
                 build!(AmazonS3Builder, S3_OPTIONS, url, with_checksum(options), connector)
             }
             ObjectStoreScheme::GoogleCloudStorage => {
+                let connector = connector.with_checksums(UploadChecksums::default());
                 build!(GoogleCloudStorageBuilder, GOOGLE_OPTIONS, url, options, connector)
             }
             ObjectStoreScheme::MicrosoftAzure => {
+                let connector = connector.with_checksums(UploadChecksums::for_azure(&options));
                 build!(MicrosoftAzureBuilder, AZURE_OPTIONS, url, options, connector)
             }
             _ => return Err(invalid("use a directory, s3://, gs:// or az://".to_owned())),

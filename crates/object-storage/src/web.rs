@@ -38,12 +38,17 @@ use tokio::time::{Sleep, sleep, timeout};
 use tower::{Service, ServiceExt as _};
 use transport::{Stream, WebConnector};
 
+use crate::checksum::UploadChecksums;
+
 /// The `User-Agent` that is sent with requests.
 const AGENT: &str = concat!("dmq/", env!("CARGO_PKG_VERSION"));
 
 /// Creates the HTTP clients for an object store.
 #[derive(Debug, Clone)]
-pub(crate) struct StorageConnector(WebConnector);
+pub(crate) struct StorageConnector {
+    tls: WebConnector,
+    checksums: Option<Arc<UploadChecksums>>,
+}
 
 impl StorageConnector {
     /// Trusts the CAs in `ca_file`, or the operating system's CAs if no file is given.
@@ -53,7 +58,11 @@ impl StorageConnector {
             Some(file) => WebConnector::new(file).map_err(|error| error.to_string())?,
             None => WebConnector::with_system_roots().map_err(|error| error.to_string())?,
         };
-        Ok(Self(connector))
+        Ok(Self { tls: connector, checksums: None })
+    }
+
+    pub(crate) fn with_checksums(self, checksums: UploadChecksums) -> Self {
+        Self { checksums: Some(Arc::new(checksums)), ..self }
     }
 }
 
@@ -72,12 +81,13 @@ impl HttpConnector for StorageConnector {
         tcp.set_nodelay(true);
         let connector = Connector {
             tcp,
-            tls: self.0.clone(),
+            tls: self.tls.clone(),
             proxies: Arc::new(proxies),
             timeout: limit(option(ClientConfigKey::ConnectTimeout))?,
         };
         Ok(HttpClient::new(StorageClient {
             client: Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector),
+            checksums: self.checksums.clone(),
             allows_http: option(ClientConfigKey::AllowHttp).is_some_and(|text| is_true(&text)),
             timeout: limit(option(ClientConfigKey::Timeout))?,
         }))
@@ -153,6 +163,7 @@ impl Service<Uri> for Connector {
 #[derive(Debug)]
 struct StorageClient {
     client: Client<Connector, HttpRequestBody>,
+    checksums: Option<Arc<UploadChecksums>>,
     /// Whether requests can be sent without TLS.
     allows_http: bool,
     /// The timeout for a request, including reading its response.
@@ -166,6 +177,9 @@ impl HttpService for StorageClient {
             let reason = "the address does not begin with https://; to allow this, set \
                 `AWS_ALLOW_HTTP=true` for S3 or `AZURE_ALLOW_HTTP=true` for Azure";
             return Err(HttpError::new_boxed(HttpErrorKind::Unknown, reason.into()));
+        }
+        if let Some(checksums) = &self.checksums {
+            checksums.add(&mut request).await?;
         }
         request.headers_mut().insert(USER_AGENT, HeaderValue::from_static(AGENT));
         let mut deadline = Box::pin(sleep(self.timeout));

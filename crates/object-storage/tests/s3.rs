@@ -397,3 +397,40 @@ fn a_missing_ca_file_is_refused() {
     let error = ObjectStorage::open("s3://bucket", options).unwrap_err();
     assert!(error.to_string().contains("/nonexistent/ca.pem does not exist"), "{error}");
 }
+
+#[tokio::test]
+async fn uploads_to_azure_and_google_carry_a_checksum() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    let router = Router::new().fallback(async |request: Request| {
+        let headers = request.headers();
+        let is_valid = headers.get("content-md5").is_some_and(|it| it == "kAFQmDzST7DWlj99KOF/cg==")
+            && headers.get_all(header::AUTHORIZATION).iter().count() <= 1;
+        response(if is_valid { StatusCode::OK } else { StatusCode::BAD_REQUEST }, "")
+    });
+    let account = format!(
+        r#"{{"gcs_base_url": "{address}", "disable_oauth": true, "client_email": "", "private_key": "", "private_key_id": ""}}"#
+    );
+    let options = [
+        ("AZURE_ENDPOINT", address.as_str()),
+        ("AZURE_ALLOW_HTTP", "true"),
+        ("AZURE_STORAGE_ACCOUNT_NAME", "account"),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "a2V5"),
+        ("GOOGLE_SERVICE_ACCOUNT_KEY", account.as_str()),
+        ("GOOGLE_ALLOW_HTTP", "true"),
+    ];
+    let upload = async {
+        for url in ["az://container/backups", "gs://bucket/backups"] {
+            let options = options.map(|(name, value)| (name.to_owned(), value.to_owned()));
+            let mut writer = ObjectStorage::open(url, options).unwrap().writer("one");
+            for piece in ["a", "bc"] {
+                writer.write_shared(Bytes::from(piece)).await.unwrap();
+            }
+            writer.finish().await.unwrap();
+        }
+    };
+    tokio::select! {
+        served = axum::serve(listener, router) => panic!("the server has stopped: {served:?}"),
+        uploaded = timeout(DEADLINE, upload) => uploaded.unwrap(),
+    }
+}
