@@ -25,6 +25,9 @@ use crate::{
 /// A backup that started longer ago than this is assumed to have failed without removing its mark.
 const RUNNING_MS_MAX: u64 = 7 * 24 * 3_600_000;
 
+/// Without confirmation, a run deletes at most one of this many backups, or a single backup.
+const EXPIRED_SHARE: usize = 4;
+
 /// The number of objects that are deleted concurrently.
 const CONCURRENT_DELETIONS: usize = 16;
 
@@ -33,8 +36,8 @@ const CONCURRENT_DELETIONS: usize = 16;
 pub struct ExpiredBackups {
     /// The ids of the deleted backups.
     pub backups: Vec<String>,
-    /// The number of backups that were kept because a wrong clock may have made them old.
-    pub postponed: usize,
+    /// Whether so many backups are old that a clock may be wrong.
+    pub needs_force: bool,
     /// The deleted objects except the manifests, sorted by name.
     pub objects: Vec<ObjectInfo>,
     /// The number of objects that were left alone because they are not part of a backup.
@@ -102,13 +105,28 @@ impl NewestBackups {
 }
 
 /// Deletes the backups that are older than `keep_ms`, except each cluster's latest complete backup
-/// and any that hold the newest copy of a topic. An unusual pause between backups does not count.
+/// and any that hold the newest copy of a topic. Ages count from the latest backup or from
+/// `now_ms`, whichever is earlier.
 ///
 /// # Errors
-/// Returns [`BackupError`], also for an address without backups. The call can be repeated.
-pub fn expire(storage: &ObjectStorage, keep_ms: u64, now_ms: u64) -> BackupTask<'_, ExpiredBackups> {
+/// Returns [`BackupError`], also for an address without backups, and without `force` if more than
+/// a quarter of the backups would expire. The call can be repeated.
+pub fn expire(
+    storage: &ObjectStorage,
+    keep_ms: u64,
+    now_ms: u64,
+    force: bool,
+) -> BackupTask<'_, ExpiredBackups> {
     Box::pin(async move {
         let (old, ages) = find_old_backups(storage, keep_ms, now_ms).await?;
+        if old.needs_force && !force {
+            return Err(BackupError::Request(format!(
+                "{} of {} backups would expire, which is more than a quarter, so a clock may be wrong; \
+                 nothing was deleted; check the times in `dmq backup list`, then add --force",
+                old.backups.len(),
+                ages.created_ms.len()
+            )));
+        }
         // Delete the manifests first, since a backup without a manifest does not exist.
         for id in &old.backups {
             storage.delete(&manifest_name(id)).await?;
@@ -148,18 +166,14 @@ async fn find_old_backups(
         let manifest = Manifest::read(storage, &id).await?;
         backups.push((id, manifest.created_ms, newest.contain(&manifest)));
     }
-    let ages = BackupAges::new(backups.iter().map(|(_, created_ms, _)| *created_ms), now_ms);
-    let mut old = ExpiredBackups::default();
-    for ((id, created_ms, is_needed), age_ms) in backups.into_iter().zip(ages.all()) {
-        if is_needed || (now_ms.saturating_sub(keep_ms)..=now_ms).contains(&created_ms) {
-            continue;
-        }
-        if age_ms > keep_ms {
-            old.backups.push(id);
-        } else {
-            old.postponed += 1;
-        }
-    }
+    let created_ms = backups.iter().rev().map(|(_, created_ms, _)| *created_ms).collect();
+    let ages = BackupAges { created_ms, now_ms };
+    let total = backups.len();
+    let old = backups.into_iter().skip(total.saturating_sub(ages.count_old(keep_ms)));
+    let backups: Vec<String> = old.filter(|(_, _, is_needed)| !is_needed).map(|(id, ..)| id).collect();
+    // A `keep_ms` of 0 asks for the deletion of all earlier backups, regardless of their ages.
+    let needs_force = keep_ms > 0 && backups.len() > (total / EXPIRED_SHARE).max(1);
+    let old = ExpiredBackups { backups, needs_force, ..ExpiredBackups::default() };
     Ok((old, ages))
 }
 
@@ -175,7 +189,7 @@ async fn find_unneeded_objects(
     let mut expired = ExpiredBackups { foreign_objects, ..old };
     for mark in storage.list(RUNNING).await? {
         match names::parse_running_mark(&mark.name) {
-            Some((id, started_ms)) if ages.since(started_ms) <= RUNNING_MS_MAX => {
+            Some((id, started_ms)) if !ages.has_passed(started_ms.saturating_add(RUNNING_MS_MAX)) => {
                 expired.running = Some(id.to_owned());
             }
             Some(_) => expired.objects.push(mark),
@@ -249,7 +263,7 @@ mod tests {
     }
 
     async fn left(storage: &ObjectStorage) -> Vec<u64> {
-        expire(storage, 0, 100).await.unwrap();
+        expire(storage, 0, 100, false).await.unwrap();
         manifest::ids(storage).await.unwrap().iter().filter_map(|id| names::started_ms(id)).collect()
     }
 
@@ -285,7 +299,7 @@ mod tests {
         storage.put(&manifest_name(&names::backup_id(1, 0)), Bytes::from_static(b"{")).await.unwrap();
         store(&storage, 2, false, &["a"]).await;
         store(&storage, 3, false, &["a"]).await;
-        assert!(expire(&storage, 0, 100).await.is_err());
+        assert!(expire(&storage, 0, 100, false).await.is_err());
         assert_eq!(manifest::ids(&storage).await.unwrap().len(), 3);
     }
 

@@ -101,12 +101,12 @@ async fn all_are_intact(storage: &ObjectStorage) -> bool {
 #[tokio::test]
 async fn old_backups_and_unneeded_objects_are_deleted() {
     let (simulated, storage) = stored().await;
-    let expired = expire(&storage, 6 * DAY_MS, 10 * DAY_MS).await.unwrap();
+    let expired = expire(&storage, 6 * DAY_MS, 10 * DAY_MS, false).await.unwrap();
     assert_eq!(expired.backups.len(), 1);
     let objects: Vec<_> = simulated.names().into_iter().filter(|name| name.starts_with("objects")).collect();
     assert_eq!(objects, [2, 3].map(object_name));
     assert!(all_are_intact(&storage).await);
-    expire(&storage, 0, 100 * DAY_MS).await.unwrap();
+    expire(&storage, 0, 100 * DAY_MS, false).await.unwrap();
     assert_eq!(manifest::ids(&storage).await.unwrap().len(), 1, "the last complete backup remains");
 }
 
@@ -118,7 +118,7 @@ async fn backups_of_some_or_no_topics_do_not_replace_the_last_one_of_the_cluster
     store_with(&storage, 12, &[], false).await;
     let latest = Manifest::load(&storage, "latest").await.unwrap();
     assert_eq!(latest.created_ms, 9 * DAY_MS);
-    expire(&storage, 0, 100 * DAY_MS).await.unwrap();
+    expire(&storage, 0, 100 * DAY_MS, false).await.unwrap();
     assert_eq!(days(&storage).await, [9, 11], "the last one of all topics and the last one of some");
     assert!(all_are_intact(&storage).await);
 }
@@ -137,14 +137,15 @@ async fn nothing_is_deleted_while_a_backup_is_created() {
     let (simulated, storage) = stored().await;
     let mark = format!("running/{:013}-0000000b", 10 * DAY_MS);
     storage.put(&mark, Bytes::new()).await.unwrap();
-    let expired = expire(&storage, 0, 10 * DAY_MS).await.unwrap();
+    let expired = expire(&storage, 0, 10 * DAY_MS, false).await.unwrap();
     assert!(expired.running.is_some());
     assert!(simulated.names().contains(&object_name(ORPHAN)));
-    let expired = expire(&storage, 0, 400 * DAY_MS).await.unwrap();
+    let expired = expire(&storage, 0, 400 * DAY_MS, false).await.unwrap();
     assert!(expired.running.is_some(), "the clock is wrong");
     // The mark of a backup that failed long ago has no effect.
     store(&storage, 20, &[3]).await;
-    expire(&storage, 0, 30 * DAY_MS).await.unwrap();
+    store(&storage, 21, &[3]).await;
+    expire(&storage, 0, 30 * DAY_MS, false).await.unwrap();
     assert!(!simulated.names().contains(&object_name(ORPHAN)));
 }
 
@@ -152,15 +153,15 @@ async fn nothing_is_deleted_while_a_backup_is_created() {
 async fn every_interruption_leaves_intact_backups() {
     let (simulated, storage) = stored().await;
     let first = simulated.requests();
-    expire(&storage, 0, 10 * DAY_MS).await.unwrap();
+    expire(&storage, 0, 10 * DAY_MS, false).await.unwrap();
     let requests = simulated.requests() - first;
     for stop in 0..requests {
         let (simulated, storage) = stored().await;
         simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
-        assert!(expire(&storage, 0, 10 * DAY_MS).await.is_err(), "request {stop} fails");
+        assert!(expire(&storage, 0, 10 * DAY_MS, false).await.is_err(), "request {stop} fails");
         simulated.recover();
         assert!(all_are_intact(&storage).await, "stopped at request {stop}");
-        expire(&storage, 0, 10 * DAY_MS).await.unwrap();
+        expire(&storage, 0, 10 * DAY_MS, false).await.unwrap();
         assert_eq!(manifest::ids(&storage).await.unwrap().len(), 1);
         assert!(all_are_intact(&storage).await);
     }
@@ -181,7 +182,7 @@ async fn files_of_other_programs_stay() {
     for name in &foreign {
         storage.put(name, Bytes::from_static(b"the only copy")).await.unwrap();
     }
-    let expired = expire(&storage, 0, 100 * DAY_MS).await.unwrap();
+    let expired = expire(&storage, 0, 100 * DAY_MS, false).await.unwrap();
     assert_eq!(expired.foreign_objects, foreign.len());
     let left = simulated.names();
     assert_eq!(foreign.iter().find(|name| !left.contains(name)), None);
@@ -194,7 +195,7 @@ async fn the_copy_of_a_manifest_keeps_its_objects() {
     let (simulated, storage) = stored().await;
     let manifest = storage.get(&format!("backups/{DAY_MS:013}-0000000a/manifest.json")).await.unwrap();
     storage.put("backups/before-upgrade/manifest.json", manifest).await.unwrap();
-    expire(&storage, 0, 100 * DAY_MS).await.unwrap();
+    expire(&storage, 0, 100 * DAY_MS, false).await.unwrap();
     assert_eq!(days(&storage).await, [9]);
     assert!(simulated.names().contains(&object_name(1)));
 }
@@ -204,7 +205,7 @@ async fn an_address_without_a_manifest_is_refused() {
     let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
     storage.put(&object_name(1), Bytes::new()).await.unwrap();
-    let error = expire(&storage, 0, DAY_MS).await.unwrap_err().to_string();
+    let error = expire(&storage, 0, DAY_MS, false).await.unwrap_err().to_string();
     assert!(error.contains("no backup at this address"), "{error}");
     assert_eq!(simulated.names(), [object_name(1)]);
 }
@@ -216,15 +217,33 @@ async fn a_plan_changes_nothing_and_names_what_is_deleted() {
     let before = simulated.names();
     let plan = plan_expiry(&storage, 0, 100 * DAY_MS).await.unwrap();
     assert_eq!(simulated.names(), before);
-    assert_eq!(expire(&storage, 0, 100 * DAY_MS).await.unwrap(), plan);
+    assert_eq!(expire(&storage, 0, 100 * DAY_MS, false).await.unwrap(), plan);
     assert_eq!(before.len() - simulated.names().len(), plan.backups.len() + plan.objects.len());
 }
 
 #[tokio::test]
 async fn a_wrong_clock_expires_nothing() {
+    let (simulated, storage) = stored().await;
+    assert!(expire(&storage, 30 * DAY_MS, 400 * DAY_MS, false).await.unwrap().backups.is_empty());
+    // Each of these backups has another wrong clock.
+    for day in [400, 800, 1_200] {
+        store(&storage, day, &[3]).await;
+        let before = simulated.names();
+        let error = expire(&storage, 30 * DAY_MS, day * DAY_MS, false).await.unwrap_err().to_string();
+        assert!(error.contains("--force"), "{error}");
+        assert!(plan_expiry(&storage, 30 * DAY_MS, day * DAY_MS).await.unwrap().needs_force);
+        assert_eq!(simulated.names(), before);
+    }
+    expire(&storage, 30 * DAY_MS, 1_200 * DAY_MS, true).await.unwrap();
+    assert_eq!(days(&storage).await, [1_200]);
+}
+
+#[tokio::test]
+async fn a_real_pause_does_not_let_a_wrong_clock_expire_backups() {
     let (_, storage) = stored().await;
-    assert_eq!(expire(&storage, 30 * DAY_MS, 400 * DAY_MS).await.unwrap().postponed, 2);
-    store(&storage, 400, &[3]).await;
-    expire(&storage, 30 * DAY_MS, 400 * DAY_MS).await.unwrap();
-    assert_eq!(days(&storage).await, [1, 5, 9, 400]);
+    for day in [300, 301, 302] {
+        store(&storage, day, &[3]).await;
+    }
+    expire(&storage, 350 * DAY_MS, 700 * DAY_MS, false).await.unwrap();
+    assert_eq!(days(&storage).await, [1, 5, 9, 300, 301, 302]);
 }

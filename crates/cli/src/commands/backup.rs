@@ -85,9 +85,12 @@ pub(crate) enum BackupCommand {
     Expire {
         #[command(flatten)]
         storage: StorageArgs,
-        /// Keep backups up to this age, such as 30d
+        /// Keep backups up to this age, such as 30d, counted from the latest backup
         #[arg(long, value_name = "TIME", value_parser = parse_keep)]
         keep: Duration,
+        /// Allow the deletion of more than a quarter of the backups
+        #[arg(long)]
+        force: bool,
         /// List what would be deleted, and delete nothing
         #[arg(long)]
         dry_run: bool,
@@ -249,9 +252,13 @@ impl BackupCommand {
                 Err(Failure::new(Exit::VerdictFail, message))
             }
             Self::Restore(args) => args.run(connection).await,
-            Self::Expire { storage, keep, dry_run } => {
-                let run = if dry_run { plan_expiry } else { expire };
-                let expired = run(&storage.open()?, clock::as_ms(keep), clock::unix_ms()).await;
+            Self::Expire { storage, keep, force, dry_run } => {
+                let (storage, keep_ms, now_ms) = (storage.open()?, clock::as_ms(keep), clock::unix_ms());
+                let expired = if dry_run {
+                    plan_expiry(&storage, keep_ms, now_ms).await
+                } else {
+                    expire(&storage, keep_ms, now_ms, force).await
+                };
                 connection.output.emit(&ExpiryReport::new(expired.map_err(failure)?, dry_run))
             }
         }
@@ -439,7 +446,7 @@ struct ExpiryReport {
     backups: Vec<String>,
     objects: Vec<String>,
     bytes: u64,
-    postponed_backups: usize,
+    needs_force: bool,
     foreign_objects: usize,
     running_backup: Option<String>,
 }
@@ -451,7 +458,7 @@ impl ExpiryReport {
             backups: expired.backups,
             bytes: expired.objects.iter().map(|object| object.bytes).fold(0, u64::saturating_add),
             objects: expired.objects.into_iter().map(|object| object.name).collect(),
-            postponed_backups: expired.postponed,
+            needs_force: expired.needs_force,
             foreign_objects: expired.foreign_objects,
             running_backup: expired.running,
         }
@@ -468,14 +475,8 @@ impl Render for ExpiryReport {
         let backups = count(self.backups.len(), "backup");
         let objects = count(self.objects.len(), "object");
         writeln!(out, "{verb} {backups} and {objects} ({})", byte_size(self.bytes))?;
-        if self.postponed_backups > 0 {
-            let reason = "a clock was wrong, or no backup was created for unusually long";
-            let advice = "check the clock, then wait or use a shorter --keep";
-            writeln!(
-                out,
-                "kept {} of uncertain age: {reason}; {advice}",
-                count(self.postponed_backups, "backup")
-            )?;
+        if self.dry_run && self.needs_force {
+            writeln!(out, "this is more than a quarter of the backups, so it needs --force")?;
         }
         if self.foreign_objects > 0 {
             writeln!(

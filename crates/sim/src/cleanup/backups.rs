@@ -43,7 +43,8 @@ pub(super) async fn run(client: &TopicClient, topics: [&CheckedTopic<'_>; 2]) ->
         backups.choose_fault();
         let selected = if fastrand::u8(0..5) == 0 { &[][..] } else { &names };
         let Ok(Ok(backup)) = timeout(ATTEMPT, backups.create(selected)).await else { continue };
-        if let Ok(expired) = expire(&backups.store.clone().into(), KEEP_MS, backup.manifest.created_ms).await
+        if let Ok(expired) =
+            expire(&backups.store.clone().into(), KEEP_MS, backup.manifest.created_ms, true).await
         {
             Effect::BackupsExpired.count(expired.backups.len());
         }
