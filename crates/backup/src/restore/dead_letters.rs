@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use http_api::TopicInfo;
+use metadata_core::Record;
 use object_storage::ObjectStorage;
 use settings::TopicConfig;
 
@@ -26,10 +27,18 @@ pub(super) async fn plan(
     let offsets = manifest.groups.read::<GroupOffset>(storage, None).await?;
     let offsets = offsets.iter().filter(|line| line.share && line.finished.is_empty());
     let consumed: BTreeSet<&str> = offsets.map(|line| line.topic.as_str()).collect();
+    // A backup of selected topics has the ids of the others in its metadata. If that cannot be
+    // read, no topic counts as their original.
+    let metadata = manifest.metadata(storage, options.key.as_ref()).await.unwrap_or_default();
+    let originals = metadata.iter().filter_map(|record| match record {
+        Record::Topic { topic } => Some(topic.topic_id.0),
+        _ => None,
+    });
+    let originals: BTreeSet<_> = originals.chain(manifest.topics.iter().map(|topic| topic.id)).collect();
     let others = existing.iter().filter(|topic| {
         let name = topic.topic_name.as_str();
         consumed.contains(name)
-            && manifest.topic(name).is_none_or(|original| original.id != topic.topic_id.0)
+            && !originals.contains(&topic.topic_id.0)
             && !plan.topics.iter().any(|planned| planned.name == name)
     });
     let others: Vec<_> = others.map(|topic| format!("`{}`", topic.topic_name)).collect();

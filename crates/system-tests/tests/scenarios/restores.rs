@@ -79,6 +79,9 @@ async fn a_simpler_cluster_accepts_the_backup_and_repeats_no_finished_work() {
     wait_until("both records are archived", DEADLINE, async || rest.get("groups/g").await["lag"] == 1).await;
     rest.post(0, "groups/g/redrive", &json!({"errorContains": "fixed", "dryRun": false})).await;
     run(&shell, &["backup", "create", url]).await;
+    // The originals are still here, although this backup does not have them.
+    command(&shell, "backup create letters --topic dlq.g").await;
+    command(&shell, "backup restore letters --topic dlq.g --as letters").await;
     drop(old);
 
     let mut new = start(&[]).await;
