@@ -32,6 +32,11 @@ const REVISION_MARGIN: u64 = 12 * 3_600_000 * REVISIONS_PER_MS;
 /// The number of batches that are written concurrently.
 const CONCURRENT_BATCHES: usize = 8;
 
+/// Whether a key holds the state of a mirror or a restore, which has no meaning in another cluster.
+pub fn is_internal_key(name: &str) -> bool {
+    name.starts_with(MIRROR_KEYS) || name.starts_with(RESTORE_KEYS)
+}
+
 /// Writes a backup's keys. Keys that belong to a session, such as locks, are omitted because
 /// sessions do not outlive their cluster. Also omits the marks of unfinished restores, and mirror
 /// state, since a mirror cannot resume on restored topics.
@@ -45,8 +50,7 @@ pub(crate) async fn write(
     if revision == Revision(0) {
         return Ok(None);
     }
-    let is_local = |name: &str| name.starts_with(MIRROR_KEYS) || name.starts_with(RESTORE_KEYS);
-    keys.retain(|info| info.session.is_none() && !is_local(&info.key));
+    keys.retain(|info| info.session.is_none() && !is_internal_key(&info.key));
     let file = StoredFile::write(storage, names::backup_file(id, names::KEYS), &keys, key).await?;
     Ok(Some(StoredKeys { revision, count: keys.len(), file }))
 }

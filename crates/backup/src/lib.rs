@@ -39,6 +39,7 @@ use futures_util::future::LocalBoxFuture;
 
 pub use encryption::MetadataKey;
 pub use error::BackupError;
+pub use keys::is_internal_key;
 
 /// A boxed backup operation. Boxing compiles the future in this crate rather than in the binary.
 pub type BackupTask<'a, T> = LocalBoxFuture<'a, Result<T, BackupError>>;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use common::{Offset, PartitionId, hex};
+use common::{Offset, PartitionId, hex, topic_name::TOPIC_NAME_LENGTH_MAX};
 use http_api::group_reading::FinishedRecords;
-use kafka_client::{Cluster, OffsetSpec, TopicPartition, cluster::Metadata};
+use kafka_client::{Cluster, ClusterError, ErrorCode, OffsetSpec, TopicPartition, cluster::Metadata};
 use kafka_wire::messages::{
     DescribeShareGroupOffsetsRequest,
     describe_share_group_offsets::{
@@ -45,34 +45,55 @@ pub(crate) struct RedriveProgress {
     pub(crate) later: i64,
 }
 
-/// Returns the one of `topics` that a cluster uses for a group without [`TOPIC_SETTING`].
-pub(crate) async fn default_topic<'a>(
-    cluster: &Cluster,
-    group: &str,
-    topics: impl Iterator<Item = &'a str>,
-) -> Result<Option<String>, MirrorError> {
-    let Some(prefix) = cluster.broker_setting(PREFIX_SETTING).await? else { return Ok(None) };
-    // Brokers append a hash to an id that they must change or shorten.
+/// Returns the topic that a cluster uses for a group without [`TOPIC_SETTING`].
+pub(crate) async fn default_topic(cluster: &Cluster, group: &str) -> Result<Option<String>, MirrorError> {
+    Ok(cluster.broker_setting(PREFIX_SETTING).await?.map(|prefix| automatic_name(&prefix, group)))
+}
+
+/// The rule is defined in `kafka-server/src/share_groups/dead_letters/topics.rs`.
+fn automatic_name(prefix: &str, group: &str) -> String {
+    let is_valid = |char: char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-');
+    let name = format!("{prefix}{group}");
+    if name.len() <= TOPIC_NAME_LENGTH_MAX && group.chars().all(is_valid) && !group.contains("--") {
+        return name;
+    }
     let hash: Vec<u8> = Sha256::digest(group).into_iter().take(8).collect();
     let suffix = format!("--{}", hex::encode(&hash));
-    let names = topics.filter_map(|topic| topic.strip_prefix(&prefix));
-    let names = names.filter(|name| *name == group || name.ends_with(&suffix));
-    Ok(names.max_by_key(|name| *name != group).map(|name| format!("{prefix}{name}")))
+    let replaced = group.chars().map(|char| if is_valid(char) { char } else { '-' });
+    let start = prefix.chars().chain(replaced).take(TOPIC_NAME_LENGTH_MAX - suffix.len());
+    start.chain(suffix.chars()).collect()
+}
+
+/// Returns the name of a group's dead-letter topic, which may not exist.
+async fn topic_name(cluster: &Cluster, group: &str) -> Result<Option<String>, MirrorError> {
+    match cluster.group_settings(group).await?.get(TOPIC_SETTING).map(|name| name.trim()) {
+        None | Some("") => default_topic(cluster, group).await,
+        Some(name) => Ok(Some(name.to_owned())),
+    }
+}
+
+/// Returns a problem unless the cluster confirms that a group has no dead-letter topic. A list of
+/// all topics omits those that the user may not describe, but a request by name is refused.
+pub(crate) async fn confirm_absence(cluster: &Cluster, group: &str) -> Result<Option<String>, MirrorError> {
+    let Some(topic) = topic_name(cluster, group).await? else { return Ok(None) };
+    match cluster.look_up(&topic).await {
+        Err(ClusterError::Topic { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => Ok(None),
+        Err(ClusterError::Topic { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, .. }) => Ok(Some(format!(
+            "`{topic}` may have dead letters, but this user cannot see it; allow Read and DescribeConfigs on it"
+        ))),
+        Err(error) => Err(error.into()),
+        Ok(_) => Ok(Some(format!("`{topic}` has just been created; run the command again"))),
+    }
 }
 
 impl<'a> DeadLetters<'a> {
-    /// Returns `None` if the topic does not exist.
+    /// Returns `None` if the topic does not exist, or is hidden: see [`confirm_absence`].
     pub(crate) async fn find(
         cluster: &'a Cluster,
         known: &Metadata,
         group: &'a str,
     ) -> Result<Option<Self>, MirrorError> {
-        let settings = cluster.group_settings(group).await?;
-        let topic = match settings.get(TOPIC_SETTING).map(|name| name.trim()) {
-            None | Some("") => default_topic(cluster, group, known.topics.keys().map(|it| &**it)).await?,
-            Some(name) => Some(name.to_owned()),
-        };
-        Ok(topic.and_then(|topic| {
+        Ok(topic_name(cluster, group).await?.and_then(|topic| {
             let partitions = known.topics.get(topic.as_str())?.partition_ids().collect();
             Some(Self { cluster, group, topic, partitions })
         }))
@@ -88,7 +109,7 @@ impl<'a> DeadLetters<'a> {
         let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: (*group).to_owned(), topics }];
         let coordinator = cluster.connection(cluster.coordinator(group).await?).await?;
         let response = coordinator.call(&DescribeShareGroupOffsetsRequest { groups }).await;
-        let groups = response.map_err(kafka_client::ClusterError::from)?.groups;
+        let groups = response.map_err(ClusterError::from)?.groups;
         let states: Vec<_> =
             groups.into_iter().flat_map(|it| it.topics).flat_map(|it| it.partitions).collect();
         let mut progress = Vec::new();

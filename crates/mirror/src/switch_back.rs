@@ -30,7 +30,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     Mirror, MirrorError,
-    checks::{Check, ReturnedTopics, or_failure},
+    checks::{Check, ReturnedTopics, in_this_cluster, or_failure},
     definition::{MirroredTopic, MissingRecords, Phase, matches_pattern},
     deleted_keys,
     groups::GroupCopier,
@@ -206,6 +206,14 @@ impl<'a> SwitchBack<'a> {
         let ranges = partitions
             .flat_map(|(here, it)| it.deleted.iter().map(move |range| (here.clone(), range.clone())));
         ranges.collect()
+    }
+
+    /// Returns warnings about the topics and keys that are not copied back.
+    ///
+    /// # Errors
+    /// Returns an error if this cluster does not respond.
+    pub async fn left_behind(&self) -> Result<Vec<String>, MirrorError> {
+        Box::pin(in_this_cluster(self.mirror)).await
     }
 
     /// Copies new records and the committed offsets of the groups. `report` is called regularly.

@@ -343,6 +343,7 @@ async fn switch_back(
         let name = format!("{topic}-{partition}");
         say!("warning: {name}: offsets {start} to {end} were deleted here before they were copied back");
     }
+    back.left_behind().await.map_err(failure)?.iter().for_each(|warning| say!("warning: {warning}"));
     let mut last = ReturnedRecords::default();
     let report = |returned: ReturnedRecords| {
         print_progress(&last, &returned);

@@ -10,7 +10,7 @@ use settings::{Configs, group_config};
 use super::{CONCURRENT_REQUESTS, Check, CurrentTopics, Selection, or_failure};
 use crate::{
     Mirror, MirrorError,
-    dead_letters::{DeadLetters, TOPIC_SETTING, default_topic},
+    dead_letters::{DeadLetters, TOPIC_SETTING, confirm_absence, default_topic},
     groups::{GroupCopier, positions},
     store::Side,
 };
@@ -129,6 +129,8 @@ async fn check_share_group(
     let own = controllers.metadata.call(&api::group_configs(group)).await?.configs;
     if let Some(DeadLetters { topic, .. }) = &letters {
         expect_dead_letter_topic(selection.mirror, group, topic, &mut expected).await?;
+    } else if let Some(problem) = Box::pin(confirm_absence(&source.cluster, group)).await? {
+        checks.push(Check::failure(&format!("dead-letters {group}"), problem));
     }
     if let Some(topic) = letters.map(|it| it.topic).filter(|topic| selection.leaves_behind(topic, current)) {
         let detail = format!("its dead letters would stay at the source; also mirror and promote `{topic}`");
@@ -153,7 +155,7 @@ async fn expect_dead_letter_topic(
     expected: &mut Configs,
 ) -> Result<(), MirrorError> {
     let name = format!("{}{topic}", mirror.definition.prefix);
-    if default_topic(&mirror.target.cluster, group, std::iter::once(name.as_str())).await?.is_none() {
+    if default_topic(&mirror.target.cluster, group).await?.as_ref() != Some(&name) {
         expected.insert(TOPIC_SETTING.to_owned(), name);
     }
     Ok(())

@@ -3,6 +3,7 @@
 
 mod groups;
 mod job_log;
+mod left_behind;
 mod permissions;
 mod queues;
 mod topics;
@@ -12,7 +13,9 @@ use std::collections::BTreeMap;
 
 use kafka_client::cluster::Metadata;
 
-pub(crate) use self::{permissions::of_permissions, topics::of_state, way_back::ReturnedTopics};
+pub(crate) use self::{
+    left_behind::in_this_cluster, permissions::of_permissions, topics::of_state, way_back::ReturnedTopics,
+};
 use crate::{
     Mirror, MirrorError,
     definition::{MirroredTopic, Phase},
@@ -93,6 +96,7 @@ impl Selection<'_> {
             or_failure("settings", settings),
             or_failure("groups", groups),
             or_failure("queues", queues),
+            or_failure("keys", Box::pin(left_behind::at_source(self, &current)).await),
         ]
         .concat()
     }

@@ -68,10 +68,7 @@ pub(super) async fn check_visibility<'a>(
     let Some(topic) = topics.find(|topic| known.contains_key(*topic)) else {
         return Ok(());
     };
-    // Other brokers do not have this setting.
-    if known.contains_key(JOBS_TOPIC)
-        || !cluster.topic_configs(topic).await?.values.contains_key("flush.policy")
-    {
+    if known.contains_key(JOBS_TOPIC) || !is_distributed_mq(cluster, topic).await? {
         return Ok(());
     }
     match cluster.look_up(JOBS_TOPIC).await {
@@ -79,6 +76,11 @@ pub(super) async fn check_visibility<'a>(
         Err(error) => Err(error.into()),
         Ok(_) => Err(MirrorError::Request("the first queue has just been created".to_owned())),
     }
+}
+
+/// Recognizes DistributedMQ by a setting of `topic` that other brokers do not have.
+pub(super) async fn is_distributed_mq(cluster: &Cluster, topic: &str) -> Result<bool, MirrorError> {
+    Ok(cluster.topic_configs(topic).await?.values.contains_key("flush.policy"))
 }
 
 /// Returns the reason why a delay topic cannot move, although its queue has no jobs.

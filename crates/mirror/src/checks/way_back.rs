@@ -8,7 +8,11 @@ use super::{
     Check, job_log, or_failure,
     queues::{check_visibility, has_unread_records},
 };
-use crate::{Mirror, MirrorError, dead_letters::DeadLetters, record_scan::offset};
+use crate::{
+    Mirror, MirrorError,
+    dead_letters::{DeadLetters, confirm_absence},
+    record_scan::offset,
+};
 
 /// The topics of a switch back, by their local names.
 pub(crate) struct ReturnedTopics<'a> {
@@ -101,7 +105,12 @@ impl<'a> ReturnedTopics<'a> {
                 ));
             }
         }
-        let Some(letters) = DeadLetters::find(cluster, known, group).await? else { return Ok(problems) };
+        let Some(letters) = DeadLetters::find(cluster, known, group).await? else {
+            if !lags.is_empty() {
+                problems.extend(confirm_absence(cluster, group).await?);
+            }
+            return Ok(problems);
+        };
         let topic = &letters.topic;
         let is_returned = self.names.contains(topic);
         let is_usable = is_returned && self.mirror.definition.prefix.is_empty();

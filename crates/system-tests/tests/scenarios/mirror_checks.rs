@@ -1,8 +1,11 @@
 //! A promotion notices changes of the source that the mirror has missed, and records that wait.
 
+use std::{fs::OpenOptions, io::Write as _, os::unix::fs::OpenOptionsExt as _};
+
 use common::{Offset, PartitionId};
-use kafka_client::TopicPartition;
+use kafka_client::{ForeignCluster, TopicPartition};
 use serde_json::json;
+use settings::services_json::{AuthorizationMode, SecurityMode};
 use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
 
 use crate::{
@@ -197,6 +200,56 @@ async fn dead_letters_move_only_if_a_redrive_stays_correct() {
     let mails = command(&new, "consume mails").await;
     assert_eq!(["first", "second", "third"].map(|mail| mails.matches(mail).count()), [2; 3], "{mails}");
     expect(&new, "mirror back old", 1, &["that were redriven here"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_that_no_mirror_copies_is_named() {
+    let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    command(&old, "topic create mails -p 1").await;
+    command(&new, &format!("mirror start old --from {}", addresses(&source))).await;
+    expect(&new, &format!("{PROMOTE} --dry-run"), 0, &["warn  keys"]).await;
+    expect(&new, PROMOTE, 0, &[]).await;
+    let back = run(&new, &words("mirror back old")).await.stderr;
+    assert!(!back.contains("not copied back"), "{back}");
+    command(&new, "topic create fresh -p 1").await;
+    command(&new, "kv put flag 1").await;
+    expect(&new, "mirror back old", 0, &["not copied back: `fresh`\n", "keys such as `flag`"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hidden_dead_letter_topic_prevents_a_promotion() {
+    let secure = Cluster::launch(dmq(), Storage::Sqlite, |spec| {
+        (spec.nodes, spec.brokers) = (1, 1);
+        (spec.security, spec.authorization) = (SecurityMode::Required, AuthorizationMode::Enforce);
+    });
+    let (mut source, (_target, new)) = tokio::join!(Box::pin(secure), Box::pin(start()));
+    let (old, from) = (Shell::new(&mut source), addresses(&source));
+    for line in [
+        "topic create mails -p 1",
+        "topic create dlq.mailer -p 1",
+        "acl add ANONYMOUS read --topic __jobs",
+        "acl add ANONYMOUS all --cluster",
+        "acl add ANONYMOUS all --group *",
+        "acl add ANONYMOUS all --topic mails",
+    ] {
+        expect(&old, line, 0, &[]).await;
+    }
+    let file = new.directory().join("source.properties");
+    let ca = std::path::Path::new(&source.config().security.directory).join("ca.crt");
+    let settings =
+        format!("bootstrap.servers={from}\nsecurity.protocol=SSL\nssl.ca.location={}\n", ca.display());
+    let mut created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&file).unwrap();
+    created.write_all(settings.as_bytes()).unwrap();
+    let anonymous = ForeignCluster::new(vec![from.parse().unwrap()], Some(file.clone()));
+    let anonymous = anonymous.client(kafka_client::ClusterOptions::default());
+    eventually("the broker knows the permissions", DEADLINE, async || {
+        let position = share_position("mails", 0);
+        anonymous.set_share_offsets(SHARE_GROUP, &position).await.map_err(|error| error.to_string())
+    })
+    .await;
+    command(&new, &format!("mirror start old --from {from} --no-acls --source-config {}", file.display()))
+        .await;
+    expect(&new, PROMOTE, 1, &["FAIL  dead-letters mailer", "cannot see it"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
