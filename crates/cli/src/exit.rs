@@ -112,6 +112,9 @@ fn is_refused_as_plain(error: &CallError) -> bool {
     }
 }
 
+/// The advice about a queue that does not exist.
+pub(crate) const QUEUE_ADVICE: &str = "`dmq job list` lists all queues";
+
 /// Suggests a solution if the error message does not contain one.
 fn advice(error: &CallError) -> Option<&'static str> {
     match error {
@@ -120,16 +123,16 @@ fn advice(error: &CallError) -> Option<&'static str> {
         }
         CallError::Problem(problem) => match problem.code {
             ErrorCode::UnknownTopic => Some("`dmq topic list` lists all topics"),
-            ErrorCode::UnknownQueue => {
-                Some("`dmq job list` lists all queues, and `dmq job queue NAME --create` creates one")
-            }
+            ErrorCode::UnknownQueue => Some(QUEUE_ADVICE),
             ErrorCode::UnknownJob => Some("`dmq job list QUEUE` lists the jobs of a queue"),
             ErrorCode::UnknownSchedule => Some("`dmq job schedules QUEUE` lists the schedules of a queue"),
             ErrorCode::UnknownGroup => Some("`dmq group list` lists all groups"),
             ErrorCode::UnknownBroker => Some("`dmq broker list` lists all brokers"),
             ErrorCode::UnknownNode => Some("`dmq raft members list` lists all nodes"),
             ErrorCode::GroupNotEmpty => Some("`dmq group describe` lists its members"),
-            ErrorCode::BrokerHoldsReplicas => Some("`dmq broker drain` moves them to other brokers"),
+            ErrorCode::BrokerHoldsReplicas if problem.fields.contains_key("replicas") => {
+                Some("`dmq broker drain` moves them to other brokers")
+            }
             ErrorCode::InvalidConfig if problem.detail.starts_with("unknown") => {
                 Some("docs/configuration.md lists all settings")
             }

@@ -50,6 +50,9 @@ impl From<Rejection> for Problem {
             Rejection::BrokerHoldsReplicas { broker_id, replicas } => {
                 problem.with("brokerId", broker_id.0).with("replicas", replicas)
             }
+            Rejection::BrokerHoldsDeletedTopic { broker_id, topic_name, .. } => {
+                problem.with("brokerId", broker_id.0).with("topicName", topic_name.as_str())
+            }
             Rejection::IdempotencyKeyReused { request_id } => {
                 problem.with("idempotencyKey", request_id.to_string())
             }
@@ -76,7 +79,9 @@ fn code(rejection: &Rejection) -> ErrorCode {
         Rejection::UnknownBroker { .. } => ErrorCode::UnknownBroker,
         Rejection::DuplicateBrokerId { .. } => ErrorCode::DuplicateBrokerId,
         Rejection::StaleBrokerEpoch { .. } => ErrorCode::StaleBrokerEpoch,
-        Rejection::BrokerHoldsReplicas { .. } => ErrorCode::BrokerHoldsReplicas,
+        Rejection::BrokerHoldsReplicas { .. } | Rejection::BrokerHoldsDeletedTopic { .. } => {
+            ErrorCode::BrokerHoldsReplicas
+        }
         Rejection::InvalidRegistration { .. } => ErrorCode::InvalidRegistration,
         Rejection::FencedLeaderEpoch { .. } => ErrorCode::FencedLeaderEpoch,
         Rejection::InvalidUpdateVersion { .. } => ErrorCode::InvalidUpdateVersion,

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use common::{Broker, BrokerEpoch, BrokerId, MetadataVersion, Partition, PartitionId, Topic, TopicName};
+use common::{
+    Broker, BrokerEpoch, BrokerId, MetadataVersion, Partition, PartitionId, Topic, TopicId, TopicName,
+};
 use serde::{Deserialize, Serialize};
 use settings::{
     broker_config::InvalidBrokerConfig, group_config::InvalidGroupConfig, topic_config::InvalidTopicConfig,
@@ -161,7 +163,9 @@ pub enum Rejection {
         partition: PartitionId,
     },
     /// Clients cannot change internal topics.
-    #[error("topic `{topic_name}` is internal and cannot be {action} by clients")]
+    #[error(
+        "topic `{topic_name}` is internal and cannot be {action} by clients; brokers manage it, so use another topic"
+    )]
     InternalTopic {
         /// The topic name.
         topic_name: TopicName,
@@ -208,6 +212,19 @@ pub enum Rejection {
         broker_id: BrokerId,
         /// The number of replicas.
         replicas: usize,
+    },
+    /// A deleted topic cannot be restored without the broker.
+    #[error(
+        "broker {broker_id} has the last complete replica of the deleted topic `{topic_name}`; restore the \
+         topic and drain the broker again, or run `dmq topic delete {topic_id} --purge`"
+    )]
+    BrokerHoldsDeletedTopic {
+        /// The broker id.
+        broker_id: BrokerId,
+        /// The name that the topic had.
+        topic_name: TopicName,
+        /// The topic id.
+        topic_id: TopicId,
     },
     /// A field of the registration is invalid.
     #[error("{detail}")]

@@ -99,7 +99,6 @@ impl BrokerCommand {
             Self::Add(args) => args.run(connection).await,
             Self::Drain { id, moves } => moves.run(Goal::Drain(id), connection).await,
             Self::Remove { id } => {
-                super::deleted_topics::check_other_replicas(&client, id).await?;
                 if let Err(error) = client.call(&api::remove_broker(id)).await {
                     return Err(removal_failure(error, id, &client).await);
                 }

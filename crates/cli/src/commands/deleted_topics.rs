@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::Args;
-use common::{BrokerId, BrokerStatus, Partition, Topic, TopicId};
+use common::{BrokerStatus, TopicId};
 use http_api::{
     ErrorCode, StorageStatus, paths,
     query::{Consistency, ReadQuery},
@@ -30,7 +30,7 @@ const BROKER_PAUSE: Duration = Duration::from_millis(20);
 /// The topic to delete.
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// Name of the topic; with --purge, also the name or id of an already deleted topic
+    /// Name of the topic; with --purge, also the id of an already deleted topic
     name: String,
     /// Delete the records immediately, so that the topic cannot be restored
     #[arg(long)]
@@ -86,25 +86,31 @@ impl DeleteArgs {
     }
 }
 
-/// Purges the records of the deleted topic that matches `name`. Returns whether there was one.
+/// Purges the records of the deleted topic whose id is `name`. Returns whether there was one.
+///
+/// A name is refused: a repeated command would otherwise purge an earlier topic with that name.
 async fn purge_deleted(client: &MetadataClient, name: &str) -> Result<bool, Failure> {
     let mut deleted = client.call(&api::deleted_topics()).await?;
     deleted.retain(|deleted| has_name_or_id(deleted, name));
-    match deleted.as_slice() {
-        [] => Ok(false),
-        [DeletedTopic { topic, .. }] => {
-            client.call(&api::purge_topic(topic.topic_id)).await?;
-            say!("deleted the records of topic `{}` ({})", topic.topic_name, topic.topic_id);
-            Ok(true)
-        }
-        _ => Err(ambiguous(name)),
+    if deleted.is_empty() {
+        return Ok(false);
     }
+    let id = name.parse::<TopicId>().ok();
+    let Some(DeletedTopic { topic, .. }) = deleted.iter().find(|it| Some(it.topic.topic_id) == id) else {
+        return Err(Failure::failed(format!(
+            "topic `{name}` is already deleted, and can still be restored; purge it by the id that \
+             `dmq topic deleted` shows"
+        )));
+    };
+    client.call(&api::purge_topic(topic.topic_id)).await?;
+    say!("deleted the records of topic `{}` ({})", topic.topic_name, topic.topic_id);
+    Ok(true)
 }
 
 fn ambiguous(name: &str) -> Failure {
     Failure::failed(format!(
-        "several live or deleted topics have the name `{name}`; purge one by the id that \
-         `dmq topic deleted` shows, and delete a live one without --purge first"
+        "a live and a deleted topic have the name `{name}`; purge one by the id that \
+         `dmq topic deleted` shows, and delete the live one without --purge first"
     ))
 }
 
@@ -153,21 +159,6 @@ async fn wait_for_brokers(client: &MetadataClient) -> Result<(), CallError> {
         }
     }
     Ok(())
-}
-
-/// Fails if a deleted topic cannot be restored without `broker`. A drain does not move such topics.
-pub(super) async fn check_other_replicas(client: &MetadataClient, broker: BrokerId) -> Result<(), Failure> {
-    let deleted = client.call(&api::deleted_topics()).await?;
-    let needs_broker =
-        |partition: &Partition| partition.isr.iter().chain(&partition.eligible_leader_replicas).eq([&broker]);
-    let Some(found) = deleted.iter().find(|it| it.topic.partitions.iter().any(needs_broker)) else {
-        return Ok(());
-    };
-    let Topic { topic_name, topic_id, .. } = &*found.topic;
-    Err(Failure::failed(format!(
-        "broker {broker} has the last complete replica of the deleted topic `{topic_name}`; restore the topic \
-         and drain the broker again, or run `dmq topic delete {topic_id} --purge`"
-    )))
 }
 
 /// Lists the deleted topics.

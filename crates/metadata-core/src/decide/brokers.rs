@@ -13,7 +13,9 @@ use uuid::Uuid;
 
 pub(super) use super::broker_configs::configure;
 use super::{
-    Decision, candidates, check_limit, done,
+    Decision, candidates, check_limit,
+    deletions::check_other_replicas,
+    done,
     partitions::{change_in, topics_of},
 };
 use crate::{
@@ -298,8 +300,10 @@ fn status_changed(broker: &Broker, status: BrokerStatus) -> Event {
 /// Removes a broker without replicas.
 pub(super) fn remove(state: &State, broker_id: BrokerId) -> Decision {
     state.broker(broker_id).ok_or(Rejection::UnknownBroker { broker_id })?;
-    match state.replica_partitions(broker_id) {
-        0 => done(vec![Event::BrokerRemoved { broker_id }]),
-        replicas => Err(Rejection::BrokerHoldsReplicas { broker_id, replicas }),
+    let replicas = state.replica_partitions(broker_id);
+    if replicas > 0 {
+        return Err(Rejection::BrokerHoldsReplicas { broker_id, replicas });
     }
+    check_other_replicas(state, broker_id)?;
+    done(vec![Event::BrokerRemoved { broker_id }])
 }

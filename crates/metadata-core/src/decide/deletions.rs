@@ -136,11 +136,8 @@ fn restored_partition(
         let detail = format!("partition {}: all brokers that stored it were removed", former.id);
         return Err(Rejection::InvalidAssignment { detail });
     }
-    let has_data = |id: &BrokerId| {
-        let disk_lost_at = state.broker(*id).and_then(|broker| broker.disk_lost_at);
-        disk_lost_at.is_none_or(|lost| u64::try_from(lost.0).is_ok_and(|lost| lost < deleted.deleted_at.0))
-    };
-    let with_data = |ids: &[BrokerId]| ids.iter().copied().filter(has_data).collect::<Vec<_>>();
+    let with_data =
+        |ids: &[BrokerId]| ids.iter().copied().filter(|id| has_data(state, deleted, *id)).collect::<Vec<_>>();
     let leader_epoch = former.leader_epoch.next();
     let restored = Partition {
         leader: None,
@@ -157,6 +154,27 @@ fn restored_partition(
     let current = settled.as_ref().unwrap_or(&restored);
     let led = update_leadership(current, rules, candidates(state, &is_online));
     Ok(led.or(settled).unwrap_or(restored))
+}
+
+/// Whether a broker still has the disk that it had when the topic was deleted.
+fn has_data(state: &State, deleted: &DeletedTopic, broker_id: BrokerId) -> bool {
+    let disk_lost_at = state.broker(broker_id).and_then(|broker| broker.disk_lost_at);
+    disk_lost_at.is_none_or(|lost| u64::try_from(lost.0).is_ok_and(|lost| lost < deleted.deleted_at.0))
+}
+
+/// Checks that all deleted topics can be restored without a broker. A drain does not move them.
+pub(super) fn check_other_replicas(state: &State, broker_id: BrokerId) -> Result<(), Rejection> {
+    let needs_broker = |deleted: &&DeletedTopic| {
+        deleted.topic.partitions.iter().any(|partition| {
+            let complete = partition.isr.iter().chain(&partition.eligible_leader_replicas);
+            complete.filter(|id| has_data(state, deleted, **id)).eq([&broker_id])
+        })
+    };
+    let Some(DeletedTopic { topic, .. }) = state.deleted_topics().iter().find(needs_broker) else {
+        return Ok(());
+    };
+    let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
+    Err(Rejection::BrokerHoldsDeletedTopic { broker_id, topic_name, topic_id })
 }
 
 /// Deletes the records of deleted topics.

@@ -55,7 +55,7 @@ variants!(REJECTIONS, rejection_name, Rejection:
     InvalidTopicName InvalidPartitions InvalidReplicationFactor InvalidAssignment InvalidConfig InvalidGroupId
     TopicAlreadyExists
     UnknownTopic UnknownPartition InternalTopic TopicDeletionDisabled UnknownBroker DuplicateBrokerId StaleBrokerEpoch BrokerHoldsReplicas
-    InvalidRegistration FencedLeaderEpoch InvalidUpdateVersion InvalidIsr IneligibleReplica
+    BrokerHoldsDeletedTopic InvalidRegistration FencedLeaderEpoch InvalidUpdateVersion InvalidIsr IneligibleReplica
     NoReassignmentInProgress InvalidFeatureLevel IdempotencyKeyReused LimitExceeded InvalidAcl
     InvalidCredential UnknownCredential TokenAlreadyExists InvalidQuota);
 variants!(RECORDS, record_name, Record: Header Broker BrokerConfigs GroupConfigs Acl DecoyKey User Quotas Topic
@@ -547,6 +547,7 @@ pub(crate) fn rejections() -> Vec<Sample<Rejection>> {
         ("", Rejection::DuplicateBrokerId { broker_id, broker_epoch }),
         ("", Rejection::StaleBrokerEpoch { broker_id, given: BrokerEpoch(3), current: broker_epoch }),
         ("", Rejection::BrokerHoldsReplicas { broker_id, replicas: 12 }),
+        ("", Rejection::BrokerHoldsDeletedTopic { broker_id, topic_name: name(), topic_id: topic_id() }),
         ("", Rejection::InvalidRegistration { detail: detail() }),
         ("", Rejection::FencedLeaderEpoch { detail: detail() }),
         ("", Rejection::InvalidUpdateVersion { detail: detail() }),
