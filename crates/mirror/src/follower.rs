@@ -396,8 +396,9 @@ fn check_topic(state: &MirroredTopic, desired: &DesiredTopic, existing: &TopicIn
     if existing.num_partitions > desired.partitions {
         return Err(format!("topic `{name}` has more partitions in this cluster than at the source"));
     }
-    let is_compacted = TopicConfig::new(&desired.configs).cleanup_policy.compact;
-    if is_compacted && desired.keeps_records.is_some() && !state.missing.is_empty() {
+    let config = TopicConfig::new(&desired.configs);
+    let keeps_records = config.deletion_protection || desired.keeps_records.is_some();
+    if config.cleanup_policy.compact && keeps_records && !state.missing.is_empty() {
         let reason = "the source has deleted uncopied records, which may include tombstones of older keys";
         return Err(format!("{reason}; delete the topic here to copy it again"));
     }

@@ -26,6 +26,10 @@ use crate::{
 /// all of them together, so higher concurrency means fewer round trips.
 const CONCURRENT_IMPORTS: usize = 16;
 
+/// Set only after the import. The first object of a partition can begin with records that were
+/// deleted before the backup, and a protected topic would keep them.
+const PROTECTION: &str = "deletion.protection";
+
 /// Imports all records, or resumes an interrupted import.
 pub(super) async fn import(
     cluster: &Cluster,
@@ -58,6 +62,11 @@ pub(super) async fn import(
         .await
     });
     imports.buffer_unordered(CONCURRENT_IMPORTS).try_collect::<Vec<()>>().await?;
+    if let Some(value) = topic.configs.get(PROTECTION) {
+        let configs = [(PROTECTION.to_owned(), Some(value.clone()))].into();
+        let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
+        controllers.metadata.call(&api::alter_topic(&topic.name, &request)).await?;
+    }
     Ok(())
 }
 
@@ -80,6 +89,7 @@ pub(super) async fn create(
     topic: &PlannedTopic,
 ) -> Result<(), BackupError> {
     let mut configs = topic.configs.clone();
+    configs.remove(PROTECTION);
     configs.insert(READ_ONLY.to_owned(), "true".to_owned());
     let request = CreateTopicRequest {
         topic_name: topic.name.clone(),

@@ -79,13 +79,16 @@ pub(super) fn retention(config: &TopicConfig) -> Option<RetentionOptions> {
 /// Returns the retention limits for all records of a partition, on local disks and in object
 /// storage.
 pub(super) fn total_retention(config: &TopicConfig) -> Option<RetentionOptions> {
-    (config.cleanup_policy.delete && !config.read_only && !config.is_cleanup_paused).then_some(
-        RetentionOptions {
-            max_age_ms: config.retention_ms,
-            max_bytes: config.retention_bytes,
-            segments_per_pass: SEGMENTS_PER_PASS,
-        },
-    )
+    retention_limits(config).filter(|_| !config.read_only)
+}
+
+/// Returns the limits of [`total_retention`], also for a read-only topic.
+pub(super) fn retention_limits(config: &TopicConfig) -> Option<RetentionOptions> {
+    (config.cleanup_policy.delete && !config.is_cleanup_paused).then_some(RetentionOptions {
+        max_age_ms: config.retention_ms,
+        max_bytes: config.retention_bytes,
+        segments_per_pass: SEGMENTS_PER_PASS,
+    })
 }
 
 #[cfg(test)]

@@ -43,7 +43,9 @@ const BULK_BYTES: usize = 1 << 20;
 /// Import records with their offsets
 ///
 /// The body contains record batches in the log file format. The topic must have `read.only=true`.
-/// Batches that the log already has are skipped.
+/// Batches that the log already has are skipped. With `deletion.protection=true`, `start` deletes
+/// only records that exceed the topic's retention, and a request with `finishAt` that would delete
+/// others is refused.
 #[utoipa::path(
     post,
     path = http_api::paths::IMPORT,
@@ -58,7 +60,7 @@ const BULK_BYTES: usize = 1 << 20;
     responses(
         (status = 200, description = "The end of the log", body = ImportResponse),
         (status = 400, description = "Invalid records", body = Problem, content_type = "application/problem+json"),
-        (status = 403, description = "The topic is not read-only", body = Problem, content_type = "application/problem+json"),
+        (status = 403, description = "The topic is not read-only, or is protected", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "This broker does not lead the partition", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The disk or the followers do not respond", body = Problem, content_type = "application/problem+json"),
     ),
@@ -78,6 +80,13 @@ pub(crate) async fn import(
     };
     let replica = context.partitions.get(&topic, partition);
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
+    // A mirror must continue if protection keeps more than its source. The final start must be exact.
+    if query.finish_at.is_some() {
+        let own = Arc::clone(&replica);
+        if blocking::run(move || own.allowed_import_start(start)).await.map_err(problem)? < start {
+            return Err(problem(PartitionError::DeletionDisabled));
+        }
+    }
     let (parts, body) = request.into_parts();
     let reader = BodyReader::new(&context, &parts);
     let length = reader.length;

@@ -8,7 +8,7 @@ use commit_log::{RejectedBatch, TransactionMarker, TransactionVersion};
 use common::{LeaderEpoch, Offset};
 use record_batch::{Batch, BatchBuilder, InvalidBatch, TransactionResult};
 
-use crate::partition::{Partition, PartitionError};
+use crate::partition::{Partition, PartitionError, options::retention_limits, state::PartitionState};
 
 impl Partition {
     /// Appends batches at their original offsets. `end` is the log end offset that the caller
@@ -79,8 +79,37 @@ impl Partition {
         Ok(end)
     }
 
+    /// Returns the highest start offset up to `start` that `deletion.protection` allows. A protected
+    /// topic loses only records that exceed its own retention limits. Blocks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`import`](Self::import).
+    pub fn allowed_import_start(&self, start: Offset) -> Result<Offset, PartitionError> {
+        self.limit_import_start(&mut self.lock(), start)
+    }
+
+    fn limit_import_start(
+        &self,
+        state: &mut PartitionState,
+        start: Offset,
+    ) -> Result<Offset, PartitionError> {
+        if !state.desired.config.deletion_protection {
+            return Ok(start);
+        }
+        let (now, retention) = (self.services.now(), retention_limits(&state.desired.config));
+        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let expired_end = match retention {
+            Some(retention) => {
+                log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark())?
+            }
+            None => log.log_start(),
+        };
+        Ok(start.min(expired_end))
+    }
+
     /// Sets the start offset of an imported log, which may fall inside its first batch. All records
-    /// must be committed. Blocks.
+    /// must be committed. The start moves only [as far as allowed](Self::allowed_import_start).
+    /// Blocks.
     ///
     /// # Errors
     /// Returns the same errors as [`import`](Self::import).
@@ -90,6 +119,7 @@ impl Partition {
         if !state.desired.config.read_only {
             return Err(PartitionError::NotReadOnly);
         }
+        let start = self.limit_import_start(&mut state, start)?;
         let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
         let high_watermark = leader.high_watermark();
         if start > high_watermark {
@@ -136,7 +166,7 @@ mod tests {
     use super::*;
     use crate::partition::{
         OffsetLookup, OffsetSpec,
-        testing::{ME, partition},
+        testing::{ME, leader, partition},
     };
 
     fn read_only() -> Arc<Partition> {
@@ -180,6 +210,28 @@ mod tests {
         assert!(matches!(latest, OffsetLookup::Known(Offset(3), _)), "no transaction is open");
         let mut state = partition.lock();
         assert!(state.running().unwrap().log.producers().is_empty());
+    }
+
+    #[test]
+    fn a_protected_topic_loses_only_records_beyond_its_retention() {
+        let start_with = |setting: (&str, &str)| {
+            let protected =
+                [("read.only", "true"), ("deletion.protection", "true"), ("segment.bytes", "1024")];
+            let partition =
+                leader(&SimDisk::new(), &[&protected[..], &[("retention.ms", "-1"), setting]].concat());
+            for sequence in 0..100 {
+                let offset = i64::from(sequence);
+                partition.import(Offset(offset), &stored(offset, sequence, false).into()).unwrap();
+                while partition.flush() {}
+            }
+            assert_eq!(partition.set_import_start(Offset(100)), Ok(()));
+            let mut state = partition.lock();
+            state.running().unwrap().log.log_start().0
+        };
+        assert_eq!(start_with(("retention.bytes", "-1")), 0);
+        assert_eq!(start_with(("cleanup.policy", "compact")), 0);
+        assert!((1..90).contains(&start_with(("retention.bytes", "2048"))));
+        assert_eq!(start_with(("deletion.protection", "false")), 100);
     }
 
     #[test]
