@@ -100,7 +100,7 @@ mod tests {
         let partition = partition(&SimDisk::default(), &settings, &[], &[ME], &[ME]);
         let (requests, queue) = mpsc::channel(QUEUE_LENGTH);
         let (_config, config) = watch::channel(TransactionConfig::default());
-        let (_context, context) = watch::channel(());
+        let (_context, context) = watch::channel(None);
         let (started, mut actions) = mpsc::channel(1);
         let mut owner = Owner::<TransactionMachine> {
             epoch: partition.leader_epoch().unwrap().0,

@@ -2,11 +2,11 @@
 //! `coordinator` crate's types.
 
 use bytes::Bytes;
-use common::{TopicName, topic_name::InvalidTopicName};
+use common::{LeaderEpoch, TopicId, TopicName, topic_name::InvalidTopicName};
 use coordinator::{
     ProducerId,
     transactions::{
-        ProducerIdentity, TransactionRecord, TransactionStatus, TransactionTopic, TransactionValue,
+        ProducerIdentity, TopicLife, TransactionRecord, TransactionStatus, TransactionTopic, TransactionValue,
     },
 };
 use kafka_wire::{
@@ -27,6 +27,9 @@ const NO_ID: i64 = -1;
 
 /// The sentinel for an absent epoch.
 const NO_EPOCH: i16 = -1;
+
+/// The sentinel for a topic that was never restored.
+const NOT_RESTORED: i32 = -1;
 
 /// The sentinel for an absent timestamp.
 const NO_TIME: i64 = -1;
@@ -103,6 +106,12 @@ fn into_wire(value: TransactionValue) -> TransactionLogValue {
         client_transaction_version: value.client_transaction_version,
         owner: value.owner.as_str().to_owned(),
         evicted_until_ms: value.evicted_until_ms.unwrap_or(NO_TIME),
+        topic_ids: value.topic_lives.iter().map(|life| life.topic_id.0).collect(),
+        restored_in: value
+            .topic_lives
+            .iter()
+            .map(|life| life.restored_in.map_or(NOT_RESTORED, |it| it.0))
+            .collect(),
     }
 }
 
@@ -111,6 +120,10 @@ fn from_wire(value: TransactionLogValue) -> Result<TransactionValue, RecordError
     let topics = value.transaction_partitions.unwrap_or_default().into_iter();
     let topics = topics.map(|PartitionsSchema { topic, partition_ids }| {
         TopicName::new(&topic).map(|topic| TransactionTopic { topic, partitions: partition_ids })
+    });
+    let topic_lives = value.topic_ids.into_iter().zip(value.restored_in).map(|(id, epoch)| TopicLife {
+        topic_id: TopicId(id),
+        restored_in: (epoch != NOT_RESTORED).then_some(LeaderEpoch(epoch)),
     });
     let status = value.transaction_status;
     Ok(TransactionValue {
@@ -127,6 +140,7 @@ fn from_wire(value: TransactionLogValue) -> Result<TransactionValue, RecordError
         client_transaction_version: value.client_transaction_version,
         owner: value.owner.into(),
         evicted_until_ms: Some(value.evicted_until_ms).filter(|ms| *ms != NO_TIME),
+        topic_lives: topic_lives.collect(),
     })
 }
 
@@ -147,6 +161,9 @@ mod tests {
             client_transaction_version: 2,
             owner: "User:a".into(),
             evicted_until_ms: Some(3),
+            topic_lives: [None, Some(LeaderEpoch(2))]
+                .map(|restored_in| TopicLife { topic_id: TopicId(uuid::Uuid::from_u128(9)), restored_in })
+                .into(),
         };
         TransactionRecord { transactional_id: "id".into(), value: Some(value) }
     }

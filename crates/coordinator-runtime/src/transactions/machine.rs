@@ -1,6 +1,8 @@
 //! The transaction state machine: the `coordinator` crate's `transactions` module, with records in
 //! Kafka's format.
 
+use std::sync::Arc;
+
 use common::LeaderEpoch;
 use coordinator::{
     Now, ProducerId, Token,
@@ -9,7 +11,7 @@ use coordinator::{
     },
 };
 
-use super::codec;
+use super::{codec, topic_lives::ImageTopics};
 use crate::state_machine::{Decided, ReplayError, StateMachine, Transition};
 
 /// The transactional ids of one partition of `__transaction_state`.
@@ -23,8 +25,8 @@ impl StateMachine for TransactionMachine {
     type Reply = Reply;
     type Action = Action;
     type Config = TransactionConfig;
-    /// Requests and markers contain everything that depends on the cluster.
-    type Context = ();
+    /// Never changes. Absent in tests without metadata.
+    type Context = Option<ImageTopics>;
     type Budget = TransactionMemory;
 
     fn new(config: TransactionConfig, memory: TransactionMemory) -> Self {
@@ -44,7 +46,10 @@ impl StateMachine for TransactionMachine {
     /// The records of this topic never belong to a transaction themselves.
     fn end_transaction(&mut self, _producer: ProducerId, _is_committed: bool) {}
 
-    fn activate(&mut self, (): (), epoch: LeaderEpoch, now: Now) -> Decided<Self> {
+    fn activate(&mut self, topics: Self::Context, epoch: LeaderEpoch, now: Now) -> Decided<Self> {
+        if let Some(topics) = topics {
+            self.transactions.set_topics(Arc::new(topics));
+        }
         encode(self.transactions.activate(epoch, now))
     }
 
@@ -56,7 +61,7 @@ impl StateMachine for TransactionMachine {
         self.transactions.set_config(config);
     }
 
-    fn set_context(&mut self, (): (), _now: Now) -> Decided<Self> {
+    fn set_context(&mut self, _topics: Self::Context, _now: Now) -> Decided<Self> {
         encode(TransactionDecision::default())
     }
 

@@ -156,6 +156,15 @@ impl MarkerSender {
         let image = Arc::clone(&self.image);
         let target = |marker: &Marker| image.read(|state| find_target(state, &marker.partition));
         let deleted = self.queue.assign(Instant::now(), target);
+        for PendingMarker { marker, .. } in deleted.iter().filter(|it| it.marker.verdict == Verdict::Commit) {
+            tracing::warn!(
+                event = "coordinator.commit_dropped",
+                transactional_id = %marker.transactional_id, producer = marker.producer.id.0,
+                topic = %marker.partition.topic, partition = marker.partition.partition,
+                "a topic was deleted before it confirmed a commit marker; \
+                 if it is restored, the records of this transaction can be aborted in it",
+            );
+        }
         self.complete(deleted);
         while let Some((broker, mut markers)) = self.queue.take_request() {
             // Another broker is the coordinator now, and sends the markers itself.

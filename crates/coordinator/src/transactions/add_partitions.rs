@@ -20,6 +20,9 @@ const RECORD_BYTES: usize = 512;
 /// The overhead of a topic in a record, in bytes.
 const TOPIC_BYTES: usize = 16;
 
+/// The size of a [`TopicLife`](super::TopicLife) in a record, in bytes.
+const LIFE_BYTES: usize = 20;
+
 /// The size of a partition in a record, in bytes.
 const PARTITION_BYTES: usize = 4;
 
@@ -89,8 +92,11 @@ impl Transactions {
         let added: Partitions =
             requested.filter(|requested| !present.contains(*requested)).cloned().collect();
         let changes_record = !added.is_empty();
+        let lives: BTreeSet<_> =
+            added.iter().filter_map(|added| self.topics.as_ref()?.current(&added.topic)).collect();
         if changes_record {
-            let bytes = id.as_str().len() + RECORD_BYTES + bytes_of(present) + bytes_of(&added);
+            let lives_bytes = (entry.topic_lives().count() + lives.len()) * LIFE_BYTES;
+            let bytes = id.as_str().len() + RECORD_BYTES + bytes_of(present) + bytes_of(&added) + lives_bytes;
             let max = self.config.record_bytes_max;
             if bytes > max {
                 return Err(TransactionError::RecordTooLarge { bytes, max });
@@ -100,11 +106,14 @@ impl Transactions {
             self.memory.check(&entry.owner, after.saturating_sub(before), self.config.memory_bytes_max)?;
         }
         match &mut entry.state {
-            State::Ongoing { partitions, .. } => partitions.extend(added),
+            State::Ongoing { partitions, topic_lives, .. } => {
+                partitions.extend(added);
+                topic_lives.extend(lives);
+            }
             _ if added.is_empty() => {}
             state => {
                 let deadline_ms = now.monotonic_ms.saturating_add(entry.timeout_ms.into());
-                *state = State::Ongoing { partitions: added, deadline_ms };
+                *state = State::Ongoing { partitions: added, topic_lives: lives, deadline_ms };
                 entry.started_ms = Some(now.unix_ms);
             }
         }

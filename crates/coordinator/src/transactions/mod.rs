@@ -32,6 +32,7 @@ mod producer_ids;
 mod records;
 mod status;
 mod tick;
+mod topic_lives;
 mod transactional;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 mod transactions;
@@ -58,4 +59,5 @@ pub use memory::TransactionMemory;
 pub use producer_ids::AddProducerIds;
 pub use records::{TransactionRecord, TransactionTopic, TransactionValue};
 pub use status::{TransactionStatus, Verdict};
+pub use topic_lives::{TopicLife, TopicLives};
 pub use transactions::Transactions;

@@ -3,7 +3,7 @@
 
 use common::TopicName;
 
-use super::{ProducerIdentity, TransactionStatus};
+use super::{ProducerIdentity, TopicLife, TransactionStatus};
 use crate::{IdOwner, ProducerId, TransactionalId};
 
 /// A record with its key and value.
@@ -46,6 +46,8 @@ pub struct TransactionValue {
     /// The last use of the newest id that the partition has evicted, in ms since 1970 (not in
     /// Kafka). Each record repeats it, because compaction removes the tombstones.
     pub evicted_until_ms: Option<i64>,
+    /// The topics of an open transaction as they were when they were added (not in Kafka).
+    pub topic_lives: Vec<TopicLife>,
 }
 
 /// The partitions of a topic in a transaction.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use common::LeaderEpoch;
 
 use super::{
-    Marker, ProducerIdentity, Request, TransactionError, TransactionPartition, TransactionStatus,
+    Marker, ProducerIdentity, Request, TopicLife, TransactionError, TransactionPartition, TransactionStatus,
     TransactionTopic, TransactionValue, Verdict, usage::Charge,
 };
 use crate::{IdOwner, Now, Token, TransactionalId};
@@ -51,6 +51,8 @@ pub(super) enum State {
     Empty,
     Ongoing {
         partitions: Partitions,
+        /// The topics of the partitions as they were when they were added.
+        topic_lives: BTreeSet<TopicLife>,
         /// The time on the monotonic clock at which the transaction times out.
         deadline_ms: i64,
     },
@@ -101,7 +103,11 @@ impl Transactional {
         let ending = |verdict, owed| State::Ending { verdict, marker: value.producer, owed };
         let state = match value.status {
             TransactionStatus::Empty => State::Empty,
-            TransactionStatus::Ongoing => State::Ongoing { partitions, deadline_ms: 0 },
+            TransactionStatus::Ongoing => State::Ongoing {
+                partitions,
+                topic_lives: value.topic_lives.into_iter().collect(),
+                deadline_ms: 0,
+            },
             TransactionStatus::PrepareCommit => ending(Verdict::Commit, partitions),
             TransactionStatus::PrepareAbort => ending(Verdict::Abort, partitions),
             TransactionStatus::CompleteCommit => State::Ended(Verdict::Commit),
@@ -139,7 +145,15 @@ impl Transactional {
             client_transaction_version: self.transaction_version(),
             owner: self.owner.clone(),
             evicted_until_ms,
+            topic_lives: self.topic_lives().collect(),
         }
+    }
+
+    /// The topics of the open transaction as they were when they were added.
+    pub(super) fn topic_lives(&self) -> impl Iterator<Item = TopicLife> + '_ {
+        let lives =
+            if let State::Ongoing { topic_lives, .. } = &self.state { Some(topic_lives) } else { None };
+        lives.into_iter().flatten().copied()
     }
 
     pub(super) fn status(&self) -> TransactionStatus {

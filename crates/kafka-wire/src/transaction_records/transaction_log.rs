@@ -62,6 +62,10 @@ pub struct TransactionLogValue {
     pub owner: String,
     /// `EvictedUntilMs`, of type `int64` (since v1).
     pub evicted_until_ms: i64,
+    /// `TopicIds`, of type `[]uuid` (since v1).
+    pub topic_ids: Vec<Uuid>,
+    /// `RestoredIn`, of type `[]int32` (since v1).
+    pub restored_in: Vec<i32>,
 }
 
 impl Default for TransactionLogValue {
@@ -80,6 +84,8 @@ impl Default for TransactionLogValue {
             client_transaction_version: 0,
             owner: Default::default(),
             evicted_until_ms: -1,
+            topic_ids: Default::default(),
+            restored_in: Default::default(),
         }
     }
 }
@@ -105,6 +111,8 @@ impl Struct for TransactionLogValue {
                 }
                 1000 if version >= 1 => this.owner = decoder.read("Owner")?,
                 1001 if version >= 1 => this.evicted_until_ms = decoder.read("EvictedUntilMs")?,
+                1002 if version >= 1 => this.topic_ids = decoder.read("TopicIds")?,
+                1003 if version >= 1 => this.restored_in = decoder.read("RestoredIn")?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -159,6 +167,8 @@ impl Struct for TransactionLogValue {
                 &self.evicted_until_ms,
                 self.evicted_until_ms == -1,
             )?;
+            encoder.tag(&mut tags, 1002, "TopicIds", &self.topic_ids, self.topic_ids.is_empty())?;
+            encoder.tag(&mut tags, 1003, "RestoredIn", &self.restored_in, self.restored_in.is_empty())?;
         } else {
             encoder.absent("PreviousProducerId", self.previous_producer_id == -1)?;
             encoder.absent("NextProducerId", self.next_producer_id == -1)?;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use common::{Audience, BrokerId, BrokerKey, Offset, PartitionId};
-use http_api::paths;
+use http_api::{paths, topics::RestoreTopicRequest};
 use kafka_client::{
     ClusterOptions, Consumer, ConsumerOptions, GroupMetadata, IsolationLevel, NewRecord, ProducerOptions,
     StartAt, TopicPartition, TransactionError, TransactionOptions, TransactionalProducer,
@@ -18,16 +18,17 @@ use kafka_wire::{
         write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic},
     },
 };
+use metadata_client::api;
 use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::{Value, json};
-use sim::{SimCluster, Stopwatch, eventually, scenario};
+use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 use tokio::time::timeout;
 
 use crate::support::{
     BrokerFixture, WAIT_TIMEOUT,
     groups::{NO_REBALANCE_DELAY, start_coordinator},
     kafka::{Client, produce_request},
-    metadata::create_topic,
+    metadata::{PUSH_MS, create_topic, delete_topic},
 };
 
 /// The levels of `transaction.version` with different protocols.
@@ -368,4 +369,50 @@ fn a_batch_needs_a_transaction_that_contains_its_partition() {
         assert_eq!(state(&broker).await, "Ongoing");
         broker.stop().await;
     });
+}
+
+/// A restored topic aborts its part of a transaction, so the other topics must not commit theirs.
+#[test]
+fn a_transaction_with_a_deleted_topic_commits_only_if_the_topic_is_purged() {
+    let cases = VERSIONS.into_iter().flat_map(|it| ["deleted", "restored", "purged"].map(|fate| (it, fate)));
+    for (version, fate) in cases {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            let id = create_topic(cluster, "bills", 1, &[101]).await;
+            sleep_ms(PUSH_MS).await;
+            let mut producer = producer(&broker, version, NO_TIMEOUT).await;
+            let write_both = async |producer: &mut TransactionalProducer, value| {
+                producer.begin().unwrap();
+                write(producer, 0, value).await;
+                let record = NewRecord { timestamp_ms: 1_000, key: None, value: None, headers: &[] };
+                producer.send("bills", Some(PartitionId(0)), &record).await.unwrap().acked().await.unwrap();
+            };
+            let restore =
+                async || cluster.call(api::restore_topic(id, &RestoreTopicRequest::default())).await;
+            write_both(&mut producer, "a").await;
+            delete_topic(cluster, "bills").await;
+            match fate {
+                "restored" => {
+                    restore().await;
+                    cluster.restart(101).await;
+                }
+                "purged" => cluster.call(api::purge_topic(id)).await,
+                _ => {}
+            }
+            sleep_ms(PUSH_MS).await;
+            let committed = producer.commit().await;
+            if fate == "purged" {
+                return committed.unwrap();
+            }
+            assert!(matches!(committed, Err(TransactionError::Abortable(_))), "{fate}: {committed:?}");
+            producer.abort().await.unwrap();
+            if fate == "deleted" {
+                restore().await;
+                sleep_ms(PUSH_MS).await;
+            }
+            write_both(&mut producer, "b").await;
+            producer.commit().await.unwrap();
+            assert_eq!(read_committed(&BrokerFixture::of(cluster, 101), 1).await, ["b"]);
+        });
+    }
 }

@@ -41,6 +41,19 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
         r#"{"name": "EvictedUntilMs", "type": "int64", "versions": "1+", "taggedVersions": "1+", "tag": 1001,
             "default": -1, "ignorable": true}"#,
     ),
+    // The topics of an open transaction, and for each one the leader epoch of its last restoration.
+    (
+        "TransactionLogValue",
+        "TransactionLogValue",
+        r#"{"name": "TopicIds", "type": "[]uuid", "versions": "1+", "taggedVersions": "1+", "tag": 1002,
+            "ignorable": true}"#,
+    ),
+    (
+        "TransactionLogValue",
+        "TransactionLogValue",
+        r#"{"name": "RestoredIn", "type": "[]int32", "versions": "1+", "taggedVersions": "1+", "tag": 1003,
+            "ignorable": true}"#,
+    ),
 ];
 
 /// Adds this project's own fields to a message schema.
