@@ -39,6 +39,7 @@ use uuid::Uuid;
 
 use super::{
     delay_headers::{due_ms, is_time, job_id},
+    placement::Placement,
     problems, requests,
     take::wait_for_jobs,
     target_partitions::TargetPartitions,
@@ -110,15 +111,6 @@ struct DelayedRecord {
     /// The reason why the record must not be delivered. Each attempt makes the job dead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     error: Option<String>,
-}
-
-/// The choice of the producer's partitioner. Clients hash keys in different ways, so the broker
-/// cannot repeat it.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct Placement {
-    partition: PartitionId,
-    /// The number of partitions from which the producer chose.
-    partitions: usize,
 }
 
 /// Records of a delay topic.
@@ -319,10 +311,18 @@ impl Delivery {
         })
     }
 
+    /// Returns 0 if the topic does not exist.
+    fn partition_count(&self, topic: &TopicName) -> usize {
+        self.context.image.read(|state| state.topic(topic.as_str()).map_or(0, |topic| topic.partitions.len()))
+    }
+
     async fn new_job(&self, record: ReadRecord) -> Result<NewJob, Problem> {
         let id = job_id(&record);
         let due = due_ms(&record, self.context.partitions.services().wall_clock().now().ms);
-        let source = Some(Placement { partition: record.partition, partitions: self.topic.partitions });
+        let target = self.partition_count(&self.topic.target);
+        let is_aligned = [self.topic.partitions, self.partition_count(&self.topic.name)].contains(&target);
+        let source =
+            Some(Placement { partition: record.partition, partitions: self.topic.partitions, is_aligned });
         let headers = record.headers.into_iter().filter(|header| due.is_err() || !is_time(header));
         let headers = headers.map(|header| RecordHeader { value: readable(header.value), ..header });
         let record = NewRecord {
@@ -423,9 +423,8 @@ impl Delivery {
             return Err(Problem::new(ErrorCode::InvalidRecord, delayed.error.unwrap_or_default()));
         };
         let partitions = gateway.topic(target).await?.partitions.len();
-        if let Some(source) = delayed.source.filter(|source| source.partitions == partitions) {
-            record.partition = Some(source.partition);
-        }
+        let delay_partitions = self.partition_count(&self.topic.name);
+        record.partition = delayed.source.and_then(|source| source.in_target(partitions, delay_partitions));
         let time_limit = |partition| self.target.time_limit(partition);
         let key = delayed.idempotency_key;
         let codec = records::codec_of_copy(u64::try_from(body.len()).unwrap_or(u64::MAX));

@@ -26,6 +26,7 @@ mod gateway;
 mod holds;
 mod inspect;
 mod metrics;
+mod placement;
 mod problems;
 mod queues;
 mod redrive;

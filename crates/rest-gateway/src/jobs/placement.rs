@@ -1,0 +1,47 @@
+//! Chooses the partition of a delayed record in its target.
+
+use common::PartitionId;
+use serde::{Deserialize, Serialize};
+
+/// The choice of the producer's partitioner. Clients hash keys in different ways, so the broker
+/// cannot repeat it.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Placement {
+    pub(super) partition: PartitionId,
+    /// The number of partitions from which the producer chose.
+    pub(super) partitions: usize,
+    /// Whether the target had as many partitions as the delay topic when the record was read.
+    #[serde(default)]
+    pub(super) is_aligned: bool,
+}
+
+impl Placement {
+    /// Returns the partition in the target, or `None` if the key must choose it. The arguments are
+    /// the current numbers of partitions.
+    ///
+    /// Topics grow one after the other, so it is enough that they match at one end of the delay.
+    /// Otherwise, a delay topic with one partition would fill only one of its target.
+    pub(super) fn in_target(self, target: usize, delay_topic: usize) -> Option<PartitionId> {
+        let matches = self.is_aligned || target == self.partitions || target == delay_topic;
+        let exists = usize::try_from(self.partition.0).is_ok_and(|index| index < target);
+        (matches && exists).then_some(self.partition)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_keeps_its_partition_if_the_topics_match_at_one_end_of_the_delay() {
+        let partition = PartitionId(3);
+        let aligned = Placement { partition, partitions: 4, is_aligned: true };
+        let unaligned = Placement { is_aligned: false, ..aligned };
+        assert_eq!(aligned.in_target(6, 4), Some(partition), "the target has grown");
+        assert_eq!(unaligned.in_target(4, 6), Some(partition), "the target grew second");
+        assert_eq!(unaligned.in_target(6, 6), Some(partition), "the delay topic grew second");
+        assert_eq!(unaligned.in_target(6, 4), None, "they never matched");
+        assert_eq!(aligned.in_target(3, 4), None, "the target was replaced by a smaller one");
+    }
+}
