@@ -16,12 +16,15 @@ use common::{
     topic_name::{JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC},
 };
 use http_api::{
-    holds::{CleanupHold, HoldReason, HoldReport},
+    holds::{CleanupHold, HoldQuery, HoldReason, HoldReport},
     paths,
 };
-use runtime::{TaskKind, Tasks, http::NoQueryParams};
+use runtime::{TaskKind, Tasks, http::QueryParams};
 use settings::broker_config::{LOG_CLEANER_BACKOFF_MS, LOG_RETENTION_CHECK_INTERVAL_MS};
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 use crate::{context::Context, health, jobs};
 
@@ -36,6 +39,41 @@ const INCOMPLETE_MAX: Duration = Duration::from_secs(3_600);
 /// The time after which incomplete collections are logged. A failover takes less.
 const INCOMPLETE_WARNING: Duration = Duration::from_secs(60);
 
+/// How long a request waits for a collection. Each one can wait for a broker that does not respond.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Requests for a collection before the next periodic one. Concurrent requests share it.
+#[derive(Debug, Default)]
+pub(crate) struct HoldRequests {
+    /// The number of requests.
+    received: watch::Sender<u64>,
+    /// The number of requests from before the start of the last finished collection.
+    served: watch::Sender<u64>,
+}
+
+impl HoldRequests {
+    /// Waits for a collection that begins after this call.
+    async fn collect(&self) {
+        self.received.send_modify(|count| *count += 1);
+        let (number, mut served) = (*self.received.borrow(), self.served.subscribe());
+        let _ = timeout(REQUEST_TIMEOUT, served.wait_for(|served| *served >= number)).await;
+    }
+}
+
+/// Makes a new hold known to all brokers. Those that do not respond find it with their next
+/// collection.
+pub(crate) async fn announce(context: &Context) {
+    let (online, path) = (online_brokers(context), format!("{}?collect=true", paths::STORAGE_HOLDS));
+    tokio::join!(context.jobs.hold_requests.collect(), context.records.ask_all::<HoldReport>(online, &path));
+}
+
+fn online_brokers(context: &Context) -> Vec<BrokerId> {
+    context.image.read(|state| {
+        let online = state.brokers().filter(|broker| broker.status != BrokerStatus::Offline);
+        online.map(|broker| broker.broker_id).collect()
+    })
+}
+
 /// List the records that retention and compaction must keep
 ///
 /// The response covers the share groups and delay topics whose state is on this broker.
@@ -44,9 +82,16 @@ const INCOMPLETE_WARNING: Duration = Duration::from_secs(60);
     path = paths::STORAGE_HOLDS,
     tag = "storage",
     operation_id = "listHolds",
+    params(HoldQuery),
     responses((status = 200, body = HoldReport)),
 )]
-pub(super) async fn report(State(context): State<Arc<Context>>, _: NoQueryParams) -> Json<HoldReport> {
+pub(super) async fn report(
+    State(context): State<Arc<Context>>,
+    QueryParams(query): QueryParams<HoldQuery>,
+) -> Json<HoldReport> {
+    if query.collect {
+        context.jobs.hold_requests.collect().await;
+    }
     Json(local_report(&context).await)
 }
 
@@ -82,11 +127,14 @@ struct HoldCollector {
 impl HoldCollector {
     async fn run(mut self) {
         let config = self.context.partitions.services().config().clone();
+        let mut requests = self.context.jobs.hold_requests.received.subscribe();
         loop {
+            let received = *requests.borrow_and_update();
             self.collect().await;
+            self.context.jobs.hold_requests.served.send_replace(received);
             let interval =
                 config.get(LOG_CLEANER_BACKOFF_MS).min(config.get(LOG_RETENTION_CHECK_INTERVAL_MS));
-            sleep((interval / 2).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
+            let _ = timeout((interval / 2).clamp(INTERVAL_MIN, INTERVAL_MAX), requests.changed()).await;
         }
     }
 
@@ -103,8 +151,7 @@ impl HoldCollector {
         let mut reports: BTreeMap<BrokerId, HoldReport> = BTreeMap::new();
         if expected > 0 {
             reports.insert(context.broker_id, local_report(&context).await);
-            let online = metadata.brokers().filter(|broker| broker.status != BrokerStatus::Offline);
-            let online: Vec<BrokerId> = online.map(|broker| broker.broker_id).collect();
+            let online = online_brokers(&context);
             reports.extend(context.records.ask_all::<HoldReport>(online, paths::STORAGE_HOLDS).await.0);
         }
         let covered = reports.values().map(|report| report.state_partitions).fold(0, usize::saturating_add);

@@ -29,6 +29,7 @@ use super::{
 use crate::{
     context::Context,
     forward::{COORDINATOR_TIMEOUT, CoordinatorRequest, check_metadata, not_available, retry_until},
+    holds,
 };
 
 /// List job queues
@@ -142,6 +143,7 @@ pub(crate) async fn put(
         let put = PutQueue { queue: queue.clone(), changes: changes.clone(), deliver_to };
         let changed = requests::call(&context, &queue, put).await?;
         if let Some(target) = &settings.deliver_to {
+            holds::announce(&context).await;
             // The delay topic keeps the records that it delivers.
             let added = context.kafka.inherited_denials().add(target, queue.as_str()).await;
             added.map_err(|reason| {

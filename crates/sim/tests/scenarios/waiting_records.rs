@@ -225,6 +225,54 @@ fn a_delayed_record_reaches_a_new_partition_at_once() {
 }
 
 #[test]
+fn delayed_records_keep_their_partition_while_the_topics_grow() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create_topic(cluster, "orders", 2, &[101]).await;
+        create_topic(cluster, "due", 2, &[101]).await;
+        sleep_ms(PUSH_MS).await;
+        let queue = "/api/v1/queues/orders";
+        assert_eq!(broker.put(queue, br#"{"deliverTo": "due", "paused": true}"#.to_vec()).await.status, 200);
+        for topic in ["due", "orders"] {
+            let records = (0..10).map(|key| json!({"key": format!("k{key}"), "value": "v", "partition": 1}));
+            let records = json!({"records": records.collect::<Vec<_>>()});
+            assert_eq!(broker.post("/api/v1/topics/orders/records", &records).await.status, 200);
+            sleep_ms(ROUNDS_MS).await;
+            add_partitions(cluster, topic, 3).await;
+            sleep_ms(ROUNDS_MS).await;
+        }
+        assert_eq!(broker.put(queue, br#"{"paused": false}"#.to_vec()).await.status, 200);
+        sleep_ms(ROUNDS_MS).await;
+        let page = broker.get("/api/v1/topics/due/partitions/1/records?offset=0").await;
+        assert_eq!(page.json::<Value>().unwrap()["records"].as_array().unwrap().len(), 20);
+    });
+}
+
+#[test]
+fn retention_spares_a_delay_topic_as_soon_as_it_has_a_target() {
+    scenario(async |cluster| {
+        let settings = ["log.retention.check.interval.ms=100"];
+        cluster.start_brokers(&[102], &settings).await;
+        let broker = BrokerFixture::start(cluster, &settings).await;
+        create(cluster, "due", &[101]).await;
+        // Each round meets another phase of the periodic collection of holds.
+        for round in 0..8 {
+            let topic = format!("later-{round}");
+            create(cluster, &topic, &[101 + round % 2]).await;
+            configure(cluster, &topic, ("retention.ms", "1")).await;
+            sleep_ms(1_030).await;
+            let target = br#"{"deliverTo": "due"}"#.to_vec();
+            assert_eq!(broker.put(&format!("/api/v1/queues/{topic}"), target).await.status, 200);
+            let records = json!({"records": [{"value": "v"}]});
+            assert_eq!(broker.post(&format!("/api/v1/topics/{topic}/records"), &records).await.status, 200);
+        }
+        sleep_ms(ROUNDS_MS).await;
+        let page = broker.get("/api/v1/topics/due/partitions/0/records?offset=0").await;
+        assert_eq!(page.json::<Value>().unwrap()["records"].as_array().unwrap().len(), 8);
+    });
+}
+
+#[test]
 fn a_delayed_record_that_exceeds_a_request_stops_no_other() {
     scenario(async |cluster| {
         let broker = BrokerFixture::start(cluster, &[]).await;
