@@ -330,7 +330,39 @@ fn find(partition: &Partition, spec: OffsetSpec, epoch: LeaderEpoch) -> Result<O
 
 #[cfg(test)]
 mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use common::BrokerId;
+    use replica::FollowerFetch;
+    use replica_manager::partition::{
+        Reader,
+        testing::{self, EPOCH, ME},
+    };
+    use settings::Configs;
+
     use super::*;
+
+    #[test]
+    fn a_leader_that_lacks_committed_records_resets_no_group() {
+        let replicas = [ME, BrokerId(2)];
+        let partition = testing::partition(&SimDisk::new(), &Configs::default(), &[], &replicas, &replicas);
+        let (leader_epoch, _) = partition.leader_epoch().unwrap();
+        let key = StateKey::new("g", TopicId(Uuid::nil()), 0);
+        let stored =
+            ShareState { state_epoch: 1, leader_epoch: None, start: Some(Offset(5)), batches: Vec::new() };
+        let reset = || reset_after_loss(&key, &partition, leader_epoch, &stored);
+        assert_eq!(reset().unwrap().unwrap().start, Some(Offset(0)), "no replica has reported the records");
+        let fetch = FollowerFetch {
+            broker_id: BrokerId(2),
+            broker_epoch: EPOCH,
+            leader_epoch,
+            fetch_offset: Offset(5),
+            last_fetched_epoch: Some(leader_epoch),
+            log_start: Offset(0),
+            high_watermark: Offset(5),
+        };
+        assert!(partition.plan_read(Reader::Follower(fetch), Offset(5), 1).is_err());
+        assert_eq!(reset(), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+    }
 
     #[test]
     fn slots_without_a_state_are_removed() {
