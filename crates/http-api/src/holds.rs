@@ -1,6 +1,6 @@
 //! `GET /api/v1/storage/holds`: the records that retention and compaction must not remove yet.
 
-use common::{LeaderEpoch, Offset, PartitionId, TopicId};
+use common::{Offset, PartitionId, TopicId};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -24,7 +24,7 @@ pub struct HoldReport {
 }
 
 /// Keeps the records of a partition from an offset on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CleanupHold {
     /// The topic.
@@ -38,19 +38,11 @@ pub struct CleanupHold {
 }
 
 /// Why records are needed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum HoldReason {
-    /// A consumer of a share group can still reject them.
-    #[serde(rename_all = "camelCase")]
-    Leased {
-        /// The epoch of the leader that has delivered them.
-        leader_epoch: LeaderEpoch,
-        /// Time until the last lease ends, in ms.
-        remaining_ms: u64,
-    },
-    /// Their dead letters are not written yet.
-    DeadLetter,
+    /// The share group with this id has not finished them, so they can become dead letters.
+    ShareGroup(String),
     /// The queue of their delay topic has not read them yet.
     Delayed,
 }

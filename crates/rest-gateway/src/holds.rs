@@ -2,17 +2,13 @@
 //! that share groups and delay topics still need.
 //!
 //! A broker that fails takes its reports with it. Its holds therefore stay until another broker has
-//! loaded the state, or until its leases have ended.
+//! loaded the state.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
 use common::{
-    BrokerId, BrokerStatus, LeaderEpoch, PartitionId, TopicId,
+    BrokerId, BrokerStatus, Offset, PartitionId, TopicId,
     topic_name::{JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC},
 };
 use http_api::{
@@ -106,7 +102,7 @@ pub fn start_hold_collection(tasks: &Tasks, context: &Arc<Context>) {
     context.partitions.services().cleanup_holds().begin_collection();
     let collector = HoldCollector {
         context: Arc::clone(context),
-        known: Vec::new(),
+        known: BTreeMap::new(),
         complete_at: Instant::now(),
         is_overdue: false,
     };
@@ -117,8 +113,8 @@ pub fn start_hold_collection(tasks: &Tasks, context: &Arc<Context>) {
 
 struct HoldCollector {
     context: Arc<Context>,
-    /// The holds, each with the time of its report.
-    known: Vec<(CleanupHold, Instant)>,
+    /// The offset of each hold.
+    known: BTreeMap<(TopicId, PartitionId, HoldReason), Offset>,
     /// When the reports last covered all states.
     complete_at: Instant,
     is_overdue: bool,
@@ -170,43 +166,34 @@ impl HoldCollector {
             );
         }
         let is_usable = is_complete || self.complete_at.elapsed() > INCOMPLETE_MAX;
-        self.merge(&reports, is_complete, is_usable);
-        holds.finish_collection(self.known.iter().map(|(hold, _)| *hold), is_usable.then_some(metadata));
-    }
-
-    /// Adds the reported holds, and removes the earlier ones that have ended.
-    fn merge(&mut self, reports: &BTreeMap<BrokerId, HoldReport>, is_complete: bool, is_usable: bool) {
-        let reported = || reports.values().flat_map(|report| &report.holds);
-        // A delay topic has one queue, but several groups can have dead letters in a partition.
-        let identity = |hold: &CleanupHold| {
-            let offset = (hold.reason == HoldReason::DeadLetter).then_some(hold.offset);
-            (hold.topic_id, hold.partition, hold.reason, offset)
-        };
-        let renewed: BTreeSet<_> = reported().map(identity).collect();
-        let context = &self.context;
-        self.known.retain(|(hold, reported_at)| match hold.reason {
-            HoldReason::Leased { leader_epoch, remaining_ms } => {
-                let leader = leader_in(context, hold.topic_id, hold.partition, leader_epoch);
-                !leader.is_some_and(|leader| reports.contains_key(&leader))
-                    && reported_at.elapsed() < Duration::from_millis(remaining_ms)
-            }
-            HoldReason::DeadLetter => !is_usable && !renewed.contains(&identity(hold)),
-            HoldReason::Delayed => !is_complete && !renewed.contains(&identity(hold)),
+        self.known.retain(|(_, _, reason), _| match reason {
+            HoldReason::ShareGroup(_) => !is_usable,
+            HoldReason::Delayed => !is_complete,
         });
-        let now = Instant::now();
-        self.known.extend(reported().map(|hold| (*hold, now)));
+        let known = self.merge(reports.into_values().flat_map(|report| report.holds));
+        holds.finish_collection(known.iter().cloned(), is_usable.then_some(metadata));
+        for hold in &known {
+            context.kafka.advance_share_hold(hold);
+        }
     }
-}
 
-/// Returns the leader of a partition if `epoch` is still the current one.
-fn leader_in(
-    context: &Context,
-    topic: TopicId,
-    partition: PartitionId,
-    epoch: LeaderEpoch,
-) -> Option<BrokerId> {
-    context.image.read(|state| {
-        let partition = state.topic_by_id(topic)?.partitions.get(usize::try_from(partition.0).ok()?)?;
-        partition.leader.filter(|_| partition.leader_epoch == epoch)
-    })
+    /// Adds or updates the reported holds. Returns all holds.
+    fn merge(&mut self, reported: impl Iterator<Item = CleanupHold>) -> Vec<CleanupHold> {
+        let mut lowest = BTreeMap::new();
+        // During a failover, two brokers can report the same state.
+        for CleanupHold { topic_id, partition, offset, reason } in reported {
+            let held = lowest.entry((topic_id, partition, reason)).or_insert(offset);
+            *held = offset.min(*held);
+        }
+        self.known.append(&mut lowest);
+        let known = self.known.clone().into_iter();
+        known
+            .map(|((topic_id, partition, reason), offset)| CleanupHold {
+                topic_id,
+                partition,
+                offset,
+                reason,
+            })
+            .collect()
+    }
 }

@@ -116,7 +116,8 @@ pub struct CompactionJob {
 #[derive(Debug)]
 #[must_use = "pass it to `Log::start_swap`"]
 pub struct CompactionStep {
-    truncations: u64,
+    /// The number of truncations when the job was planned. `None` if the step is cancelled.
+    truncations: Option<u64>,
     /// The old segments and the one that replaces them.
     swap: Option<(Vec<Segment>, Segment)>,
     /// Markers of aborted transactions that have no batches left.
@@ -129,7 +130,19 @@ pub struct CompactionStep {
     pub kept_bytes: u64,
 }
 
+impl CompactionStep {
+    /// Makes the step obsolete. [`Log::start_swap`] then only removes its files.
+    pub fn cancel(&mut self) {
+        self.truncations = None;
+    }
+}
+
 impl CompactionJob {
+    /// Returns the offset from which the job changes no record.
+    pub fn end(&self) -> Offset {
+        self.segments.last().map_or(self.first_dirty, |segment| segment.end)
+    }
+
     /// Keeps the tombstones and markers that other replicas may still need. `compacted_until` is
     /// the lowest [`Log::compacted_until`] of these replicas. Call this before the first step.
     pub fn keep_for_replicas(&mut self, compacted_until: Offset) {
@@ -159,7 +172,7 @@ impl CompactionJob {
         let end = cleaner.map.end();
         let group = self.next_group(end);
         let mut step = CompactionStep {
-            truncations: self.truncations,
+            truncations: Some(self.truncations),
             swap: None,
             unneeded_markers: Vec::new(),
             cleaned: None,
@@ -185,8 +198,7 @@ impl CompactionJob {
 
     /// Performs the first pass: adds the last offset of each key to the map, until the map is full.
     fn collect_keys(&self) -> Result<Cleaner, LogError> {
-        let until = self.segments.last().map_or(self.first_dirty, |segment| segment.end);
-        let offsets = usize::try_from(until - self.first_dirty).unwrap_or(usize::MAX);
+        let offsets = usize::try_from(self.end() - self.first_dirty).unwrap_or(usize::MAX);
         let mut map = OffsetMap::new(self.settings.buffer_bytes, offsets, self.first_dirty);
         let mut transactions = TransactionCleaner::new(self.aborted_since(self.first_dirty));
         'segments: for segment in self.segments.iter().filter(|segment| segment.end > self.first_dirty) {
@@ -422,7 +434,7 @@ impl Log {
     pub fn start_swap(&mut self, step: CompactionStep) -> Result<Option<SwapJob>, LogError> {
         let (old, new) = step.swap.map_or((Vec::new(), None), |(old, new)| (old, Some(new)));
         let mut job = None;
-        if step.truncations == self.compaction.truncations {
+        if step.truncations == Some(self.compaction.truncations) {
             let CompactionStep { unneeded_markers, cleaned, .. } = step;
             let step = Some(CompactionProgress { unneeded_markers, cleaned });
             job = self.plan_swap(SegmentSwap { old, new: new.iter().cloned().collect(), step })?;

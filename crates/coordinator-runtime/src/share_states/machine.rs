@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 
-use common::{LeaderEpoch, TopicId};
+use common::{LeaderEpoch, Offset, TopicId};
 use coordinator::{MemoryBudget, MemoryShare, Now, ProducerId, Token, Topics};
 use share::{
     InitializeState, ReadState, ShareState, ShareStates, StateError, StateKey, StateRecord, StateSummary,
@@ -29,6 +29,7 @@ pub(crate) enum StateRequest {
     /// Lists the states that have pending dead letters.
     ListWithDeadLetters,
     ListKeys,
+    ListStarts,
 }
 
 /// The reply to a [`StateRequest`].
@@ -44,6 +45,8 @@ pub(crate) enum StateReply {
     Listed(Vec<(StateKey, StateSummary)>),
     /// The reply to `ListKeys`.
     Keys(Vec<StateKey>),
+    /// The reply to `ListStarts`.
+    Starts(Vec<(StateKey, Offset)>),
 }
 
 /// The states in one partition of `__share_group_state`.
@@ -148,7 +151,10 @@ impl StateMachine for ShareStateMachine {
 
     fn is_read_only(request: &StateRequest) -> bool {
         match request {
-            StateRequest::Summarize(_) | StateRequest::ListWithDeadLetters | StateRequest::ListKeys => true,
+            StateRequest::Summarize(_)
+            | StateRequest::ListWithDeadLetters
+            | StateRequest::ListKeys
+            | StateRequest::ListStarts => true,
             // A read is not read-only, because it stores the leader epoch.
             StateRequest::Read(_)
             | StateRequest::Initialize(_)
@@ -185,6 +191,7 @@ impl ShareStateMachine {
             StateRequest::Delete(key) => (self.states.delete(&key), StateReply::Changed(Ok(()))),
             StateRequest::Summarize(key) => (None, StateReply::Summary(self.states.summary(&key))),
             StateRequest::ListWithDeadLetters => (None, StateReply::Listed(self.states.with_dead_letters())),
+            StateRequest::ListStarts => (None, StateReply::Starts(self.states.starts())),
             StateRequest::ListKeys => (None, StateReply::Keys(self.states.keys().cloned().collect())),
         }
     }
@@ -211,7 +218,6 @@ fn encode(
 
 #[cfg(test)]
 mod tests {
-    use common::Offset;
     use uuid::Uuid;
 
     use super::*;

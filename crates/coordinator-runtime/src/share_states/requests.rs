@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use common::PartitionId;
+use common::{Offset, PartitionId};
 use coordinator::{MemoryBudget, Topics};
 use replica_manager::partition::Partitions;
 use runtime::Tasks;
@@ -117,14 +117,27 @@ impl ShareGroupStates {
         }
     }
 
-    /// Returns the states on this broker that have pending dead letters, with one list for each
-    /// partition of `__share_group_state`. Skips partitions that are being loaded.
-    pub async fn with_dead_letters(&self) -> Vec<Vec<(StateKey, StateSummary)>> {
+    /// Returns the states on this broker that have pending dead letters. Skips partitions that are
+    /// being loaded.
+    pub async fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
         let mut found = Vec::new();
         for partition in self.host.partitions() {
             let listed = self.host.call(partition, StateRequest::ListWithDeadLetters).await;
             if let Ok(StateReply::Listed(states)) = listed {
-                found.push(states);
+                found.extend(states);
+            }
+        }
+        found
+    }
+
+    /// Returns the start offsets of the states on this broker, with one list for each partition of
+    /// `__share_group_state`. Skips partitions that are being loaded.
+    pub async fn starts(&self) -> Vec<Vec<(StateKey, Offset)>> {
+        let mut found = Vec::new();
+        for partition in self.host.partitions() {
+            if let Ok(StateReply::Starts(starts)) = self.host.call(partition, StateRequest::ListStarts).await
+            {
+                found.push(starts);
             }
         }
         found

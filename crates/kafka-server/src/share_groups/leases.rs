@@ -105,6 +105,18 @@ impl SharedPartition {
         Ok(LeasedRecords { batches, ranges: acquired.ranges, _memory: acquired.memory })
     }
 
+    /// Lets the next leader keep the records of a long lease. Call this after leasing records or
+    /// extending their lease, and before the response.
+    ///
+    /// # Errors
+    /// Returns the reason why the lease was not stored.
+    pub async fn store_lease(&self, duration_ms: i64) -> Result<(), ErrorCode> {
+        match self.state.store_lease(duration_ms).result().await {
+            ErrorCode::NONE => Ok(()),
+            code => Err(code),
+        }
+    }
+
     /// Undoes the delivery of records that have not left the cluster.
     pub fn give_back(&self, owner: &Owner, ranges: &[AcquiredRange]) {
         self.state.give_back(owner, ranges);

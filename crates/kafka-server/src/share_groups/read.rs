@@ -75,7 +75,7 @@ impl GroupPartition {
             Err(_) if options.may_wait => self.reading.lock().await,
             Err(_) => return Ok(AcquiredRecords::default()),
         };
-        self.hold_for_read();
+        self.hold_for_read().await;
         // Consumers allow 50 MiB by default, but the requested number of records usually takes much
         // less.
         let mut wanted = options.records_max.min(self.settings().share.record_locks_max);

@@ -40,12 +40,15 @@ impl ShareGroups {
         ShareConnection { groups: Arc::clone(self), id }
     }
 
-    /// Starts loading the state of a partition, unless it is already loaded.
+    /// Starts loading the state of a partition, unless it is already loaded. The group then skips
+    /// expired records.
     pub(crate) fn load(self: &Arc<Self>, group_id: &Arc<str>, partition: Arc<Partition>) {
         let (groups, group_id) = (Arc::clone(self), Arc::clone(group_id));
         self.partitions.tasks.spawn(TaskKind::Background, "share.load", move |_| async move {
             // After an error, the next fetch or the next search for dead letters loads the state.
-            let _ = groups.partitions.get(&group_id, &partition, MissingStart::Refuse).await;
+            if let Ok(loaded) = groups.partitions.get(&group_id, &partition, MissingStart::Refuse).await {
+                loaded.skip_expired();
+            }
         });
     }
 

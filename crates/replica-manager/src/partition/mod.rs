@@ -52,7 +52,11 @@ mod tier;
 
 pub use error::PartitionError;
 pub use history::{HISTORY_ENTRIES_MAX, PartitionHistory};
-pub use maintenance::{compaction_pauses::CompactionPauses, holds::CleanupHolds, metrics::IntegrityMetrics};
+pub use maintenance::{
+    compaction_pauses::CompactionPauses,
+    holds::{CleanupHolds, ExpiredRecords},
+    metrics::IntegrityMetrics,
+};
 pub use metrics::PartitionCollector;
 pub use partition::{Partition, PartitionEvent, PartitionName};
 pub(crate) use peers::Peers;

@@ -211,7 +211,6 @@ impl Partition {
             self.services.repairs.add(self);
         }
         self.apply_effects(state, effects);
-        self.abort_interrupted_transactions(state);
     }
 
     /// Applies a new desired state.
@@ -220,7 +219,12 @@ impl Partition {
         let now = self.services.now();
         let settings = self.services.replica_settings(&desired.config, &desired.metadata);
         self.work.set(&desired.config);
-        self.services.cleanup_holds().forget_expired(&self.name);
+        let holds = self.services.cleanup_holds();
+        if desired.metadata.partition.leader_epoch != state.desired.metadata.partition.leader_epoch {
+            holds.begin_leader_epoch(&self.name);
+        } else if desired.config != state.desired.config {
+            holds.forget_expired(&self.name);
+        }
         state.desired = desired.clone();
         let Ok(running) = state.running() else { return };
         let options = log_options(&desired.config, running.log.options().tail_bytes);
@@ -252,7 +256,6 @@ impl Partition {
             state.confirmed.clear();
         }
         self.apply_effects(&mut state, effects);
-        self.abort_interrupted_transactions(&mut state);
         drop(state);
         if change != RoleChange::None {
             self.services.role_changes.add(self);

@@ -140,6 +140,7 @@ pub(super) async fn lease(
     let started_ms = context.partitions.services().wall_clock().now().ms;
     let mut poll = LeaderPoll {
         context,
+        group_id,
         request,
         guard: LeaseGuard { owner: owner(id), leased: Vec::new() },
         records: Vec::new(),
@@ -167,6 +168,7 @@ pub(super) async fn lease(
 /// A poll in progress.
 struct LeaderPoll<'a> {
     context: &'a Context,
+    group_id: &'a str,
     request: &'a PollRequest,
     guard: LeaseGuard,
     records: Vec<PolledRecord>,
@@ -199,6 +201,10 @@ impl LeaderPoll<'_> {
         let LeasedRecords { batches, ranges, .. } = leased;
         let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else { return Ok(()) };
         self.guard.leased.push((shared.clone(), ranges.clone()));
+        if let Err(code) = shared.store_lease(self.request.lease_ms).await {
+            shared.give_back(&owner, &ranges);
+            return Err(from_share_code(self.group_id, *id, code));
+        }
         self.bytes += batches.iter().map(bytes::Bytes::len).sum::<usize>();
         let (format, is_first) = (self.request.format, self.records.is_empty());
         let range = LeasedRange { partition: *id, first: first.first, last: last.last, format, is_first };
@@ -423,7 +429,10 @@ impl LeaderAcknowledgement<'_> {
         let held = shared.count_held(&owner, &leased.ranges);
         match request.lease_ms {
             _ if request.release => shared.release(&owner),
-            Some(ms) => shared.extend(&owner, &leased.ranges, ms),
+            Some(ms) => {
+                shared.extend(&owner, &leased.ranges, ms);
+                shared.store_lease(ms).await.map_err(|code| from_share_code(group_id, partition, code))?;
+            }
             None => {}
         }
         let is_lost = requested.is_empty() && request.lease_ms.is_some() && held == 0;

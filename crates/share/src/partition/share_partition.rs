@@ -20,6 +20,8 @@ pub struct SharePartition {
     pub(super) runs: Runs,
     /// Whether the start offset has moved without a decision that would store it.
     pub(super) has_unsaved_start: bool,
+    /// Held records below this offset are stored as delivered at least once.
+    pub(super) stored_deliveries_end: i64,
     pub(super) is_writing: bool,
     /// The number of writes so far.
     pub(super) writes: u64,
@@ -34,6 +36,7 @@ impl SharePartition {
             end: start,
             runs: Runs::default(),
             has_unsaved_start: false,
+            stored_deliveries_end: 0,
             is_writing: false,
             writes: 0,
         };
@@ -68,15 +71,6 @@ impl SharePartition {
     /// Returns the time of the next [`tick`](Self::tick).
     pub fn next_deadline(&self) -> Option<i64> {
         self.runs.next_deadline().map(|(deadline_ms, _)| deadline_ms)
-    }
-
-    /// Returns the time at which the last lock expires.
-    pub fn last_deadline(&self) -> Option<i64> {
-        let deadlines = self.runs.iter().filter_map(|(_, run)| match &run.status {
-            Status::Acquired(lock) => Some(lock.deadline_ms),
-            Status::Deciding(_) | Status::Settled(_) => None,
-        });
-        deadlines.max()
     }
 
     /// Releases the records whose locks have expired.

@@ -34,6 +34,13 @@ impl SharePartition {
         WriteId(self.writes.saturating_add(1))
     }
 
+    /// Stores the records that consumers hold as delivered, so that the next leader does not
+    /// [skip](Self::skip_expired) them. Returns the write that does so.
+    pub fn store_deliveries(&mut self) -> WriteId {
+        (self.stored_deliveries_end, self.has_unsaved_start) = (self.end, true);
+        self.next_write()
+    }
+
     /// Returns the next state to store. `None` if nothing has changed, or if another write is in
     /// progress.
     pub fn take_write(&mut self) -> Option<StateWrite> {
@@ -54,7 +61,7 @@ impl SharePartition {
         let mut start = self.start;
         let mut batches: Vec<StateBatch> = Vec::new();
         for (first, run) in self.runs.iter() {
-            let batch = stored(first, run);
+            let batch = stored(first, run, i16::from(first < self.stored_deliveries_end));
             if batches.is_empty() && batch.state.is_finished() {
                 start = run.last.saturating_add(1);
                 continue;
@@ -97,11 +104,14 @@ fn after_write(run: &Run, is_stored: bool, config: &ShareConfig, now_ms: i64) ->
     }
 }
 
-/// Returns the stored form of a run. Deliveries in progress are not stored.
-fn stored(first: i64, run: &Run) -> StateBatch {
+/// Returns the stored form of a run. A delivery in progress is not counted, except to reach
+/// `deliveries_min`.
+fn stored(first: i64, run: &Run, deliveries_min: i16) -> StateBatch {
     let (state, delivery_count) = match &run.status {
         Status::Settled(state) => (*state, run.deliveries),
-        Status::Acquired(_) => (DeliveryState::Available, run.deliveries.saturating_sub(1)),
+        Status::Acquired(_) => {
+            (DeliveryState::Available, run.deliveries.saturating_sub(1).max(deliveries_min))
+        }
         Status::Deciding(decision) => (decision.state, run.deliveries),
     };
     StateBatch { first: Offset(first), last: Offset(run.last), state, delivery_count }

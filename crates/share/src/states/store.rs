@@ -282,6 +282,11 @@ impl ShareStates {
         found.filter_map(|(key, _)| Some((key.clone(), self.summary(key)?))).collect()
     }
 
+    /// Returns the start offsets of all states that have one, sorted by group.
+    pub fn starts(&self) -> Vec<(StateKey, Offset)> {
+        self.states.iter().filter_map(|(key, state)| Some((key.clone(), state.start?))).collect()
+    }
+
     /// Returns the topics that have states. The result can contain duplicates.
     pub fn topics(&self) -> impl Iterator<Item = TopicId> {
         self.states.keys().map(|key| key.topic_id)

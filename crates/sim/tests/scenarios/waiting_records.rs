@@ -25,6 +25,9 @@ const SETTINGS: &[&str] = &[
 /// Long enough for several rounds of retention and compaction.
 const ROUNDS_MS: u64 = 6_000;
 
+/// How long a leader skips no expired records after it has loaded the state of a group.
+const TAKEOVER_MS: u64 = 60_000;
+
 const CLEANUPS: [(&str, &str); 2] = [("retention.ms", "1"), ("cleanup.policy", "compact")];
 
 pub(crate) async fn configure(cluster: &SimCluster, topic: &str, (name, value): (&str, &str)) {
@@ -96,6 +99,89 @@ fn retention_keeps_a_leased_record_across_a_failover() {
 #[test]
 fn compaction_keeps_a_leased_record_across_a_failover() {
     scenario(async |cluster| check_lease_across_failover(cluster, CLEANUPS[1]).await);
+}
+
+/// No broker has collected the lease when the leader fails.
+async fn check_failover_right_after_a_lease(cluster: &SimCluster, cleanup: (&str, &str)) {
+    cluster.start_brokers(&[102, 103], SETTINGS).await;
+    let broker = BrokerFixture::start(cluster, SETTINGS).await;
+    create(cluster, "orders", &[102, 103, 101]).await;
+    write(&broker, 1).await;
+    post_to_group(&broker, "ack", json!({"lease": lease(&broker, 1).await["lease"]})).await;
+    sleep_ms(ROUNDS_MS).await;
+    write(&broker, 3).await;
+    let polled = lease(&broker, 1).await;
+    cluster.crash(102).await;
+    configure(cluster, "orders", cleanup).await;
+    // The new leader now skips expired records.
+    sleep_ms(TAKEOVER_MS + 2 * ROUNDS_MS).await;
+    reject(&broker, &polled).await;
+    assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+}
+
+#[test]
+fn retention_keeps_a_record_whose_leader_fails_right_after_the_lease() {
+    scenario(async |cluster| check_failover_right_after_a_lease(cluster, CLEANUPS[0]).await);
+}
+
+#[test]
+fn compaction_keeps_a_record_whose_leader_fails_right_after_the_lease() {
+    scenario(async |cluster| check_failover_right_after_a_lease(cluster, CLEANUPS[1]).await);
+}
+
+#[test]
+fn a_record_that_the_next_leader_has_compacted_is_copied_from_another_replica() {
+    scenario(async |cluster| {
+        cluster.start_brokers(&[102, 103], SETTINGS).await;
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        let configs = [("log.cleaner.backoff.ms".to_owned(), Some("3600000".to_owned()))].into();
+        let pause = AlterBrokerConfigsRequest { configs };
+        cluster.call(api::alter_broker_configs(Some(common::BrokerId(102)), &pause)).await;
+        sleep_ms(ROUNDS_MS).await;
+        create(cluster, "orders", &[102, 103, 101]).await;
+        configure(cluster, "orders", CLEANUPS[1]).await;
+        write(&broker, 3).await;
+        sleep_ms(2 * ROUNDS_MS).await;
+        let polled = lease(&broker, 1).await;
+        cluster.crash(102).await;
+        wait_for_cleanup(&broker).await;
+        reject(&broker, &polled).await;
+        sleep_ms(ROUNDS_MS).await;
+        cluster.start(102).await;
+        assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+    });
+}
+
+#[test]
+fn a_record_that_is_rejected_after_its_lease_has_expired_keeps_its_content() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        write(&broker, 3).await;
+        let poll = json!({"topics": ["orders"], "maxWaitMs": 20_000, "leaseMs": 100, "maxRecords": 1});
+        let polled = post_to_group(&broker, "poll", poll).await;
+        configure(cluster, "orders", ("cleanup.policy", "compact,delete")).await;
+        configure(cluster, "orders", ("retention.ms", "1")).await;
+        sleep_ms(TAKEOVER_MS + ROUNDS_MS).await;
+        reject(&broker, &polled).await;
+        assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
+        wait_for_cleanup(&broker).await;
+    });
+}
+
+#[test]
+fn an_idle_group_delays_retention_only_for_a_minute() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        write(&broker, 3).await;
+        post_to_group(&broker, "ack", json!({"lease": lease(&broker, 1).await["lease"]})).await;
+        cluster.restart(101).await;
+        configure(cluster, "orders", ("retention.bytes", "1")).await;
+        sleep_ms(TAKEOVER_MS + ROUNDS_MS).await;
+        let page = broker.get("/api/v1/topics/orders/partitions/0/records?offset=earliest").await;
+        assert_eq!(page.json::<Value>().unwrap()["records"][0]["offset"], 2);
+    });
 }
 
 #[test]

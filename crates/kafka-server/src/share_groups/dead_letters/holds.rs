@@ -1,83 +1,115 @@
 //! Keeps records in the log while they can become dead letters, which are copied from there.
+//!
+//! Retention and compaction stop at the stored start offset of a group, which survives a failover.
+//! So that an idle or slow group does not delay retention, the leader moves this offset past the
+//! expired records that were never delivered.
 
 use std::collections::BTreeMap;
 
-use common::PartitionId;
+use common::{Offset, PartitionId};
 use http_api::holds::{CleanupHold, HoldReason, HoldReport};
+use kafka_wire::ErrorCode;
+use replica::Isolation;
+use replica_manager::partition::{OffsetLookup, OffsetSpec};
 
-use crate::{Server, share_groups::GroupPartition};
-
-/// How long a group holds its next records after a read, in ms. This covers the time between an
-/// acknowledgement and the next read.
-const ACTIVE_MS: i64 = 3_000;
+use crate::{
+    Server,
+    api::TopicRef,
+    share_groups::{GroupPartition, PendingAcknowledgement, settings::ShareGroupSettings},
+};
 
 /// The minimum time between two holds for reads, in ms. All partitions share their lock.
 const RENEWAL_MS: i64 = 1_000;
 
 /// How long a new leader skips no expired records, in ms. It does not know which of them the
-/// previous leader has leased.
+/// previous leader has leased. Longer leases are therefore stored.
 const TAKEOVER_MS: i64 = 60_000;
 
+impl ShareGroupSettings {
+    fn holds_records(&self) -> bool {
+        self.share.has_dead_letters && self.copies_dead_records
+    }
+}
+
 impl GroupPartition {
-    fn copies_records(&self) -> bool {
-        let settings = self.settings();
-        settings.share.has_dead_letters && settings.copies_dead_records
-    }
-
     /// Holds the records that the next read can return, and skips those that have expired.
-    pub(in crate::share_groups) fn hold_for_read(&self) {
-        if !self.copies_records() {
-            return;
-        }
-        let config = self.settings().share;
+    pub(in crate::share_groups) async fn hold_for_read(&self) {
         let now_ms = self.services.now_ms();
-        let mut state = self.lock();
-        if state.held_ms.is_some_and(|held_ms| now_ms - held_ms < RENEWAL_MS) {
+        let is_held = self.lock().held_ms.is_some_and(|held_ms| now_ms - held_ms < RENEWAL_MS);
+        if is_held || !self.settings().holds_records() {
             return;
         }
-        state.held_ms = Some(now_ms);
-        let holds = self.partition.services().cleanup_holds();
-        let expired = holds.hold_for_read(self.partition.name(), state.records.start());
-        if let Some(end) = expired.filter(|_| now_ms - state.loaded_ms >= TAKEOVER_MS) {
-            state.records.skip_expired(end, &config);
-            self.store_soon();
-        }
+        let (holds, name) = (self.partition.services().cleanup_holds(), self.partition.name());
+        let start = self.lock().records.start();
+        holds.hold_for_read(name, start);
+        holds.wait_for_swap(name).await;
+        self.skip_expired();
+        self.lock().held_ms = Some(now_ms);
     }
 
-    /// Returns `None` if the group is not working on this partition.
-    fn cleanup_hold(&self) -> Option<CleanupHold> {
-        let now_ms = self.services.now_ms();
-        let state = self.lock();
-        let is_reading = state.held_ms.is_some_and(|held_ms| now_ms - held_ms < ACTIVE_MS);
-        if !is_reading && state.fetches.is_empty() && state.records.count_in_progress() == 0 {
-            return None;
+    /// Finishes the expired records that no consumer has received.
+    pub(in crate::share_groups) fn skip_expired(&self) {
+        let (settings, now_ms) = (self.settings(), self.services.now_ms());
+        let expired = self.partition.services().cleanup_holds().expired(self.partition.name());
+        if !settings.holds_records() || expired.end <= self.lock().records.start() {
+            return;
         }
-        let lease_ms = state.records.last_deadline().map_or(0, |end_ms| end_ms.saturating_sub(now_ms));
-        // The group can lease further records before the next report.
-        let remaining_ms = lease_ms.max(TAKEOVER_MS).unsigned_abs();
-        Some(CleanupHold {
-            topic_id: self.key.topic_id,
-            partition: PartitionId(self.key.partition),
-            offset: state.records.start(),
-            reason: HoldReason::Leased { leader_epoch: self.leader_epoch, remaining_ms },
-        })
+        let log_start = match self.partition.offset(OffsetSpec::Earliest, Isolation::ReadUncommitted, None) {
+            Ok(OffsetLookup::Known(start, _)) => start,
+            Ok(OffsetLookup::Search(_)) | Err(_) => Offset(0),
+        };
+        let mut state = self.lock();
+        let knows_leases = now_ms - state.loaded_ms >= TAKEOVER_MS;
+        // Records that are already deleted must not hold later ones.
+        if knows_leases && state.records.count_in_progress() == 0 {
+            state.records.move_log_start(log_start);
+        }
+        let end = if knows_leases { expired.end } else { expired.released_end };
+        state.records.skip_expired(end, &settings.share);
+        drop(state);
+        self.store_soon();
+    }
+
+    /// Stores the deliveries in progress if a lease of this duration can outlast a takeover.
+    pub(in crate::share_groups) fn store_lease(&self, duration_ms: i64) -> PendingAcknowledgement {
+        if duration_ms <= TAKEOVER_MS || !self.settings().holds_records() {
+            return PendingAcknowledgement::Complete(ErrorCode::NONE);
+        }
+        let mut state = self.lock();
+        let write = state.records.store_deliveries();
+        let stored = state.wait_for(write);
+        drop(state);
+        self.store_soon();
+        PendingAcknowledgement::Storing(stored)
     }
 }
 
 impl Server {
-    /// Returns the holds of the share groups that read from this broker or store their state here.
+    /// Returns the holds of the share groups that store their state here.
     pub async fn share_holds(&self) -> HoldReport {
-        let led = self.share_groups.partitions.current();
-        let leased = led.iter().filter(|it| it.copies_records()).filter_map(|it| it.cleanup_hold());
-        let mut holds: Vec<CleanupHold> = leased.collect();
-        let stored = self.share_states.with_dead_letters().await;
-        holds.extend(stored.iter().flatten().map(|(key, state)| CleanupHold {
+        let stored = self.share_states.starts().await;
+        let groups = stored.iter().flat_map(|states| states.chunk_by(|a, b| a.0.group_id == b.0.group_id));
+        let holding = groups.filter(|states| {
+            let settings = |group_id| ShareGroupSettings::of(group_id, &self.config, &self.image);
+            states.first().is_some_and(|(key, _)| settings(&key.group_id).holds_records())
+        });
+        let holds = holding.flatten().map(|(key, start)| CleanupHold {
             topic_id: key.topic_id,
             partition: PartitionId(key.partition),
-            offset: state.start.unwrap_or_default(),
-            reason: HoldReason::DeadLetter,
-        }));
-        HoldReport { holds, state_partitions: stored.len() }
+            offset: *start,
+            reason: HoldReason::ShareGroup(key.group_id.to_string()),
+        });
+        HoldReport { holds: holds.collect(), state_partitions: stored.len() }
+    }
+
+    /// Lets a share group skip expired records if its hold delays retention on this broker.
+    pub fn advance_share_hold(&self, hold: &CleanupHold) {
+        if let HoldReason::ShareGroup(group_id) = &hold.reason
+            && let Ok(partition) = self.partition(TopicRef::Id(hold.topic_id.0), hold.partition.0)
+            && hold.offset < partition.services().cleanup_holds().expired(partition.name()).end
+        {
+            self.share_groups.load(&group_id.as_str().into(), partition);
+        }
     }
 
     /// Returns the groups whose dead letters this broker cannot write, each with one reason.

@@ -133,6 +133,11 @@ pub(super) fn build(
     batch.map(BuiltLetter::Batch)
 }
 
+/// Whether the batches have no record at an offset. A record that cannot be read is not missing.
+pub(super) fn is_missing(batches: &[Bytes], offset: Offset) -> bool {
+    matches!(with_record(batches, RECORD_BYTES, offset, |_, _| ()), Ok(None))
+}
+
 /// Calls a function with the record at an offset and the codec of its batch. Returns `None` if the
 /// batches do not contain it.
 fn with_record<T>(

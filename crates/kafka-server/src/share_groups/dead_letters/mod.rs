@@ -3,6 +3,7 @@
 //!
 //! - [`topics`]: a group's dead letter topic, which the broker can create.
 //! - [`holds`]: keeps records in the log while they can become dead letters.
+//! - [`source`]: reads the record that a dead letter copies.
 //! - [`letter`]: the content of a dead letter.
 //! - [`writer`]: writes the dead letters of a partition until all of them are committed.
 //! - [`recovery`]: lets the next leader continue, even if no consumer fetches.
@@ -10,6 +11,7 @@
 mod holds;
 mod letter;
 mod recovery;
+mod source;
 mod topics;
 mod writer;
 

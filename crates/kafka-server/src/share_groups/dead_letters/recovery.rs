@@ -31,7 +31,7 @@ impl Server {
     async fn recover_dead_letters(&self) {
         loop {
             sleep(SEARCH_INTERVAL).await;
-            for (key, state) in self.share_states.with_dead_letters().await.concat() {
+            for (key, state) in self.share_states.with_dead_letters().await {
                 self.resume_dead_letters(key, state).await;
             }
         }

@@ -4,7 +4,7 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use common::{BackOff, Offset, Topic};
+use common::{BackOff, Topic};
 use futures_util::future::join_all;
 use kafka_wire::{
     ErrorCode,
@@ -13,9 +13,7 @@ use kafka_wire::{
         produce::{PartitionProduceData, TopicProduceData},
     },
 };
-use replica::Isolation;
-use replica_manager::partition::{DecompressionJob, PartitionError, Reader};
-use runtime::blocking;
+use replica_manager::partition::DecompressionJob;
 use settings::{
     broker_config,
     topic_config::{BATCH_BYTES_MAX, is_read_only},
@@ -146,7 +144,7 @@ impl GroupPartition {
     async fn write_letter(&self, topic: &Arc<Topic>, record: DeadRecord) -> Result<(), String> {
         let origin = self.origin(record);
         let is_copied = self.settings().copies_dead_records;
-        let batches = if is_copied { self.read_batches(record.offset).await? } else { Vec::new() };
+        let batches = if is_copied { self.read_source(record.offset).await? } else { Vec::new() };
         let origin =
             if is_copied && batches.is_empty() { origin.without_copy(letter::REMOVED) } else { origin };
         let is_copied = !batches.is_empty();
@@ -189,24 +187,6 @@ impl GroupPartition {
             delivery_count: count,
             message,
         }
-    }
-
-    /// Reads the batch that contains a record. Returns no batches if the log no longer contains it.
-    async fn read_batches(&self, offset: Offset) -> Result<Vec<Bytes>, String> {
-        let reader = Reader::Consumer {
-            isolation: Isolation::ReadUncommitted,
-            leader_epoch: Some(self.leader_epoch),
-            last_fetched_epoch: None,
-            from_follower: false,
-        };
-        let read = match self.partition.plan_loaded_read(reader, offset, 1).await {
-            Ok(planned) if planned.is_ready() => planned.read(),
-            Ok(planned) => blocking::run(move || planned.read()).await,
-            Err(PartitionError::OffsetOutOfRange { .. }) => return Ok(Vec::new()),
-            Err(error) => Err(error),
-        };
-        let mut read = read.map_err(|error| format!("cannot read offset {offset}: {error}"))?;
-        Ok(read.take_batches())
     }
 
     /// Writes a dead letter. Returns the response's error code.

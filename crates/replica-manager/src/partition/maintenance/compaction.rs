@@ -111,7 +111,7 @@ impl Partition {
         while !stop.is_requested()
             && let Some(step) = job.next_step()
         {
-            let step = match step {
+            let mut step = match step {
                 Ok(step) => step,
                 Err(LogError::Damaged(damage)) => return self.report_damage(&damage),
                 Err(error) => {
@@ -125,11 +125,15 @@ impl Partition {
             };
             read_bytes += step.read_bytes;
             kept_bytes += step.kept_bytes;
+            let permit = self.services.cleanup_holds().permit_swap(self.name(), job.end());
+            if permit.is_none() {
+                step.cancel();
+            }
             let mut state = self.lock();
             let Ok(running) = state.running() else { return };
             let swap = match running.log.start_swap(step) {
                 Ok(Some(swap)) => swap,
-                // The log was truncated in the meantime. The next round starts over.
+                // The log was truncated, or a group needs the records. The next round starts over.
                 Ok(None) => return,
                 Err(error) => return self.storage_failed(&mut state, &error),
             };
@@ -193,6 +197,23 @@ mod tests {
         let log = &state.running().unwrap().log;
         assert!(log.size_bytes() * 4 < before, "{} of {before} bytes are left", log.size_bytes());
         assert_eq!(log.log_end(), Offset(200), "offsets do not change");
+    }
+
+    #[test]
+    fn a_running_compaction_keeps_the_records_of_a_new_reader() {
+        let disk = SimDisk::new();
+        let partition = leader(&disk, &[("cleanup.policy", "compact"), ("segment.bytes", "1024")]);
+        for round in 0..100_u8 {
+            partition.produce(batch(b"a", &[round; 50]), Acks::All).unwrap();
+        }
+        while partition.flush() {}
+        assert!(!partition.checkpoint());
+        let size = || partition.lock().running().unwrap().log.size_bytes();
+        let (before, read) = (size(), Arc::clone(&partition));
+        disk.interrupt_after(1, move || read.services.cleanup_holds().hold_for_read(read.name(), Offset(0)));
+        partition.compact(Offset(i64::MAX), &StopSignal::never());
+        assert!(!disk.cancel_interruption());
+        assert_eq!(size(), before);
     }
 
     #[test]

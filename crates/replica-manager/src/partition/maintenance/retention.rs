@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use commit_log::{LogError, LogStartJob};
-use common::Offset;
 use replica::Replica;
 use settings::broker_config;
 
@@ -47,9 +46,16 @@ impl Partition {
                     end
                 } else {
                     let expired = total.map(|total| log.expired_end(&total, now.wall.confirmed_ms(), end));
-                    // After an error, the plan below fails in the same way.
-                    let expired = expired.map_or(Offset(0), |expired| expired.unwrap_or(end));
-                    self.services.cleanup_holds().limit_retention(self.name(), expired)
+                    match expired.transpose() {
+                        Ok(end) => self
+                            .services
+                            .cleanup_holds()
+                            .limit_retention(self.name(), end.unwrap_or_default()),
+                        Err(error) => {
+                            drop(state);
+                            return self.advance_log_start(Err(error)).is_ok();
+                        }
+                    }
                 };
                 match total.as_ref().or(retention.as_ref()) {
                     // Records that are deleted in object storage are deleted here, too. This

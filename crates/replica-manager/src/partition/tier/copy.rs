@@ -208,17 +208,27 @@ impl TieredStorage {
     }
 }
 
-/// Whether no share group and no queue needs a record of the expired objects.
-async fn may_expire(
-    writer: &TierWriter<LeaderLog, ControllerPointers>,
+/// Deletes the expired records that no share group and no queue needs. Returns whether there were
+/// any.
+async fn expire(
+    writer: &mut TierWriter<LeaderLog, ControllerPointers>,
     plan: &TierPlan,
 ) -> Result<bool, TierError> {
     if plan.tier.copied().is_none() {
         return Ok(false);
     }
-    let end = writer.expired_end(&plan.retention, plan.now_ms).await?.unwrap_or_default();
+    let expired = writer.expired_end(&plan.retention, plan.now_ms).await?.unwrap_or_default();
     let partition = &writer.pointers.partition;
-    Ok(partition.services.cleanup_holds().limit_retention(partition.name(), end) == end)
+    let end = partition.services.cleanup_holds().limit_retention(partition.name(), expired);
+    if end == expired {
+        return writer.expire(&plan.retention, plan.now_ms).await;
+    }
+    // The start offset of an idle group follows the expired records, and may never catch up.
+    let has_records = end > plan.tier.log_start(plan.log.start);
+    if has_records {
+        writer.delete_before(end).await?;
+    }
+    Ok(has_records)
 }
 
 /// Checks that the store has the manifest. If it is lost, only a deletion that a client has
@@ -260,7 +270,7 @@ async fn step(
         writer.clear(plan.log).await?;
         return Ok(false);
     }
-    if may_expire(writer, &plan).await? && writer.expire(&plan.retention, plan.now_ms).await? {
+    if expire(writer, &plan).await? {
         return Ok(true);
     }
     if !plan.tier.copies {
