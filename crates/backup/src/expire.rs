@@ -169,9 +169,10 @@ async fn find_old_backups(
     let created_ms = backups.iter().rev().map(|(_, created_ms, _)| *created_ms).collect();
     let ages = BackupAges { created_ms, now_ms };
     let total = backups.len();
-    let old = backups.into_iter().skip(total.saturating_sub(ages.count_old(keep_ms)));
+    // A `keep_ms` of 0 selects all backups that are not needed, so no clock matters.
+    let recent = if keep_ms == 0 { 0 } else { total.saturating_sub(ages.count_old(keep_ms)) };
+    let old = backups.into_iter().skip(recent);
     let backups: Vec<String> = old.filter(|(_, _, is_needed)| !is_needed).map(|(id, ..)| id).collect();
-    // A `keep_ms` of 0 asks for the deletion of all earlier backups, regardless of their ages.
     let needs_force = keep_ms > 0 && backups.len() > (total / EXPIRED_SHARE).max(1);
     let old = ExpiredBackups { backups, needs_force, ..ExpiredBackups::default() };
     Ok((old, ages))
