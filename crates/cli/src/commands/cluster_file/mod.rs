@@ -6,10 +6,12 @@
 //! |---|---|
 //! | [`command`] | the arguments, and the execution of a plan |
 //! | [`document`] | the contents of the file |
+//! | [`order`] | the order of changes in which no step deletes records |
 //! | [`plan`] | the changes that make a cluster match a file |
 
 mod command;
 mod document;
+mod order;
 mod plan;
 mod validation;
 

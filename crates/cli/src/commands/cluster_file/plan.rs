@@ -14,7 +14,7 @@ use settings::Configs;
 
 use super::{
     document::{ClusterDocument, TopicSection, UserSection, replication_factor},
-    validation,
+    order, validation,
 };
 use crate::{
     commands::acl,
@@ -122,7 +122,11 @@ impl Plan {
                 plan.changes.push(Change { acls, ..Change::new(Action::Alter, Subject::Acls) });
             }
         }
-        plan.conflicts.extend(validation::conflicts(&plan.changes, image));
+        let mut conflicts = validation::conflicts(&plan.changes, image);
+        if conflicts.is_empty() {
+            conflicts = order::arrange(&mut plan.changes, image);
+        }
+        plan.conflicts.extend(conflicts);
         plan.changes.sort_by_key(|change| change.action == Action::Delete);
         plan
     }

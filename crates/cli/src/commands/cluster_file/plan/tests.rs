@@ -179,3 +179,60 @@ fn users_and_acls_are_compared_without_secrets() {
     let new: Vec<&str> = new_users(&document, &image()).map(PrincipalName::user).collect();
     assert_eq!(new, ["carol", "dave"]);
 }
+
+/// Plans a change of the cluster settings and of the settings of `logs`, each from old to new.
+fn transition(cluster: [&str; 2], topic: [&str; 2]) -> Plan {
+    let parse = |settings: &str| -> Configs { serde_saphyr::from_str(&format!("{{{settings}}}")).unwrap() };
+    let mut image = image();
+    image.topics.retain(|topic| topic.topic_name.as_str() == "logs");
+    image.broker_configs.cluster = parse(cluster[0]);
+    image.topics[0].configs = parse(topic[0]);
+    let file = json!({
+        "version": 1,
+        "cluster": {"settings": parse(cluster[1])},
+        "topics": {"logs": {"settings": parse(topic[1])}},
+    });
+    Plan::new(&ClusterDocument::parse(&file.to_string()).unwrap(), &image, true)
+}
+
+#[test]
+fn no_step_removes_records_that_the_old_and_the_new_state_keep() {
+    let (short, long, forever) = ("log.retention.ms: 1000", "log.retention.ms: -1", "retention.ms: -1");
+    let (topic_first, cluster_first) = ("topic:logs cluster", "cluster topic:logs");
+    for (cluster, topic, expected) in [
+        ([long, short], ["", forever], topic_first),
+        ([short, long], [forever, ""], cluster_first),
+        // The configuration of a broker can have a longer default than 7 days.
+        (["", "log.retention.ms: 9000000000"], ["", forever], topic_first),
+        (["log.cleanup.paused: true", ""], ["retention.ms: 1", forever], topic_first),
+        (["", "log.cleanup.paused: true"], [forever, "retention.ms: 1"], cluster_first),
+        (["", "log.cleanup.policy: compact"], ["", "cleanup.policy: delete"], topic_first),
+        ([long, short], ["deletion.protection: true", "deletion.protection: false"], topic_first),
+        (
+            ["log.retention.ms: -1, log.retention.bytes: 5", short],
+            ["retention.bytes: -1", forever],
+            "topic:logs cluster topic:logs",
+        ),
+    ] {
+        let plan = transition(cluster, topic);
+        let order: Vec<String> = plan.changes.iter().map(|change| change.subject.to_string()).collect();
+        assert_eq!((order.join(" ").as_str(), plan.conflicts.len()), (expected, 0), "{}", text(&plan));
+    }
+}
+
+#[test]
+fn changes_that_the_protection_refuses_are_conflicts() {
+    let (protected, shorter) = ("deletion.protection: true", "deletion.protection: true, retention.ms: 1");
+    for (cluster, topic, expected) in [
+        ("", shorter, "the new `retention.ms` would delete records"),
+        ("log.retention.ms: 1", protected, "the new `retention.ms` would delete records"),
+        ("", "", "`deletion.protection` would be removed"),
+    ] {
+        let conflicts = transition(["", cluster], [protected, topic]).conflicts;
+        assert!(conflicts.concat().contains(expected), "{conflicts:?}");
+    }
+    let mut image = image();
+    image.topics[1].configs.insert("deletion.protection".to_owned(), "true".to_owned());
+    let plan = Plan::new(&ClusterDocument::parse("{version: 1, topics: {}}").unwrap(), &image, true);
+    assert!(plan.conflicts.concat().starts_with("topic:logs: it has `deletion.protection=true`"));
+}
