@@ -46,7 +46,8 @@ pub(crate) struct UpCommand {
         value_parser = clap::value_parser!(u16).range(0..=i64::from(PORT_OFFSET_MAX))
     )]
     pub(super) port_offset: Option<u16>,
-    /// Store all data in a temporary directory and delete it on exit
+    /// Store all data in a temporary directory and delete it on exit. Ignores the directories
+    /// and databases in services.json
     #[arg(long, conflicts_with = "data_dir")]
     pub(super) ephemeral: bool,
     /// Encrypt all connections and enforce permissions. Creates certificates and client

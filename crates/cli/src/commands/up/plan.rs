@@ -9,7 +9,10 @@ use std::{
 use common::QuorumId;
 use local_cluster::{LaunchOptions, OutputLine, certificates::ADMIN};
 use runtime::services_json::{UP_DIRECTORY, UP_SERVICES_FILE};
-use settings::services_json::{AuthorizationMode, ClusterConfig, DatabaseUrl, SecurityMode, join_paths};
+use settings::services_json::{
+    AuthorizationMode, BrokerEntry, ClusterConfig, DatabaseUrl, MetadataNodeEntry, SecurityConfig,
+    SecurityMode, join_paths,
+};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
@@ -86,6 +89,9 @@ impl ClusterPlan {
             config.security.mode = SecurityMode::Required;
             config.security.authorization = AuthorizationMode::Enforce;
             config.security.super_users = Some(format!("User:{ADMIN}"));
+        }
+        if args.ephemeral {
+            use_default_locations(&mut config, is_secure);
         }
         resolve_paths(&base, &mut config);
         let databases = args
@@ -297,6 +303,24 @@ fn check_path(path: &Path) -> Result<(), Failure> {
     Err(Failure::usage(format!("the path {} is not supported; {expected}", path.display())))
 }
 
+/// Replaces all locations that the cluster writes to with paths in the base directory. Those in the
+/// services file can belong to a permanent cluster.
+fn use_default_locations(config: &mut ClusterConfig, creates_certificates: bool) {
+    for node in &mut config.metadata_nodes {
+        node.database = MetadataNodeEntry::local(node.id.0, node.port).database;
+    }
+    for broker in &mut config.brokers {
+        let default = BrokerEntry::local(broker.id.0, broker.port, None).data_dir;
+        broker.data_dir = match broker.data_dirs().len() {
+            0 | 1 => default,
+            disks => join_paths((1..=disks).map(|disk| format!("{default}/disk-{disk}"))),
+        };
+    }
+    if creates_certificates {
+        config.security.directory = SecurityConfig::default().directory;
+    }
+}
+
 /// Makes relative paths absolute, because the processes have different working directories.
 fn resolve_paths(base: &Path, config: &mut ClusterConfig) {
     for node in &mut config.metadata_nodes {
@@ -335,5 +359,21 @@ mod tests {
         let database = config.metadata_nodes[0].database.sqlite_path();
         assert_eq!(database, Some("/a, b=c/\u{e4}/data/metadata-1/raft.db"));
         assert!(check_path(Path::new("/a?b")).is_err());
+    }
+
+    #[test]
+    fn ephemeral_clusters_use_no_location_of_the_services_file() {
+        let mut config = ClusterConfig::local(2, 2);
+        config.metadata_nodes[0].database = DatabaseUrl::sqlite("/real/raft.db");
+        config.metadata_nodes[1].database = DatabaseUrl::parse("postgres://db/real").unwrap();
+        config.brokers[0].data_dir = "../real".to_owned();
+        config.brokers[1].data_dir = "/real/a,/real/b".to_owned();
+        config.security.mode = SecurityMode::Required;
+        config.security.directory = "/real/security".to_owned();
+        use_default_locations(&mut config, true);
+        resolve_paths(Path::new("/base"), &mut config);
+        assert!(!config.to_json().contains("real"), "{}", config.to_json());
+        let disks = ["/base/data/broker-102/disk-1", "/base/data/broker-102/disk-2"];
+        assert_eq!(config.brokers[1].data_dirs(), disks);
     }
 }
