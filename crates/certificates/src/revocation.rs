@@ -27,12 +27,17 @@ const LIST_END: &str = "-----END X509 CRL-----";
 /// issuing CA's key. Returns the certificate's subject.
 ///
 /// # Errors
-/// Returns an error if another CA has signed the certificate, or if a file cannot be read or
-/// written, or is invalid.
+/// Returns an error if the certificate is that of a root CA, if another CA has signed it, or if a
+/// file cannot be read or written, or is invalid.
 pub fn revoke(directory: &Path, certificate: &Path) -> Result<String, CertificateError> {
     let text = read(certificate)?;
     let der = CertificateDer::from_pem_slice(text.as_bytes()).map_err(|error| invalid(certificate, error))?;
     let revoked = EndEntityCert::try_from(&der).map_err(|error| invalid(certificate, error))?;
+    if revoked.subject() == revoked.issuer() {
+        let problem =
+            "a CA cannot revoke itself; name the certificate of a node or a user, or replace the CA";
+        return Err(invalid(certificate, problem));
+    }
     let issuer = format_parts(revoked.issuer());
     for kind in [NODES, USERS] {
         if !directory.join(kind.key).exists() {

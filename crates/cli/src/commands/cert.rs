@@ -1,6 +1,7 @@
 //! `dmq cert`: create and revoke the certificates of nodes and users.
 
 use std::{
+    collections::BTreeSet,
     io::{self, Write},
     path::{Path, PathBuf},
     time::Duration,
@@ -15,7 +16,12 @@ use local_cluster::certificates::CA_VALIDITY;
 use serde::Serialize;
 use settings::services_json::{ClusterConfig, SecurityConfig};
 
-use crate::{connection::ConnectionArgs, exit::Failure, output::Render, services::ServicesFile};
+use crate::{
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{Render, say},
+    services::ServicesFile,
+};
 
 /// Create and revoke certificates.
 #[derive(Debug, Subcommand)]
@@ -135,11 +141,17 @@ impl UserCommand {
         let ca = self.ca.map_or_else(|| security_directory(connection), Ok)?;
         let directory = self.out.unwrap_or_else(|| PathBuf::from(&self.name));
         let valid_for = Duration::from_secs(u64::from(self.days) * DAY.as_secs());
+        // The CA of the nodes can be external, and then the directory has only that of the users.
+        if ca.join(CA_CERTIFICATE).exists() || !ca.join(USERS_CA_CERTIFICATE).exists() {
+            check_same_authority(&ca, &directory, CA_CERTIFICATE)?;
+        }
+        check_same_authority(&ca, &directory, USERS_CA_CERTIFICATE)?;
+        announce_new_authority(&ca, USERS_CA_CERTIFICATE);
         CertificateAuthority::open_or_create_for_users(&ca, CA_VALIDITY)
             .and_then(|authority| authority.issue_user(name.user(), valid_for))
             .and_then(|issued| issued.write(&directory, CLIENT_NAME))
             .map_err(Failure::failed)?;
-        copy(&ca, &directory, CA_CERTIFICATE)?;
+        copy_authorities(&ca, &directory, CA_CERTIFICATE)?;
         copy(&ca, &directory, REVOKED_CERTIFICATES)?;
         connection.output.emit(&UserFiles { name: name.to_string(), directory })
     }
@@ -150,12 +162,55 @@ fn security_directory(connection: &ConnectionArgs) -> Result<PathBuf, Failure> {
     Ok(PathBuf::from(file.map_or_else(SecurityConfig::default, |file| file.security()).directory))
 }
 
+/// Reads a file, if it exists.
+fn read(path: &Path) -> Result<Option<String>, Failure> {
+    match std::fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Failure::failed(format!("cannot read {}: {error}", path.display()))),
+    }
+}
+
 /// Copies a non-secret file, if it exists.
 fn copy(from: &Path, to: &Path, name: &str) -> Result<(), Failure> {
-    match std::fs::read_to_string(from.join(name)) {
-        Ok(text) => certificates::write(&to.join(name), &text, 0o644).map_err(Failure::failed),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Failure::failed(format!("cannot read {}: {error}", from.join(name).display()))),
+    let Some(text) = read(&from.join(name))? else { return Ok(()) };
+    certificates::write(&to.join(name), &text, 0o644).map_err(Failure::failed)
+}
+
+/// Returns the certificates in a PEM file, if it exists. It has several while a CA is being replaced.
+fn authorities(path: &Path) -> Result<BTreeSet<String>, Failure> {
+    let text = read(path)?.unwrap_or_default();
+    let blocks = text.split("-----BEGIN CERTIFICATE-----").skip(1);
+    Ok(blocks
+        .filter_map(|block| Some(block.split_once("-----END")?.0.split_whitespace().collect()))
+        .collect())
+}
+
+/// Refuses an output directory that belongs to another CA than the one in `ca`.
+fn check_same_authority(ca: &Path, out: &Path, name: &str) -> Result<(), Failure> {
+    let (own, existing) = (authorities(&ca.join(name))?, authorities(&out.join(name))?);
+    if existing.is_subset(&own) || (!own.is_empty() && own.is_subset(&existing)) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "{} contains a CA that is not in {}; correct --ca, or use another --out",
+        out.join(name).display(),
+        ca.display()
+    )))
+}
+
+/// Copies a file with CAs, unless the output directory already trusts all of them.
+fn copy_authorities(ca: &Path, out: &Path, name: &str) -> Result<(), Failure> {
+    if authorities(&ca.join(name))?.is_subset(&authorities(&out.join(name))?) {
+        return Ok(());
+    }
+    copy(ca, out, name)
+}
+
+/// Reports that a CA is missing, because the reason can be a wrong directory.
+fn announce_new_authority(ca: &Path, name: &str) {
+    if !ca.join(name).exists() {
+        say!("Creating a new CA, because {} does not exist.", ca.join(name).display());
     }
 }
 
@@ -167,21 +222,23 @@ impl NodeCommand {
         let security = file.map_or_else(SecurityConfig::default, |file| file.security());
         let ca = self.ca.unwrap_or_else(|| PathBuf::from(security.directory));
         let directory = self.out.unwrap_or_else(|| PathBuf::from(self.member.to_string()));
+        for name in [CA_CERTIFICATE, USERS_CA_CERTIFICATE] {
+            check_same_authority(&ca, &directory, name)?;
+        }
+        announce_new_authority(&ca, CA_CERTIFICATE);
         let authority = CertificateAuthority::open_or_create(&ca, CA_VALIDITY).map_err(Failure::failed)?;
         let name = NodeName { cluster_id, member: self.member };
         let valid_for = Duration::from_secs(u64::from(self.days) * DAY.as_secs());
         authority
             .issue(&name, &self.hosts, valid_for)
             .and_then(|issued| issued.write(&directory, &self.member.to_string()))
-            .and_then(|()| {
-                certificates::write(&directory.join(CA_CERTIFICATE), authority.certificate(), 0o644)
-            })
             .map_err(Failure::failed)?;
+        copy_authorities(&ca, &directory, CA_CERTIFICATE)?;
         // The node accepts user certificates only if this file exists.
         if !ca.join(USERS_CA_CERTIFICATE).exists() {
             CertificateAuthority::open_or_create_for_users(&ca, CA_VALIDITY).map_err(Failure::failed)?;
         }
-        copy(&ca, &directory, USERS_CA_CERTIFICATE)?;
+        copy_authorities(&ca, &directory, USERS_CA_CERTIFICATE)?;
         copy(&ca, &directory, REVOKED_CERTIFICATES)?;
         connection.output.emit(&NodeFiles { name: name.to_string(), directory, ca })
     }
