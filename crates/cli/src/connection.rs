@@ -1,8 +1,10 @@
 //! Global options: the connection to the cluster and the output format.
 
-use std::{path::PathBuf, time::Duration};
+use std::{env, path::PathBuf, time::Duration};
 
 use clap::Args;
+use common::endpoint::is_loopback;
+use kafka_client::Address;
 use metadata_client::{HttpClient, HttpOptions, MetadataClient, MetadataClientOptions};
 
 use crate::{
@@ -17,6 +19,9 @@ use crate::{
 /// Default addresses of the metadata nodes.
 const DEFAULT_NODES: [&str; 3] = ["http://localhost:9091", "http://localhost:9092", "http://localhost:9093"];
 
+/// Default ports of the brokers.
+const DEFAULT_BROKERS: [u16; 3] = [19092, 19093, 19094];
+
 /// Maximum time for one request to one node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -28,6 +33,68 @@ pub(crate) enum ConfiguredCluster {
     Services(ServicesFile),
     /// No configuration: the default ports on this machine.
     Default,
+}
+
+impl ConfiguredCluster {
+    /// Base URLs of the metadata nodes.
+    fn nodes(&self) -> Result<Vec<String>, Failure> {
+        match self {
+            Self::Context(context) => Ok(context.metadata.clone()),
+            Self::Services(file) => file.metadata_urls(),
+            Self::Default => Ok(DEFAULT_NODES.map(str::to_owned).to_vec()),
+        }
+    }
+
+    /// Kafka addresses of the brokers.
+    ///
+    /// # Errors
+    /// Returns an error if the configuration has no valid address.
+    pub(crate) fn brokers(&self) -> Result<Vec<Address>, Failure> {
+        match self {
+            Self::Context(context) => context.bootstrap.as_deref().map_or_else(
+                || Err(Failure::usage("the context has no brokers; add it again with --bootstrap HOST:PORT")),
+                parse_brokers,
+            ),
+            Self::Services(file) => file.kafka_addresses(),
+            Self::Default => Ok(DEFAULT_BROKERS.map(|port| Address::new("localhost", port)).to_vec()),
+        }
+    }
+
+    /// Whether the configuration contains all of these metadata nodes.
+    pub(crate) fn has_nodes(&self, nodes: &[String]) -> bool {
+        let known = self.nodes().unwrap_or_default();
+        nodes.iter().all(|node| known.iter().any(|known| is_same_address(known, node)))
+    }
+
+    /// Whether the configuration contains all brokers in a comma-separated list.
+    pub(crate) fn has_brokers(&self, list: &str) -> bool {
+        let known: Vec<String> = self.brokers().iter().flatten().map(Address::to_string).collect();
+        list.split(',').all(|broker| known.iter().any(|known| is_same_address(known, broker)))
+    }
+}
+
+/// Parses the value of `--bootstrap`.
+///
+/// # Errors
+/// Returns an error if an address is invalid.
+pub(crate) fn parse_brokers(list: &str) -> Result<Vec<Address>, Failure> {
+    Address::list(list).map_err(|error| Failure::usage(format!("invalid value for --bootstrap: {error}")))
+}
+
+/// Returns the brokers in `DMQ_BOOTSTRAP`.
+pub(crate) fn bootstrap_variable() -> Option<String> {
+    env::var("DMQ_BOOTSTRAP").ok().filter(|list| !list.is_empty())
+}
+
+/// Compares URLs or `host:port` pairs. `localhost` is equal to each loopback address.
+pub(crate) fn is_same_address(one: &str, other: &str) -> bool {
+    let parse = |url: &str| {
+        let authority = url.split_once("://").map_or(url, |(_, authority)| authority);
+        authority.trim().trim_end_matches('/').parse::<Address>().ok()
+    };
+    let (Some(one), Some(other)) = (parse(one), parse(other)) else { return false };
+    let is_alias = |name: &Address, address: &Address| name.host == "localhost" && is_loopback(&address.host);
+    one.port == other.port && (one.host == other.host || is_alias(&one, &other) || is_alias(&other, &one))
 }
 
 /// Global arguments. The help lists them after the arguments of a command.
@@ -72,15 +139,59 @@ impl ConnectionArgs {
     /// Returns an error if a URL, the services file or the context is invalid.
     pub(crate) fn nodes(&self) -> Result<Vec<String>, Failure> {
         encrypt_connections(self)?;
+        self.check_options_agree()?;
         // A named context takes precedence, because DMQ_METADATA may be set for another cluster.
         if self.context.is_none() && !self.metadata.is_empty() {
             return self.metadata.iter().map(|url| base_url(url)).collect();
         }
-        match self.cluster()? {
-            ConfiguredCluster::Context(context) => Ok(context.metadata),
-            ConfiguredCluster::Services(file) => file.metadata_urls(),
-            ConfiguredCluster::Default => Ok(DEFAULT_NODES.map(str::to_owned).to_vec()),
+        let cluster = self.cluster()?;
+        if !self.has_cluster_option() && bootstrap_variable().is_some_and(|list| !cluster.has_brokers(&list))
+        {
+            return Err(Failure::usage(
+                "DMQ_BOOTSTRAP points to a different cluster than the configured metadata nodes; specify that \
+                 cluster's nodes with --metadata URL, or unset DMQ_BOOTSTRAP",
+            ));
         }
+        cluster.nodes()
+    }
+
+    /// Whether an option or an environment variable selects a cluster.
+    pub(crate) fn names_cluster(&self) -> bool {
+        self.context.is_some()
+            || self.services.is_some()
+            || !self.metadata.is_empty()
+            || bootstrap_variable().is_some()
+    }
+
+    /// Whether the command line selects a cluster. Environment variables may be set for another one.
+    pub(crate) fn has_cluster_option(&self) -> bool {
+        self.context.is_some() || self.has_metadata_option() || self.has_services_option()
+    }
+
+    fn has_metadata_option(&self) -> bool {
+        !self.metadata.is_empty() && env::var("DMQ_METADATA").ok() != Some(self.metadata.join(","))
+    }
+
+    fn has_services_option(&self) -> bool {
+        self.services.is_some() && self.services != env::var_os("DMQ_SERVICES").map(PathBuf::from)
+    }
+
+    /// Refuses an option if a source with a higher priority selects a different cluster.
+    ///
+    /// # Errors
+    /// Returns an error if the option would be ignored, or if a file is invalid.
+    pub(crate) fn check_options_agree(&self) -> Result<(), Failure> {
+        let (sources, advice) = match (&self.context, self.has_metadata_option()) {
+            (Some(_), true) => ("--context and --metadata", "use only one of them"),
+            (None, false) if self.has_services_option() && !self.metadata.is_empty() => {
+                ("--services and DMQ_METADATA", "unset DMQ_METADATA")
+            }
+            _ => return Ok(()),
+        };
+        if self.cluster()?.has_nodes(&self.metadata) {
+            return Ok(());
+        }
+        Err(Failure::usage(format!("{sources} point to different clusters; {advice}")))
     }
 
     /// Finds the cluster in the configuration: the named context, the services file, or the current
@@ -151,5 +262,20 @@ mod tests {
         assert!(base_url("").is_err());
         assert_eq!(base_url("[::1]:9091").unwrap(), "http://[::1]:9091");
         assert!(base_url("::1:9091").is_err());
+    }
+
+    #[test]
+    fn addresses_of_other_clusters_are_recognized() {
+        let has_nodes = |nodes: &[&str]| {
+            let nodes: Vec<String> = nodes.iter().map(|node| (*node).to_owned()).collect();
+            ConfiguredCluster::Default.has_nodes(&nodes)
+        };
+        assert!(
+            has_nodes(&[]) && has_nodes(&["http://localhost:9091/", "127.0.0.1:9092", "http://[::1]:9093"])
+        );
+        assert!(!has_nodes(&["http://prod:9091"]) && !has_nodes(&["localhost:9091", "10.0.0.7:9091"]));
+        assert!(!has_nodes(&["localhost:9191"]));
+        assert!(ConfiguredCluster::Default.has_brokers("127.0.0.1:19092, localhost:19094"));
+        assert!(!ConfiguredCluster::Default.has_brokers("localhost:19192"));
     }
 }

@@ -4,7 +4,6 @@ use std::{sync::Arc, time::Duration};
 
 use access::ResourceType;
 use clap::{Args, ValueEnum};
-use common::endpoint::is_loopback;
 use explain::text::shell_word;
 use kafka_client::{
     Acks, Address, Cluster, ClusterError, ClusterOptions, Compression, ConnectionOptions, ConsumeError,
@@ -14,14 +13,11 @@ use kafka_client::{
 use tokio::time::Instant;
 
 use crate::{
-    connection::{ConfiguredCluster, ConnectionArgs},
+    connection::{ConnectionArgs, bootstrap_variable, parse_brokers},
     denials::{denied_resource, missing_permission, refused_login},
     exit::{Exit, Failure, tls_advice},
     security::encrypt_connections,
 };
-
-/// Default ports of the brokers.
-const DEFAULT_BROKERS: [u16; 3] = [19092, 19093, 19094];
 
 /// How long to wait for a missing topic, which may have just been created.
 const TOPIC_WAIT: Duration = Duration::from_secs(2);
@@ -29,8 +25,9 @@ const TOPIC_WAIT: Duration = Duration::from_secs(2);
 /// The cluster that a command connects to. It can be any Kafka-compatible cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct BootstrapArgs {
-    /// Bootstrap brokers [default: those in services.json, else localhost:19092, 19093, 19094]
-    #[arg(long, short, value_name = "HOST:PORT[,...]", env = "DMQ_BOOTSTRAP", alias = "bootstrap-server")]
+    /// Bootstrap brokers [default: `DMQ_BOOTSTRAP`, else those in services.json, else
+    /// localhost:19092, 19093, 19094]
+    #[arg(long, short, value_name = "HOST:PORT[,...]", alias = "bootstrap-server")]
     bootstrap: Option<String>,
 }
 
@@ -41,32 +38,26 @@ impl BootstrapArgs {
     /// Returns an error if an address, the services file or the context is invalid.
     pub(crate) fn addresses(&self, connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
         encrypt_connections(connection)?;
-        let parse = |list: &str| {
-            Address::list(list)
-                .map_err(|error| Failure::usage(format!("invalid value for --bootstrap: {error}")))
-        };
-        // A named context takes precedence, because DMQ_BOOTSTRAP may be set for another cluster.
-        if let (Some(list), None) = (&self.bootstrap, &connection.context) {
-            return parse(list);
+        let variable = || bootstrap_variable().filter(|_| !connection.has_cluster_option());
+        let list = self.bootstrap.clone().or_else(variable);
+        if let (Some(list), None) = (&list, &connection.context) {
+            return parse_brokers(list);
         }
+        connection.check_options_agree()?;
         let cluster = connection.cluster()?;
-        // A named context also takes precedence over --metadata.
-        if connection.context.is_none() && !may_include(&cluster, &connection.metadata) {
+        if list.is_some_and(|list| !cluster.has_brokers(&list)) {
+            return Err(Failure::usage(
+                "--context and --bootstrap point to different clusters; use only one of them",
+            ));
+        }
+        // A named context takes precedence, because DMQ_METADATA may be set for another cluster.
+        if connection.context.is_none() && !cluster.has_nodes(&connection.metadata) {
             return Err(Failure::usage(
                 "--metadata or DMQ_METADATA points to a different cluster than the configured brokers; \
                  specify that cluster's brokers with --bootstrap HOST:PORT",
             ));
         }
-        match cluster {
-            ConfiguredCluster::Context(context) => context.bootstrap.as_deref().map_or_else(
-                || Err(Failure::usage("the context has no brokers; add it again with --bootstrap HOST:PORT")),
-                parse,
-            ),
-            ConfiguredCluster::Services(file) => file.kafka_addresses(),
-            ConfiguredCluster::Default => {
-                Ok(DEFAULT_BROKERS.map(|port| Address::new("localhost", port)).to_vec())
-            }
-        }
+        cluster.brokers()
     }
 
     /// Client options that use the `--timeout` value.
@@ -88,25 +79,6 @@ impl BootstrapArgs {
     /// See [`BootstrapArgs::addresses`].
     pub(crate) fn cluster(&self, connection: &ConnectionArgs) -> Result<Cluster, Failure> {
         Ok(Cluster::new(self.addresses(connection)?, Self::cluster_options(connection)))
-    }
-}
-
-/// Whether these metadata nodes may belong to the configured cluster.
-fn may_include(cluster: &ConfiguredCluster, nodes: &[String]) -> bool {
-    let address = |url: &String| {
-        let address = url.split_once("://").map_or(url.as_str(), |(_, address)| address);
-        address.trim().trim_end_matches('/').to_owned()
-    };
-    let mut nodes = nodes.iter().map(address);
-    match cluster {
-        ConfiguredCluster::Services(_) => true,
-        ConfiguredCluster::Context(context) => {
-            let known: Vec<String> = context.metadata.iter().map(address).collect();
-            nodes.all(|node| known.contains(&node))
-        }
-        ConfiguredCluster::Default => {
-            nodes.all(|node| is_loopback(node.rsplit_once(':').map_or(node.as_str(), |(host, _)| host)))
-        }
     }
 }
 
@@ -301,18 +273,6 @@ impl From<GroupError> for Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn metadata_nodes_of_other_clusters_need_their_brokers() {
-        let includes = |nodes: &[&str]| {
-            let nodes: Vec<String> = nodes.iter().map(|node| (*node).to_owned()).collect();
-            may_include(&ConfiguredCluster::Default, &nodes)
-        };
-        assert!(
-            includes(&[]) && includes(&["http://localhost:9091/", "127.0.0.1:9092", "http://[::1]:9093"])
-        );
-        assert!(!includes(&["http://prod:9091"]) && !includes(&["localhost:9091", "10.0.0.7:9091"]));
-    }
 
     #[test]
     fn unknown_results_have_their_own_exit_code() {

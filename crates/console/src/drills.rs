@@ -211,6 +211,10 @@ impl DrillProgram {
             .args(["-o", "json", "--data-dir"])
             .arg(&self.data_dir)
             .env(PARENT_PID_VAR, std::process::id().to_string())
+            // These variables may be set for another cluster.
+            .env_remove("DMQ_METADATA")
+            .env_remove("DMQ_BOOTSTRAP")
+            .env_remove("DMQ_SERVICES")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

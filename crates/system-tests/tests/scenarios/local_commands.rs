@@ -7,10 +7,16 @@ use std::{
 
 /// Runs a command in `directory`, which also contains the configuration of the user.
 fn dmq(directory: &Path, args: &[&str]) -> (i32, String, String) {
+    dmq_with(directory, &[], args)
+}
+
+/// Like [`dmq`], with environment variables.
+fn dmq_with(directory: &Path, variables: &[(&str, &str)], args: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(testkit::dmq());
     for name in ["DMQ_METADATA", "DMQ_SERVICES", "DMQ_BOOTSTRAP"] {
         command.env_remove(name);
     }
+    command.envs(variables.iter().copied());
     command.args(args).current_dir(directory).env("XDG_CONFIG_HOME", directory);
     let Output { status, stdout, stderr } = command.output().unwrap();
     (status.code().unwrap(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
@@ -45,8 +51,49 @@ fn contexts_select_a_cluster() {
     let (_, _, error) = run(&["topic", "list", "--timeout", "1", "--context", "prod"]);
     assert!(error.contains("127.0.0.1:1"), "{error}");
 
+    let (nodes, brokers) = ([("DMQ_METADATA", "127.0.0.1:4")], [("DMQ_BOOTSTRAP", "127.0.0.1:5")]);
+    for (variables, line, expected) in [
+        (&[][..], "produce t --metadata 127.0.0.1:4", "different cluster"),
+        (&[], "produce t --context prod --bootstrap 127.0.0.1:5", "different cluster"),
+        (&[], "topic delete t --context prod --metadata 127.0.0.1:4", "different cluster"),
+        (&[], "drill run kill-broker --context prod", "the selected cluster does not run"),
+        (&brokers, "topic delete t", "different cluster"),
+        (&brokers, "consume t --metadata 127.0.0.1:4", "different cluster"),
+        (&nodes, "topic delete t --services services.json", "different cluster"),
+    ] {
+        let (exit, _, error) = dmq_with(directory.path(), variables, &line.split(' ').collect::<Vec<_>>());
+        assert!(exit == 2 && error.contains(expected), "{line}: {exit}: {error}");
+    }
+
     assert_eq!(run(&["context", "rm", "prod"]).0, 0);
     assert_eq!(run(&["context", "list", "-o", "json"]).1, "[]\n");
+}
+
+#[test]
+fn certificate_commands_keep_existing_authorities() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |line: &str| dmq(directory.path(), &line.split(' ').collect::<Vec<_>>());
+    let path = |name: &str| directory.path().join(name);
+    let read = |name: &str| std::fs::read_to_string(path(name)).unwrap();
+    let node = "cert node broker-101 --host localhost";
+    assert_eq!(run(&format!("{node} --ca old --out node")).0, 0);
+    for command in [node, "cert user alice"] {
+        let (exit, _, error) = run(&format!("{command} --ca new --out node"));
+        assert!(exit == 2 && error.contains("correct --ca"), "{exit}: {error}");
+    }
+    assert!(!path("new").exists() && read("node/ca.crt") == read("old/ca.crt"));
+    let (exit, _, error) = run("cert revoke old/ca.crt --ca old");
+    assert!(exit == 1 && !path("old/revoked.crl").exists(), "{exit}: {error}");
+
+    // While a CA is being replaced, the node trusts both.
+    assert_eq!(run(&format!("{node} --ca new --out other")).0, 0);
+    for name in ["ca.crt", "users-ca.crt"] {
+        assert_eq!(run(&format!("{node} --ca new --out node")).0, 2);
+        let both = read(&format!("old/{name}")) + &read(&format!("new/{name}"));
+        std::fs::write(path("node").join(name), both).unwrap();
+    }
+    assert_eq!(run(&format!("{node} --ca new --out node")).0, 0);
+    assert!(read("node/ca.crt").contains(&read("old/ca.crt")));
 }
 
 #[test]

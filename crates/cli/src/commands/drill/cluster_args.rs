@@ -11,7 +11,10 @@ use local_cluster::{ClusterSpec, Database};
 use settings::services_json::TimingProfile;
 
 use crate::{
-    commands::up::CLUSTER_DIRECTORY, connection::ConnectionArgs, exit::Failure, output::say,
+    commands::up::{CLUSTER_DIRECTORY, UpCluster},
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::say,
     security::use_local_cluster,
 };
 
@@ -61,9 +64,21 @@ fn profile_parser() -> impl TypedValueParser<Value = TimingProfile> {
 impl ClusterArgs {
     /// Starts or finds the cluster. A temporary cluster runs `program`, which defaults to the
     /// current executable.
-    pub(super) async fn open(&self, drill: Drill, program: Option<&Path>) -> Result<DrillCluster, Failure> {
+    pub(super) async fn open(
+        &self,
+        connection: &ConnectionArgs,
+        drill: Drill,
+        program: Option<&Path>,
+    ) -> Result<DrillCluster, Failure> {
         if !self.temporary.ephemeral {
             let directory = self.data_dir.join(CLUSTER_DIRECTORY);
+            if connection.names_cluster() && UpCluster::find(&directory, &connection.nodes()?).is_none() {
+                return Err(Failure::usage(format!(
+                    "drills need a cluster of `dmq up`, but the selected cluster does not run in {}; use \
+                     the --data-dir of its `dmq up`, or --ephemeral",
+                    self.data_dir.display()
+                )));
+            }
             use_local_cluster(&directory)?;
             return Ok(DrillCluster::running(&directory)?);
         }

@@ -83,7 +83,7 @@ impl RunArgs {
         let options = self.options()?;
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
-        let mut cluster = self.cluster.open(self.drill, self.old.as_deref()).await?;
+        let mut cluster = self.cluster.open(connection, self.drill, self.old.as_deref()).await?;
         let earlier_topics = cluster.drill_topics().await;
         let report = tokio::select! {
             report = self.drill.run(options, &mut cluster) => Some(report?),

@@ -11,7 +11,7 @@ use runtime::services_json::LoadError;
 use settings::services_json::BrokerEntry;
 
 use super::{CLUSTER_DIRECTORY, SERVICES_FILE, render::relative};
-use crate::connection::ConnectionArgs;
+use crate::connection::{ConnectionArgs, is_same_address};
 
 /// The cluster of a running `dmq up`.
 pub(crate) struct UpCluster {
@@ -28,7 +28,8 @@ impl UpCluster {
     pub(crate) fn find(directory: &Path, nodes: &[String]) -> Option<Self> {
         let control = ControlClient::open(directory).ok()?;
         let members = control.state().ok()?.members;
-        let is_same = members.iter().any(|member| nodes.contains(&member.url));
+        let is_same =
+            members.iter().any(|member| nodes.iter().any(|node| is_same_address(node, &member.url)));
         is_same.then(|| Self { control, members, services: directory.join(SERVICES_FILE) })
     }
 
