@@ -75,14 +75,14 @@ measure_records() {
     # By default, Kafka confirms records before they are on the disk, and its cluster requires two
     # replicas.
     [ "$system" != kafka ] || topic+=(--config flush.messages=1 --config min.insync.replicas=1)
-    bench produce "${topic[@]}" -n "$records" --warm-up "$((records / 10))" | result "written records/s" recordsPerSecond
+    bench produce "${topic[@]}" --append -n "$records" --warm-up "$((records / 10))" | result "written records/s" recordsPerSecond
     bench consume "${topic[@]}" -n "$records" | result "read records/s" recordsPerSecond
 }
 
 # measure MODE [OPTION...]
 measure() {
     measure_records "$@"
-    bench produce "${topic[@]}" -n 10000 --rate 2000 | result "p99 at 2,000 records/s, ms" latency.p99Ms
+    bench produce "${topic[@]}" --append -n 10000 --rate 2000 | result "p99 at 2,000 records/s, ms" latency.p99Ms
     bench logins | result "connections/s" figures.0.perSecond
     bench logins -n "$clients" --clients "$clients" | result "all clients at once, ms" figures.0.maxMs
 }
@@ -93,7 +93,7 @@ measure_connected_client() {
     local ms writer
     # The writer needs as long as the clients did before, and 2 s for the start of the consumer.
     ms=$(tail -n 1 "$results" | cut -f 4 | cut -d . -f 1)
-    bench produce "${topic[@]}" -n "$((ms * 2 + 4000))" --rate 2000 >"$dir/writer.json" &
+    bench produce "${topic[@]}" --append -n "$((ms * 2 + 4000))" --rate 2000 >"$dir/writer.json" &
     writer=$!
     # Waits for the first record.
     timeout 30 "$client" consume "bench-$mode" --from latest --follow -n 1 --bootstrap "$servers" \

@@ -85,9 +85,9 @@ measure() {
     [ -e "$out/rate-$way" ] || echo $(($(field recordsPerSecond) / 2)) >"$out/rate-$way"
     load produce-rf1 "$bootstrap" produce single "$records" --size "$size" --pids "$pids"
     load latency-rf3 "$bootstrap" produce replicated "$((records / 4))" --size "$size" --rate "$(cat "$out/rate-$way")" --linger 0
-    own own-latency-rf3 produce replicated "$((records / 4))" --rate "$(cat "$out/rate-$way")"
-    own own-rf3 produce replicated "$records"
-    own own-rf1 produce single "$records"
+    own own-latency-rf3 produce replicated "$((records / 4))" --rate "$(cat "$out/rate-$way")" --append
+    own own-rf3 produce replicated "$records" --append
+    own own-rf1 produce single "$records" --append
     load end-to-end "$bootstrap" end-to-end replicated 5000 --size "$size" --rate 1000
     load history "$bootstrap" consume replicated "$records" --pids "$pids"
     own own-history consume replicated "$records"

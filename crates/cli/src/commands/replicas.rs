@@ -2,6 +2,7 @@
 //! and replicas.
 
 use std::{
+    collections::BTreeSet,
     io::{self, Write},
     str::FromStr,
 };
@@ -9,6 +10,7 @@ use std::{
 use clap::{Args, Subcommand};
 use common::{BrokerId, Partition, PartitionId, TopicName};
 use http_api::{
+    ErrorCode,
     elections::{ElectLeadersRequest, ElectLeadersResponse, PartitionRef},
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo, ReassignmentRequest},
 };
@@ -33,6 +35,9 @@ pub(crate) enum ReplicaCommand {
         /// Partition and its new replicas, preferred leader first: `orders:0=104,102,103`
         #[arg(required = true, value_name = "TOPIC:PARTITION=IDS")]
         moves: Vec<PartitionMove>,
+        /// Allow a move that leaves a partition with fewer replicas
+        #[arg(long)]
+        force: bool,
     },
     /// Cancel replica moves in progress
     CancelReassign {
@@ -106,7 +111,10 @@ impl ReplicaCommand {
         let client = connection.client()?;
         match self {
             Self::Elect(elect) => elect.run(&client, connection).await,
-            Self::Reassign { moves } => {
+            Self::Reassign { moves, force } => {
+                if !force {
+                    check_replica_counts(&client, &moves).await?;
+                }
                 let to_request = |it: PartitionMove| request(it.partition, Some(it.replicas));
                 let moves: Result<_, _> = moves.into_iter().map(to_request).collect();
                 reassign(&client, connection, moves?).await
@@ -145,6 +153,34 @@ impl ElectArgs {
         say!("{} got a new leader", count(elected.elected, "partition"));
         connection.output.emit(&ElectionView(elected))
     }
+}
+
+/// Refuses moves that reduce the number of replicas. The list replaces all of them, which is easy to
+/// overlook.
+async fn check_replica_counts(client: &MetadataClient, moves: &[PartitionMove]) -> Result<(), Failure> {
+    let mut reductions = Vec::new();
+    for name in moves.iter().map(|it| &it.partition.topic).collect::<BTreeSet<_>>() {
+        let topic = match client.call(&api::topic(name.as_str())).await {
+            // The controller reports this for each move.
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => continue,
+            topic => topic?,
+        };
+        for PartitionMove { partition, replicas } in moves.iter().filter(|it| it.partition.topic == *name) {
+            let current = topic.partitions.iter().find(|it| Some(it.id) == partition.partition);
+            if let Some(current) = current.filter(|it| replicas.len() < it.settled_replicas()) {
+                let (from, to) = (count(current.settled_replicas(), "replica"), replicas.len());
+                reductions.push(format!("{name}:{} would go from {from} to {to}", current.id));
+            }
+        }
+    }
+    if reductions.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "{}; nothing was changed\n     list all brokers that keep a replica, or add --force to delete the other \
+         replicas",
+        reductions.join(", ")
+    )))
 }
 
 fn request(name: PartitionName, replicas: Option<Vec<BrokerId>>) -> Result<ReassignmentRequest, Failure> {

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use http_api::{BrokerInfo, TopicInfo};
 use kafka_client::{Address, Cluster, OffsetSpec, TopicPartition};
 use metadata_client::api;
+use runtime::clock;
 use serde::Serialize;
 
 use super::{
@@ -52,6 +53,11 @@ type Offsets = BTreeMap<TopicPartition, Option<Offset>>;
 impl TrimArgs {
     /// Shows or executes the plan.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        if let Some(time_ms) = self.before.filter(|time_ms| *time_ms > clock::timestamp_ms()) {
+            return Err(
+                self.beyond_the_end(&format!("--before is {}, which is in the future", local(time_ms)))
+            );
+        }
         let client = connection.client()?;
         let topic = client.call(&api::topic(&self.name)).await?;
         if topic.topic_name.is_internal() {
@@ -90,6 +96,15 @@ impl TrimArgs {
         Err(failure)
     }
 
+    /// Refuses a limit after the last record. It is probably a mistake, and would delete all records.
+    fn beyond_the_end(&self, reason: &str) -> Failure {
+        let partitions: String = self.partitions.iter().map(|id| format!(" --partition {id}")).collect();
+        Failure::usage(format!(
+            "{reason}\n     to delete all records, use `dmq topic trim {}{partitions} --before now`",
+            self.name
+        ))
+    }
+
     /// Returns the partitions selected by `--partition`, or all partitions by default.
     fn find_partitions(&self, topic: &TopicInfo) -> Result<Vec<TopicPartition>, Failure> {
         let is_unknown = |id: &&i32| topic.partitions.iter().all(|partition| partition.id.0 != **id);
@@ -111,19 +126,29 @@ impl TrimArgs {
             Some(time_ms) => find_offsets(cluster, &partitions, OffsetSpec::Timestamp(time_ms)).await?,
             None => Offsets::new(),
         };
-        let trims = partitions.into_iter().filter_map(|partition| {
+        let mut trims = Vec::new();
+        for partition in partitions {
             let offset = |offsets: &Offsets| offsets.get(&partition).copied().flatten();
-            let (start, end) = (offset(&starts)?, offset(&ends)?);
+            let (Some(start), Some(end)) = (offset(&starts), offset(&ends)) else { continue };
             let limit = match (self.before_offset, self.before) {
+                (Some(offset), _) if Offset(offset) > end && end > start => {
+                    let id = partition.partition;
+                    return Err(self.beyond_the_end(&format!(
+                        "--before-offset is {offset}, but partition {id} ends at offset {end}; use a lower \
+                         offset, or select other partitions with --partition"
+                    )));
+                }
                 (Some(offset), _) => Offset(offset),
                 // If no record has this time or a later one, all records are older.
                 (None, Some(_)) => offset(&times).unwrap_or(end),
                 (None, None) => start,
             };
             let new_start = limit.min(end);
-            (new_start > start).then_some(PartitionTrim { partition, start, new_start })
-        });
-        Ok(TrimPlan(trims.collect()))
+            if new_start > start {
+                trims.push(PartitionTrim { partition, start, new_start });
+            }
+        }
+        Ok(TrimPlan(trims))
     }
 }
 
@@ -144,6 +169,20 @@ pub(super) async fn is_unused(connection: &ConnectionArgs, topic: &TopicInfo) ->
     let partitions: Vec<_> = topic.partitions.iter().map(|it| TopicPartition::new(name, it.id)).collect();
     let ends = find_offsets(&connect(connection).await?, &partitions, OffsetSpec::Latest).await?;
     Ok(ends.values().all(|end| *end == Some(Offset(0))))
+}
+
+/// Returns an upper bound for the number of records in a topic: offsets can have gaps.
+pub(super) async fn count_records(connection: &ConnectionArgs, topic: &TopicInfo) -> Result<i64, Failure> {
+    let name = topic.topic_name.as_str();
+    let partitions: Vec<_> = topic.partitions.iter().map(|it| TopicPartition::new(name, it.id)).collect();
+    let cluster = connect(connection).await?;
+    let starts = find_offsets(&cluster, &partitions, OffsetSpec::Earliest).await?;
+    let ends = find_offsets(&cluster, &partitions, OffsetSpec::Latest).await?;
+    let records = |partition: &TopicPartition| {
+        let offset = |offsets: &Offsets| offsets.get(partition).copied().flatten().unwrap_or_default().0;
+        offset(&ends).saturating_sub(offset(&starts)).max(0)
+    };
+    Ok(partitions.iter().map(records).fold(0, i64::saturating_add))
 }
 
 async fn find_offsets(

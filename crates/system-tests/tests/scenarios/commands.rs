@@ -172,6 +172,8 @@ async fn leaders_and_replicas(metadata: &str) {
         .iter()
         .map(|id| id.as_i64().unwrap())
         .collect();
+    let fewer = run(metadata, &["topic", "reassign", &format!("orders:0={}", replicas[0])]).await;
+    assert!(fewer.exit == 1 && fewer.stderr.contains("replicas to 1"), "{}", fewer.stderr);
     replicas.rotate_left(1);
     let ids = replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let moved = run(metadata, &["topic", "reassign", &format!("orders:0={ids}"), "-o", "json"]).await.json();

@@ -150,6 +150,12 @@ async fn old_records(shell: &Shell) {
     };
     let read = async || shell.run(&["consume", "visits"]).await.sorted().join(" ");
 
+    for limit in ["--before=2262-01-01", "--before-offset=6"] {
+        let refused = shell.run(&["topic", "trim", "visits", limit, "--execute"]).await;
+        assert!(refused.exit == 2 && refused.stderr.contains("--before now"), "{}", refused.stderr);
+    }
+    let bench = shell.run(&["bench", "produce", "-t", "visits", "-n", "1"]).await;
+    assert!(bench.exit == 2 && bench.stderr.contains("--append"), "{}", bench.stderr);
     let plan = trim(&["--before-offset", "2"]).await;
     let execution = "dmq topic trim visits --before-offset 2 --execute";
     assert!(plan.stderr.contains("4 records") && plan.stderr.contains(execution), "{}", plan.stderr);

@@ -64,7 +64,8 @@ async fn a_broker_is_drained_and_removed() {
     cluster.terminate("broker-104").await;
     let refused = run(&metadata, &["broker", "remove", "104"]).await;
     assert!(refused.stderr.contains("replica of the deleted topic `single`"), "{}", refused.stderr);
-    assert_eq!(run(&metadata, &["topic", "delete", "single", "--purge"]).await.exit, 0);
+    let id = refused.stderr.split("dmq topic delete ").nth(1).unwrap().split(' ').next().unwrap();
+    assert_eq!(run(&metadata, &["topic", "delete", id, "--purge"]).await.exit, 0);
     let removed = run(&metadata, &["broker", "remove", "104"]).await;
     assert_eq!(removed.exit, 0, "{}", removed.stderr);
     assert_eq!(replicas(&metadata).await, [(101, 8), (102, 8), (103, 8)]);

@@ -108,6 +108,9 @@ struct LoadArgs {
     /// Number of producers, each with its own connections
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64))]
     producers: u64,
+    /// Write to --topic even if it has records, which its retention can then delete
+    #[arg(long, requires = "topic")]
+    append: bool,
 }
 
 impl ProduceBench {
@@ -192,6 +195,7 @@ impl LoadArgs {
             value_bytes: usize::try_from(self.size).unwrap_or(usize::MAX),
             rate: self.rate,
             producers: self.producers,
+            append: self.append,
         }
     }
 }

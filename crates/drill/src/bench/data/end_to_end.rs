@@ -46,6 +46,7 @@ pub fn end_to_end(bootstrap: &Bootstrap, mut options: EndToEndOptions) -> Measur
         options.load.rate.get_or_insert(DEFAULT_RATE);
         let cluster = bootstrap.connect();
         let topic = options.topic.prepare(&cluster).await?;
+        topic.check_writable(&cluster, options.load.append).await?;
         let setting = format!("{}; {}", topic.describe(), options.load.describe());
         let mut consumer = Consumer::new(cluster.clone(), ConsumerOptions::default());
         consumer.assign(topic.all_partitions(OffsetSpec::Latest)).await?;

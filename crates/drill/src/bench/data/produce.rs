@@ -42,6 +42,8 @@ pub struct LoadOptions {
     pub rate: Option<u32>,
     /// Number of producers, each with its own connections.
     pub producers: u64,
+    /// Whether the topic may already have records.
+    pub append: bool,
 }
 
 impl LoadOptions {
@@ -66,6 +68,7 @@ pub fn produce<'a>(bootstrap: &'a Bootstrap, options: &'a ProduceOptions) -> Mea
     Box::pin(async move {
         let cluster = bootstrap.connect();
         let topic = options.topic.prepare(&cluster).await?;
+        topic.check_writable(&cluster, options.load.append).await?;
         let setting = format!("{}; {}", topic.describe(), options.load.describe());
         if options.warm_up > 0 {
             progress!("warming up with {} records", options.warm_up);

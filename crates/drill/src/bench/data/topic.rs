@@ -10,6 +10,9 @@ use crate::{error::DrillError, progress::progress};
 /// The topic setting that controls how long a deleted topic can be restored, in ms.
 const DELETION_RETENTION: &str = "deletion.retention.ms";
 
+/// The topic setting that forbids the deletion of records.
+const PROTECTION: &str = "deletion.protection";
+
 /// The topic of a benchmark.
 #[derive(Debug, Clone)]
 pub struct TopicOptions {
@@ -69,6 +72,43 @@ impl TopicOptions {
 }
 
 impl BenchTopic {
+    /// Refuses a topic that applications may use. Their consumers would receive the load, and
+    /// retention by size would delete their records. With `append`, the topic may have records.
+    pub(super) async fn check_writable(&self, cluster: &Cluster, append: bool) -> Result<(), DrillError> {
+        if self.is_temporary {
+            return Ok(());
+        }
+        let is_protected = match cluster.topic_configs(&self.name).await {
+            Ok(configs) => {
+                let effective = configs.values.get(PROTECTION).and_then(|values| values.first());
+                effective.is_some_and(|it| it.value.trim().eq_ignore_ascii_case("true"))
+            }
+            // A producer does not need the permission to read settings.
+            Err(
+                ClusterError::Refused { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, .. }
+                | ClusterError::Topic { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, .. },
+            ) => false,
+            Err(error) => return Err(error.into()),
+        };
+        let name = &self.name;
+        if is_protected {
+            return Err(DrillError::usage(format!(
+                "topic `{name}` has `{PROTECTION}=true`; omit --topic to use a temporary topic"
+            )));
+        }
+        let all = |spec| self.partitions.iter().map(move |id| (TopicPartition::new(name, *id), spec));
+        if !append
+            && cluster.offsets(all(OffsetSpec::Earliest)).await?
+                != cluster.offsets(all(OffsetSpec::Latest)).await?
+        {
+            return Err(DrillError::usage(format!(
+                "topic `{name}` has records, which its retention can delete if the benchmark adds more; omit \
+                 --topic to use a temporary topic, or add --append"
+            )));
+        }
+        Ok(())
+    }
+
     /// All partitions, each with the same start position.
     pub(super) fn all_partitions(&self, start: OffsetSpec) -> Vec<(TopicPartition, StartAt)> {
         let partition = |id: &PartitionId| (TopicPartition::new(&self.name, *id), StartAt::Listed(start));

@@ -164,7 +164,7 @@ impl<'a> ShareGroupBench<'a> {
             configs: BTreeMap::new(),
         };
         let (producer, value_bytes) = (ProducerOptions::default(), self.options.value_bytes);
-        let load = LoadOptions { producer, value_bytes, rate, producers: 1 };
+        let load = LoadOptions { producer, value_bytes, rate, producers: 1, append: true };
         let report =
             data::produce(&self.bootstrap, &ProduceOptions { topic, records, warm_up: 0, load }).await?;
         report.problem.map_or(Ok(()), |problem| Err(DrillError::failed(problem)))
