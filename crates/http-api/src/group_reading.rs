@@ -109,7 +109,8 @@ pub struct PolledRecord {
 pub struct AckRequest {
     /// The lease from the poll response.
     pub lease: String,
-    /// The processed records, at most 1,000. Default: all records of the lease.
+    /// The processed records, at most 1,000. Default: none with `release` or `leaseMs`, otherwise
+    /// all records of the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records: Option<Vec<TopicPartitionOffset>>,
     /// Whether to reject the records as unprocessable. Rejected records become dead letters and are

@@ -402,7 +402,8 @@ pub struct TakenJob {
 pub struct AckJobsRequest {
     /// Id of the lease.
     pub lease: Uuid,
-    /// Ids of the finished jobs. Default: all jobs of the lease.
+    /// Ids of the finished jobs. Default: none with `release` or `leaseMs`, otherwise all jobs of
+    /// the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Vec<String>>,
     /// Whether to release the lease's remaining jobs, so that other workers can take them

@@ -71,8 +71,12 @@ pub(crate) async fn ack(
     requests::check_name(&group_id)?;
     request.extensions_mut().insert(JsonBytesMax(BODY_BYTES_MAX));
     let headers = request.headers().clone();
-    let JsonBody(request): JsonBody<AckRequest> = JsonBody::from_request(request, &()).await?;
+    let JsonBody(mut request): JsonBody<AckRequest> = JsonBody::from_request(request, &()).await?;
     check(&request)?;
+    if keeps_records(&request) {
+        // Finishing all records would leave none to release or extend.
+        request.records.get_or_insert_default();
+    }
     check_support(&context)?;
     let lease: Lease = request.lease.parse()?;
     let sender = GroupSender { context, group_id, headers, permissions };
@@ -86,12 +90,22 @@ pub(crate) async fn ack(
     Ok(Json(acknowledge(&sender, &request, lease).await?).into_response())
 }
 
+/// Whether the request releases records or extends their lease.
+fn keeps_records(request: &AckRequest) -> bool {
+    request.release || request.lease_ms.is_some()
+}
+
 fn check(request: &AckRequest) -> Result<(), Problem> {
     let invalid =
         |field: &str, detail: String| Problem::new(ErrorCode::InvalidRequest, detail).with("field", field);
     if request.release && request.lease_ms.is_some() {
         let detail = "`release` and `leaseMs` cannot be combined; send only one of them".to_owned();
         return Err(invalid("release", detail));
+    }
+    if request.reject && request.records.is_none() && keeps_records(request) {
+        let detail =
+            "`reject` with `release` or `leaseMs` is ambiguous; list the rejected records in `records`";
+        return Err(invalid("records", detail.to_owned()));
     }
     request.lease_ms.map_or(Ok(()), check_lease_ms)?;
     let count = request.records.as_ref().map_or(0, Vec::len);

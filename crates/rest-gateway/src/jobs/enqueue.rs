@@ -28,7 +28,7 @@ use uuid::Uuid;
 
 use super::{
     convert::{check_id, job_status, new_job},
-    problems::{from_jobs_error, invalid, unavailable},
+    problems::{from_jobs_error, invalid, suggest_creation, unavailable},
     requests,
 };
 use crate::{body_reader::BodyReader, context::Context, forward::CoordinatorRequest};
@@ -81,7 +81,7 @@ pub(crate) async fn post(
         let outcomes = enqueue_all(&context, &queue, query.create, &request.jobs).await?;
         Ok(Json(outcomes).into_response())
     };
-    Ok(forwarded.run(local).await?)
+    Ok(forwarded.run(local).await.map_err(|problem| suggest_creation(problem, queue.as_str()))?)
 }
 
 /// The ids for the jobs of one request that have none.
@@ -251,7 +251,7 @@ pub(crate) async fn put(
         let code = if status.is_new { StatusCode::CREATED } else { StatusCode::OK };
         Ok((code, Json(job_status(&status))).into_response())
     };
-    Ok(forwarded.run(local).await?)
+    Ok(forwarded.run(local).await.map_err(|problem| suggest_creation(problem, queue.as_str()))?)
 }
 
 #[cfg(test)]

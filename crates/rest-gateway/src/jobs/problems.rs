@@ -34,10 +34,17 @@ pub(super) fn with_name(mut problem: Problem, queue: &str, name: &str) -> Proble
 /// Returns the problem for a queue that does not exist. Queues are not created implicitly, so that
 /// a typo does not create one.
 pub(crate) fn unknown_queue(queue: &str) -> Problem {
-    let path = paths::queue(queue);
-    let detail =
-        format!("queue `{queue}` does not exist; create it with `PUT {path}`, or add `?create=true`");
-    Problem::new(ErrorCode::UnknownQueue, detail).with("queue", queue)
+    Problem::new(ErrorCode::UnknownQueue, format!("queue `{queue}` does not exist")).with("queue", queue)
+}
+
+/// Explains how to create an unknown queue. Returns other problems unchanged.
+pub(super) fn suggest_creation(mut problem: Problem, queue: &str) -> Problem {
+    if problem.code == ErrorCode::UnknownQueue {
+        let path = paths::queue(queue);
+        problem.detail =
+            format!("queue `{queue}` does not exist; create it with `PUT {path}`, or add `?create=true`");
+    }
+    problem
 }
 
 /// Returns the problem for an owner that cannot respond. The request is then retried.

@@ -52,9 +52,13 @@ pub(crate) async fn ack(
     PathParams(queue): PathParams<TopicName>,
     _: NoQueryParams,
     received: Parts,
-    JsonBody(request): JsonBody<AckJobsRequest>,
+    JsonBody(mut request): JsonBody<AckJobsRequest>,
 ) -> Result<Response, ProblemResponse> {
     check_lease(request.lease)?;
+    if request.release || request.lease_ms.is_some() {
+        // Finishing all jobs would leave none to release or extend.
+        request.jobs.get_or_insert_default();
+    }
     let others = match (request.release, request.lease_ms) {
         (true, Some(_)) => {
             let detail = "`release` and `leaseMs` cannot be combined; send only one of them";

@@ -151,6 +151,20 @@ fn records_are_delivered_again_when_their_lease_expires_or_is_released() {
 }
 
 #[test]
+fn releasing_or_extending_a_lease_finishes_no_record() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, 0, 0..1).await;
+        let lease = &poll(&broker, json!({})).await["lease"];
+        let ambiguous = json!({"lease": lease, "reject": true, "release": true});
+        assert_eq!(broker.post("/api/v1/groups/g/ack", &ambiguous).await.status, 400);
+        assert_eq!(ack(&broker, json!({"lease": lease, "leaseMs": 60_000})).await["acknowledged"], 0);
+        assert_eq!(ack(&broker, json!({"lease": lease, "release": true})).await["acknowledged"], 0);
+        assert_eq!(positions(&poll(&broker, json!({})).await), [(0, 0)]);
+    });
+}
+
+#[test]
 fn a_lease_lasts_as_long_as_its_poll_requests() {
     scenario(async |cluster| {
         let broker = start(cluster).await;

@@ -125,6 +125,32 @@ fn bodies_have_any_size_and_survive_a_restart() {
 }
 
 #[test]
+fn releasing_or_extending_a_lease_finishes_no_job() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        post(&broker, "jobs?create=true", json!({"jobs": [{"id": "a", "body": 1}]})).await;
+        let lease = &take(&broker, 1).await["lease"];
+        let extended = post(&broker, "ack", json!({"lease": lease, "leaseMs": 600_000})).await;
+        assert_eq!((&extended["acknowledged"], &extended["left"]), (&json!(0), &json!(1)));
+        assert_eq!(post(&broker, "ack", json!({"lease": lease, "release": true})).await["acknowledged"], 0);
+        assert_eq!(ids(&take(&broker, 1).await), ["a"]);
+    });
+}
+
+#[test]
+fn only_requests_that_enqueue_suggest_creating_a_queue() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        let suggests = |response: HttpResponse| {
+            assert_eq!(code(&response), "UNKNOWN_QUEUE");
+            response.json::<Value>().unwrap()["detail"].as_str().unwrap().contains("create")
+        };
+        assert!(!suggests(broker.delete(&format!("{MAIL}/jobs/a")).await));
+        assert!(suggests(broker.put(&format!("{MAIL}/jobs/a"), b"1".to_vec()).await));
+    });
+}
+
+#[test]
 fn waiting_workers_get_scheduled_jobs_and_expired_leases() {
     scenario(async |cluster| {
         let broker = BrokerFixture::start(cluster, &[]).await;

@@ -42,7 +42,7 @@ pub(crate) struct AckArgs {
     queue: String,
     /// Lease ID returned by `dmq job take`
     lease: Uuid,
-    /// IDs of the finished jobs [default: all jobs of the lease]
+    /// IDs of the finished jobs [default: all jobs of the lease, or none with --release]
     ids: Vec<String>,
     /// Release the lease's remaining jobs, so that other workers can take them immediately
     #[arg(long)]
@@ -90,11 +90,14 @@ impl TakeArgs {
 
 impl AckArgs {
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let jobs = (!self.ids.is_empty()).then_some(self.ids);
+        let jobs = (self.release || !self.ids.is_empty()).then_some(self.ids);
         let request = AckJobsRequest { lease: self.lease, jobs, release: self.release, lease_ms: None };
         let acked = call(connection, queues::ack(&self.queue, &request)).await?;
         let lost = acked.lost.join(", ");
         connection.output.emit(&AckedJobs(acked))?;
+        if self.release {
+            say!("released the remaining jobs of the lease");
+        }
         if lost.is_empty() {
             return Ok(());
         }
