@@ -201,3 +201,27 @@ async fn extend_leases(shell: &Shell) {
     let taken: Value = serde_json::from_str(&taken).unwrap();
     assert_eq!(taken["jobs"], json!([]));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn delivering_existing_records_requires_force() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+    let shell = Shell::new(&mut cluster);
+    let run = async |line: &str| shell.run(&line.split(' ').collect::<Vec<_>>()).await;
+    for topic in ["orders", "later"] {
+        assert_eq!(run(&format!("topic create {topic} -p 1")).await.exit, 0);
+    }
+    crate::shell::produce(&shell, "orders", "a\nb\n").await;
+    let swapped = run("job queue orders --deliver-to later").await;
+    assert!(swapped.exit != 0 && swapped.stderr.contains("up to 2 records"), "{}", swapped.stderr);
+    assert_ne!(run("job queue orders").await.exit, 0, "the refusal creates no queue");
+    assert_eq!(run("job queue orders --deliver-to later --force").await.exit, 0);
+    assert_eq!(run("job queue orders --deliver-to later").await.exit, 0, "a repetition changes nothing");
+    wait_until("the queue is drained", DEADLINE, async || {
+        let refused = run("job delete-queue orders").await;
+        assert_ne!(refused.exit, 0);
+        refused.stderr.contains("would deliver them again")
+    })
+    .await;
+    assert_eq!(run("job delete-queue orders --force").await.exit, 0);
+}

@@ -10,10 +10,14 @@ use clap::{Args, Subcommand, ValueEnum};
 use common::TopicName;
 use explain::text::count;
 use http_api::{
+    ErrorCode,
     queues::{JobState, JobsQuery, PatchJobRequest, PutJobQuery, PutQueueRequest, PutScheduleRequest},
     records::{JsonBytes, RequestedFormat},
 };
-use metadata_client::{Call, api::queues};
+use metadata_client::{
+    Call,
+    api::{self, queues},
+};
 use runtime::clock;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -28,9 +32,10 @@ use crate::{
     commands::{
         group::Brokers,
         time::{parse_age, parse_time},
+        trim::count_records,
     },
     connection::ConnectionArgs,
-    exit::Failure,
+    exit::{Failure, QUEUE_ADVICE},
     output::say,
     watch::WatchArgs,
 };
@@ -103,7 +108,7 @@ pub(crate) enum JobCommand {
     DeleteQueue {
         /// Name of the queue
         queue: String,
-        /// Delete the queue even if it has jobs or schedules; they cannot be restored
+        /// Delete the queue even if it has jobs or schedules, or if its delay topic has records
         #[arg(long)]
         force: bool,
     },
@@ -186,6 +191,9 @@ pub(crate) struct QueueArgs {
     /// Make the topic with the queue's name a delay topic that delivers to this topic
     #[arg(long, value_name = "TOPIC", value_parser = parse_topic)]
     deliver_to: Option<TopicName>,
+    /// Make it a delay topic even if it has records; all of them are delivered
+    #[arg(long, requires = "deliver_to")]
+    force: bool,
     /// Create the queue if it does not exist
     #[arg(long)]
     create: bool,
@@ -240,15 +248,15 @@ impl JobCommand {
             command => command,
         };
         match command {
-            Self::Add(args) => args.run(connection).await,
+            Self::Add(args) => args.run(connection).await.map_err(suggest_creation),
             Self::Change(args) => args.run(connection).await,
-            Self::Work(args) => Box::pin(args.run(connection)).await,
-            Self::Take(args) => args.run(connection).await,
+            Self::Work(args) => Box::pin(args.run(connection)).await.map_err(suggest_creation),
+            Self::Take(args) => args.run(connection).await.map_err(suggest_creation),
             Self::Ack(args) => args.run(connection).await,
             Self::Fail(args) => args.run(connection).await,
             Self::Redrive(args) => args.run(connection).await,
-            Self::Queue(args) => args.run(connection).await,
-            Self::Schedule(args) => args.run(connection).await,
+            Self::Queue(args) => args.run(connection).await.map_err(suggest_creation),
+            Self::Schedule(args) => args.run(connection).await.map_err(suggest_creation),
             Self::List { watch, .. } => {
                 let (mut brokers, call) = (None, queues::list());
                 let fetch =
@@ -325,6 +333,9 @@ impl ChangeArgs {
 
 impl QueueArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        if let Some(target) = self.deliver_to.as_ref().filter(|_| !self.force) {
+            check_new_delay_topic(connection, &self.queue, target).await?;
+        }
         let request = PutQueueRequest {
             max_attempts: self.max_attempts,
             strict: self.strict,
@@ -386,6 +397,42 @@ fn parse_topic(text: &str) -> Result<TopicName, String> {
     TopicName::new(text).map_err(|error| error.to_string())
 }
 
+/// Extends the advice about an unknown queue, for commands that can use a new one.
+fn suggest_creation(mut failure: Failure) -> Failure {
+    if failure.message.ends_with(QUEUE_ADVICE) {
+        failure.message.push_str(", and `dmq job queue NAME --create` creates one");
+    }
+    failure
+}
+
+/// Refuses to make a topic with records a delay topic. Its queue would deliver all of them.
+async fn check_new_delay_topic(
+    connection: &ConnectionArgs,
+    topic: &str,
+    target: &TopicName,
+) -> Result<(), Failure> {
+    // An existing queue keeps its positions in the topic.
+    let known = call(connection, queues::list()).await?;
+    if known.iter().any(|queue| queue.name == topic && queue.deliver_to.is_some()) {
+        return Ok(());
+    }
+    let Some(records) = describe_records(connection, topic).await? else { return Ok(()) };
+    Err(Failure::failed(format!(
+        "topic `{topic}` has {records}, which would all be written to `{target}`\n     \
+         the first name is the delay topic; if the order is right, add --force to deliver them"
+    )))
+}
+
+/// Describes how many records a topic has. `None` if it has none or does not exist.
+async fn describe_records(connection: &ConnectionArgs, topic: &str) -> Result<Option<String>, Failure> {
+    let records = match connection.client()?.call(&api::topic(topic)).await {
+        Ok(topic) => count_records(connection, &topic).await?,
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => 0,
+        Err(error) => return Err(error.into()),
+    };
+    Ok((records > 0).then(|| format!("up to {}", count(records, "record"))))
+}
+
 async fn delete_queue(connection: &ConnectionArgs, queue: &str, force: bool) -> Result<(), Failure> {
     if !force {
         let found = call(connection, queues::describe(queue)).await?;
@@ -397,6 +444,15 @@ async fn delete_queue(connection: &ConnectionArgs, queue: &str, force: bool) -> 
             let content = format!("{} and {}", count(jobs, "job"), count(schedules, "schedule"));
             return Err(Failure::failed(format!(
                 "queue `{queue}` has {content}; add --force to delete them permanently"
+            )));
+        }
+        if let Some(target) = &found.deliver_to
+            && let Some(records) = describe_records(connection, queue).await?
+        {
+            return Err(Failure::failed(format!(
+                "delay topic `{queue}` has {records}; only its queue knows which ones were delivered to \
+                 `{target}`, so a new queue would deliver them again\n     \
+                 `dmq job queue {queue} --paused true` stops the delivery; add --force to delete the queue"
             )));
         }
     }
