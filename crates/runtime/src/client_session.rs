@@ -236,9 +236,13 @@ impl ClientSession {
     }
 }
 
-/// Formats the client as the author of a change: `User:alice at 10.0.0.7 via broker 101`.
+/// Formats the client as the author of a change: `User:alice at 10.0.0.7 via broker 101`, or
+/// `broker:101` for a broker that acts on its own behalf.
 impl fmt::Display for ClientSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let (Some(ClusterMember::Broker(id)), None) = (self.node(), &self.login) {
+            return write!(f, "broker:{id}");
+        }
         write!(f, "{} at {}", self.principal.name(), self.address)?;
         self.via.map_or(Ok(()), |broker| write!(f, " via broker {broker}"))
     }
@@ -276,6 +280,16 @@ mod tests {
         let forwarded = direct.forwarded_by(broker, user.clone());
         assert_eq!(forwarded.to_string(), "User:alice at 10.0.0.7 via broker 101");
         assert_eq!((forwarded.to_forwarded_user(), forwarded.peer()), (user, direct.peer()));
+    }
+
+    #[test]
+    fn a_broker_is_the_author_of_its_own_changes() {
+        let mut broker = session("10.0.0.1:5000");
+        broker.connection.node = Some(ClusterMember::Broker(BrokerId(101)));
+        assert_eq!(broker.to_string(), "broker:101");
+        let user = ForwardedUser::parse(b"10.0.0.7 User:alice").unwrap();
+        let forwarded = broker.forwarded_by_node(BrokerId(101), user);
+        assert_eq!(forwarded.to_string(), "User:alice at 10.0.0.7 via broker 101");
     }
 
     #[test]

@@ -14,7 +14,7 @@ use metadata_core::{
 use runtime::Permissions;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::audit::AuditedDeletions;
+use super::audit::AuditedChanges;
 use crate::{
     http::{
         api::Api,
@@ -108,8 +108,9 @@ impl KvClient {
     /// Commits and applies a command.
     pub(super) async fn change(&self, command: KvCommand) -> ApiResult<(KvOutcome, Revision)> {
         command.check().map_err(Problem::from)?;
-        let mut deletions = match &self.author {
-            Author::User(session) => AuditedDeletions::begin(&self.api.authorizer, session, &command),
+        let read = |key: &str| self.kv().consensus().read_keys(|kv, _| Some(kv.get(key)?.value.clone()));
+        let mut audited = match &self.author {
+            Author::User(session) => AuditedChanges::begin(&self.api.authorizer, session, &command, &read),
             Author::Broker(_) => None,
         };
         let proposal = KvProposal {
@@ -123,8 +124,8 @@ impl KvClient {
         let changed = self.kv().change(proposal).await;
         let KvResult { result, revision } =
             changed.map_err(|error| ProblemResponse::from_propose_error(self.api.node_id, &error))?;
-        if let Some(deletions) = &mut deletions {
-            deletions.confirm(result.as_ref().ok());
+        if let Some(audited) = &mut audited {
+            audited.confirm(result.as_ref().ok());
         }
         Ok((result.map_err(Problem::from)?, revision))
     }
