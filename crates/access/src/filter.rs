@@ -68,6 +68,12 @@ impl PatternFilter {
 }
 
 impl AclFilter {
+    /// Whether the filter selects every possible ACL.
+    pub fn matches_all(&self) -> bool {
+        matches!(self.pattern_type, PatternFilter::Any | PatternFilter::Match)
+            && *self == Self { pattern_type: self.pattern_type, ..Self::default() }
+    }
+
     /// Whether the filter selects an ACL.
     pub fn matches(&self, acl: AclRef<'_>) -> bool {
         fn accepts<T: PartialEq>(filter: Option<T>, value: T) -> bool {

@@ -25,6 +25,9 @@ pub struct AlterAclsRequest {
     /// Filters for ACLs to remove.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<AclFilter>,
+    /// Allows a filter without conditions, which removes all ACLs, including those that deny.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub match_all: bool,
 }
 
 /// The removed ACLs.

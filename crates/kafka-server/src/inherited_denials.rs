@@ -50,7 +50,7 @@ impl InheritedDenials {
                 "the cluster would have more than {AUTOMATIC_ACLS_MAX} ACLs; remove unused ACLs or topics"
             )));
         }
-        let request = AlterAclsRequest { add, remove: Vec::new() };
+        let request = AlterAclsRequest { add, remove: Vec::new(), match_all: false };
         let added = self.metadata.call(&api::alter_acls(&request).sent_by(self.proof)).await;
         added.map_err(|error| failed(error.to_string()))?;
         let known = self.image.wait_for(|state| {

@@ -129,7 +129,7 @@ impl MissingPermissions {
     pub async fn copy(&self, mirror: &Mirror) -> Result<(), MirrorError> {
         let metadata = &mirror.controllers.metadata;
         for acls in self.acls.chunks(ACLS_PER_REQUEST) {
-            let request = AlterAclsRequest { add: acls.to_vec(), remove: Vec::new() };
+            let request = AlterAclsRequest { add: acls.to_vec(), remove: Vec::new(), match_all: false };
             metadata.call(&api::alter_acls(&request)).await?;
         }
         for request in &self.quotas {

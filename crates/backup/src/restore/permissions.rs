@@ -114,7 +114,7 @@ impl PermissionChange {
         let metadata = &controllers.metadata;
         match self {
             Self::Acls(add) => {
-                let request = AlterAclsRequest { add, remove: Vec::new() };
+                let request = AlterAclsRequest { add, remove: Vec::new(), match_all: false };
                 metadata.call(&api::alter_acls(&request)).await.map(drop)
             }
             Self::Role(user, role) => metadata.call(&api::add_role(&user, role.name())).await.map(drop),

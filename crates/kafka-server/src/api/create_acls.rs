@@ -34,7 +34,7 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: CreateAclsRequ
     let added = if add.is_empty() {
         Ok(())
     } else {
-        alter(&context, &AlterAclsRequest { add, remove: Vec::new() }).await.map(|_| ())
+        alter(&context, &AlterAclsRequest { add, remove: Vec::new(), match_all: false }).await.map(|_| ())
     };
     let result = |binding: Result<_, Refusal>| {
         let (error_code, error_message) = error_fields(binding.and_then(|_| added.clone()));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use access::AclBinding;
+use access::{AclBinding, AclFilter};
 use http_api::acls::AlterAclsRequest;
 use kafka_wire::{
     ErrorCode,
@@ -37,7 +37,9 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: DeleteAclsRequ
     let removed = if remove.is_empty() {
         Ok(Vec::new())
     } else {
-        let request = AlterAclsRequest { add: Vec::new(), remove };
+        // In this protocol, a client sets each field to ANY explicitly.
+        let match_all = remove.iter().any(AclFilter::matches_all);
+        let request = AlterAclsRequest { add: Vec::new(), remove, match_all };
         alter(&context, &request).await.map(|response| response.removed)
     };
     // The response contains one list for each filter that was sent.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use access::{AclBinding, AclFilter, limits::ACL_FILTERS_PER_REQUEST_MAX};
 use axum::{Json, extract::State};
 use http_api::{
+    ErrorCode, Problem,
     acls::{AclList, AlterAclsRequest, AlterAclsResponse},
     paths,
     query::{Consistency, WriteQuery},
@@ -54,12 +55,17 @@ pub(super) async fn alter(
     proposer: Proposer,
     JsonBody(request): JsonBody<AlterAclsRequest>,
 ) -> ApiResult<Json<AlterAclsResponse>> {
-    let AlterAclsRequest { add, remove } = request;
+    let AlterAclsRequest { add, remove, match_all } = request;
     if remove.len() > ACL_FILTERS_PER_REQUEST_MAX {
         let (value, bound) = (remove.len() as u64, ACL_FILTERS_PER_REQUEST_MAX as u64);
         return Err(
             Rejection::LimitExceeded { what: "filters of one request".to_owned(), value, bound }.into()
         );
+    }
+    if !match_all && remove.iter().any(AclFilter::matches_all) {
+        let detail = "`remove` has a filter without conditions, which would remove all ACLs, including those \
+                      that deny; add a condition such as `principal`, or send `\"matchAll\": true`";
+        return Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "remove").into());
     }
     // The command contains the ACLs rather than the filters, so that the history shows what was
     // removed.

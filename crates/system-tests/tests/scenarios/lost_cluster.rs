@@ -117,7 +117,7 @@ pub(crate) async fn check(url: &str, variables: &[(String, String)]) {
 
 /// Removes all ACLs, and returns their number.
 pub(crate) async fn revoke_acls(cluster: &Cluster) -> usize {
-    let request = AlterAclsRequest { add: Vec::new(), remove: vec![AclFilter::default()] };
+    let request = AlterAclsRequest { add: Vec::new(), remove: vec![AclFilter::default()], match_all: true };
     cluster.client().call(&api::alter_acls(&request)).await.unwrap().removed.concat().len()
 }
 

@@ -171,10 +171,10 @@ async fn alter_acls(acls: &ListDifference<AclBinding>, client: &MetadataClient) 
     let filters: Vec<AclFilter> = acls.removed.iter().map(exactly).collect();
     let mut filters = filters.chunks(ACL_FILTERS_PER_REQUEST_MAX);
     let remove = filters.next().unwrap_or_default().to_vec();
-    let request = AlterAclsRequest { add: acls.added.clone(), remove };
+    let request = AlterAclsRequest { add: acls.added.clone(), remove, match_all: false };
     client.call(&api::alter_acls(&request)).await?;
     for remove in filters {
-        let request = AlterAclsRequest { add: Vec::new(), remove: remove.to_vec() };
+        let request = AlterAclsRequest { add: Vec::new(), remove: remove.to_vec(), match_all: false };
         client.call(&api::alter_acls(&request)).await?;
     }
     Ok(())

@@ -46,6 +46,12 @@ async fn acls_are_added_found_and_removed() {
     );
 
     node.post(ACLS, &json!({"add": [acl("", "LITERAL")]})).await.expect_problem(ErrorCode::InvalidAcl);
+    for filter in [json!({}), json!({"patternType": "MATCH"}), json!({"principal": null})] {
+        node.post(ACLS, &json!({"remove": [filter]})).await.expect_problem(ErrorCode::InvalidRequest);
+    }
+    assert_eq!(find("").await, json!([orders]));
+    node.post(ACLS, &json!({"remove": [{}], "matchAll": true})).await.expect_status(200);
+    assert_eq!(find("").await, json!([]));
     let filters = vec![json!({}); 101];
     node.post(ACLS, &json!({"remove": filters})).await.expect_problem(ErrorCode::LimitExceeded);
 }

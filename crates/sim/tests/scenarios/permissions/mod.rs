@@ -63,7 +63,13 @@ fn rule(user: &str, operation: Operation, resource_type: ResourceType, name: &st
 /// Adds ACLs, and removes all others with the operation `removed`.
 async fn alter_acls(cluster: &SimCluster, add: Vec<AclBinding>, removed: Option<Operation>) {
     let filter = removed.map(|_| AclFilter { operation: removed, ..AclFilter::default() });
-    cluster.call(api::alter_acls(&AlterAclsRequest { add, remove: filter.into_iter().collect() })).await;
+    cluster
+        .call(api::alter_acls(&AlterAclsRequest {
+            add,
+            remove: filter.into_iter().collect(),
+            match_all: false,
+        }))
+        .await;
 }
 
 /// Starts a broker with the topics `orders` and `payroll`. All clients may read `orders` and use
