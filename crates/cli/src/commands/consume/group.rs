@@ -1,6 +1,6 @@
 //! `dmq consume --group`: reads as a member of a consumer group and commits the offsets.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, io, time::Duration};
 
 use common::{Offset, PartitionId};
 use kafka_client::{
@@ -12,6 +12,7 @@ use runtime::Tasks;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::{
+    pipe::OutputPipe,
     printer::{Printer, Stop},
     reader::Offsets,
 };
@@ -22,6 +23,9 @@ use crate::{
 
 /// Time between two commits.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long the last commit waits for a reader such as `head` to exit.
+const READER_EXIT_WAIT: Duration = Duration::from_millis(100);
 
 /// The number of commit intervals without partitions after which the user is notified.
 const IDLE_INTERVALS: u32 = 4;
@@ -57,6 +61,7 @@ impl ReadingGroup<'_> {
             member: GroupMember::join(self.cluster.clone(), options),
             consumer: Consumer::new(self.cluster.clone(), reading),
             group: self,
+            output: OutputPipe::watch(io::stdout()),
             positions: BTreeMap::new(),
             idle_intervals: 0,
         };
@@ -94,6 +99,7 @@ struct ReadingMember<'a> {
     view: GroupView,
     member: GroupMember,
     consumer: Consumer,
+    output: OutputPipe,
     /// The assigned partitions.
     positions: BTreeMap<PartitionId, GroupPosition>,
     /// The number of successive commit intervals without partitions.
@@ -119,6 +125,7 @@ impl ReadingMember<'_> {
             is_tick = false;
             tokio::select! {
                 biased;
+                () = self.output.closed() => return Ok(()),
                 change = self.member.next() => self.apply(change.map_err(Failure::from)?).await?,
                 _ = ticks.tick() => {
                     is_tick = true;
@@ -253,8 +260,17 @@ impl ReadingMember<'_> {
         Ok(())
     }
 
-    /// Commits the positions and leaves the group.
+    /// Commits the positions, unless the reader of the output has exited, and leaves the group.
     async fn finish(mut self) -> Result<(), Failure> {
+        let has_changes = self.positions.values().any(|position| position.committed != Some(position.next));
+        if has_changes && self.output.closes_within(READER_EXIT_WAIT).await {
+            say!(
+                "standard output was closed, so group `{}` receives the last records again; use --count to \
+                 process a number of records",
+                self.group.id
+            );
+            self.positions.clear();
+        }
         let deadline = Instant::now() + self.group.cluster.options().max_block;
         let mut failures = 0;
         let committed = loop {

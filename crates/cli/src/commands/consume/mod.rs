@@ -8,11 +8,13 @@
 //! | `tail` | selects the last records of all partitions |
 //! | `group` | reads as a member of a consumer group |
 //! | `printer` | filters and prints records |
+//! | `pipe` | detects that the reader of standard output has exited |
 //! | `format` | templates and JSON |
 
 mod command;
 mod format;
 mod group;
+mod pipe;
 mod position;
 mod printer;
 mod reader;
