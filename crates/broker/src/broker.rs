@@ -58,6 +58,7 @@ fn data_dir_error(error: &DataDirError) -> StartError {
         DataDirError::Io { .. } | DataDirError::Unwritable(_) => StartError::Failed(error.to_string()),
         DataDirError::InUse { .. }
         | DataDirError::Foreign { .. }
+        | DataDirError::OfKafka { .. }
         | DataDirError::Unidentified { .. }
         | DataDirError::FormerFirst { .. }
         | DataDirError::Unreadable(_)

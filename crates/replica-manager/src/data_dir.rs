@@ -78,6 +78,15 @@ pub enum DataDirError {
         /// The id of this broker.
         expected: String,
     },
+    /// The directory has Apache Kafka's identity file.
+    #[error(
+        "data directory {path} belongs to Apache Kafka, whose files this broker cannot use; choose an empty \
+         directory, and copy the topics with `dmq mirror start`"
+    )]
+    OfKafka {
+        /// The directory.
+        path: PathBuf,
+    },
     /// The directory contains replicas but no identity file.
     #[error(
         "data directory {path} holds `{entry}` but no {META_PROPERTIES}, so its owner is unknown. \
@@ -125,6 +134,7 @@ impl DataDirError {
             Self::Io { .. } | Self::Unreadable(_) | Self::Incomplete { .. } | Self::Unwritable(_) => true,
             Self::InUse { .. }
             | Self::Foreign { .. }
+            | Self::OfKafka { .. }
             | Self::Unidentified { .. }
             | Self::FormerFirst { .. } => false,
         }
@@ -202,9 +212,12 @@ pub struct DataDir {
 impl DataDir {
     /// Locks the directory at `path` for this broker. Creates the directory if it does not exist.
     pub fn open(path: &Path, cluster_id: &ClusterId, broker_id: BrokerId) -> Result<Self, DataDirError> {
+        let file = path.join(META_PROPERTIES);
+        if is_of_kafka(&file) {
+            return Err(DataDirError::OfKafka { path: path.to_owned() });
+        }
         runtime::private_directory::create(path).map_err(|source| fail(path, "create it", source))?;
         let lock = lock(path)?;
-        let file = path.join(META_PROPERTIES);
         let identity = match read_identity(&file)? {
             Some(text) => DirectoryIdentity::parse(&file, &text)?,
             None => {
@@ -282,6 +295,12 @@ fn read_identity(file: &Path) -> Result<Option<Vec<u8>>, ReadError> {
         }
         result => result,
     }
+}
+
+/// Whether Apache Kafka wrote this identity file. Only its files have a `version` property.
+fn is_of_kafka(file: &Path) -> bool {
+    matches!(read_identity(file), Err(ReadError::Damaged { .. }))
+        && fs::read_to_string(file).is_ok_and(|text| text.lines().any(|line| line.starts_with("version=")))
 }
 
 /// Sets the format version of `first`, so that releases that support only one data directory reject
@@ -424,6 +443,16 @@ mod tests {
             let error = DataDir::open(dir.path(), &cluster("c"), BrokerId(101)).unwrap_err();
             assert!(matches!(error, DataDirError::Unreadable(_)), "{error}");
         }
+    }
+
+    #[test]
+    fn a_directory_of_kafka_is_refused_and_left_unchanged() {
+        let dir = tempfile::tempdir().unwrap();
+        let text = "#\n#Mon Dec 28 07:00:00 UTC 2026\nnode.id=1\nversion=1\ncluster.id=c\n";
+        fs::write(dir.path().join(META_PROPERTIES), text).unwrap();
+        let error = DataDir::open(dir.path(), &cluster("c"), BrokerId(1)).unwrap_err();
+        assert!(matches!(error, DataDirError::OfKafka { .. }) && !error.is_disk_failure(), "{error}");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 
     #[test]

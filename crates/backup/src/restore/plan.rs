@@ -168,6 +168,10 @@ impl RestorePlan {
                     let advice = "add --resume to keep them and skip the queues in the backup";
                     plan.conflicts.push(format!("the cluster has job queues in topic `{name}`; {advice}"));
                 }
+                Some(_) if options.new_name.is_some() => {
+                    plan.conflicts
+                        .push(format!("topic `{name}` exists; give --as an unused name, or use --resume"));
+                }
                 Some(_) => plan.conflicts.push(format!("topic `{name}` exists; use --as or --resume")),
                 None => {}
             }
@@ -321,6 +325,12 @@ mod tests {
                 .unwrap()
         };
         assert_eq!(plan(&options, true).conflicts, ["topic `a` exists; use --as or --resume"]);
+        let renamed = RestoreOptions {
+            topics: vec!["b".to_owned()],
+            new_name: Some("a".to_owned()),
+            ..RestoreOptions::default()
+        };
+        assert!(plan(&renamed, false).conflicts[0].contains("an unused name"));
         options.resume = true;
         let finished = plan(&options, false);
         assert!(finished.conflicts.is_empty());

@@ -125,8 +125,11 @@ pub enum KvRejection {
         /// The session.
         session: SessionId,
     },
-    /// The command exceeds a limit.
-    #[error("{what}: {value} exceeds the limit of {bound}")]
+    /// A value in the command is outside its limits.
+    #[error(
+        "{what}: {value} {} {bound}",
+        if value.unsigned_abs() < bound.unsigned_abs() { "is below the minimum of" } else { "exceeds the limit of" }
+    )]
     LimitExceeded {
         /// The limited quantity.
         what: String,

@@ -468,3 +468,10 @@ proptest! {
         prop_assert_eq!(value, sum);
     }
 }
+
+#[test]
+fn a_limit_is_named_as_a_minimum_or_a_maximum() {
+    let text = |value| KvRejection::LimitExceeded { what: "ttl".to_owned(), value, bound: 100 }.to_string();
+    assert_eq!(text(0), "ttl: 0 is below the minimum of 100");
+    assert_eq!(text(101), "ttl: 101 exceeds the limit of 100");
+}

@@ -59,7 +59,7 @@ pub(crate) enum MembershipError {
     /// lacks entries it had acknowledged.
     #[error("node id {0} belonged to a former member and cannot be reused; give the node a new id")]
     IdUsed(NodeId),
-    #[error("node {0} is the last voter and cannot be removed")]
+    #[error("node {0} is the last voter and cannot be removed; add another voter first")]
     LastVoter(NodeId),
     /// Only a voter that is caught up can become the leader.
     #[error("node {id} cannot become the leader: {reason}")]
