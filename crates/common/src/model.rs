@@ -64,10 +64,6 @@ pub struct Partition {
     /// The records in object storage, if the topic uses tiered storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier: Option<Box<TierPointer>>,
-    /// The first leader epoch after the topic was deleted and restored. The leader aborts
-    /// transactions that began earlier.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restored_in: Option<LeaderEpoch>,
 }
 
 /// A partition's records in object storage, covering the offsets from `start` to `end`.

@@ -71,7 +71,6 @@ pub(super) fn from_transaction_error(error: &TransactionError) -> ErrorCode {
         TransactionError::ProducerFenced => ErrorCode::PRODUCER_FENCED,
         TransactionError::ConcurrentTransactions => ErrorCode::CONCURRENT_TRANSACTIONS,
         TransactionError::InvalidTxnState => ErrorCode::INVALID_TXN_STATE,
-        TransactionError::TopicDeleted => ErrorCode::TRANSACTION_ABORTABLE,
         TransactionError::TransactionalIdNotFound => ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
         TransactionError::RecordTooLarge { .. } => ErrorCode::UNKNOWN_SERVER_ERROR,
         TransactionError::MemoryExhausted { .. } => ErrorCode::POLICY_VIOLATION,

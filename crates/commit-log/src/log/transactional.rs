@@ -131,40 +131,6 @@ impl Log {
         Ok(appended.transpose())
     }
 
-    /// Aborts the open transactions that began before the leader epoch `before`. Returns how many
-    /// were aborted.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`Log::append`].
-    pub fn abort_transactions(
-        &mut self,
-        before: LeaderEpoch,
-        epoch: LeaderEpoch,
-        now: impl Into<LeaderTime>,
-    ) -> Result<usize, LogError> {
-        let later = self.epochs().iter().find(|(it, _)| *it >= before);
-        let end = later.map_or_else(|| self.log_end(), |(_, start)| *start);
-        if self.oldest_transaction().is_none_or(|oldest| oldest.first >= end) {
-            return Ok(0);
-        }
-        let (now, mut aborted): (LeaderTime, _) = (now.into(), 0);
-        for producer in self.producers() {
-            if producer.open_transaction.is_none_or(|first| first >= end) {
-                continue;
-            }
-            // In version 1, the producer can continue with its epoch.
-            let marker = TransactionMarker {
-                producer: producer.producer_id,
-                producer_epoch: producer.epoch,
-                result: TransactionResult::Abort,
-                coordinator_epoch: producer.coordinator_epoch,
-                version: TransactionVersion::V1,
-            };
-            aborted += usize::from(self.append_marker(&marker, epoch, now)?.is_ok());
-        }
-        Ok(aborted)
-    }
-
     /// Returns the oldest open transaction, which determines the last stable offset.
     pub fn oldest_transaction(&self) -> Option<OpenTransaction> {
         let (first, producer) = self.derived.transactions.oldest()?;

@@ -78,7 +78,8 @@ mod tests {
         let id = || "x".into();
         let producer = ProducerIdentity { id: ProducerId(1), epoch: 0 };
         let topic = TopicName::new("orders").unwrap();
-        let partitions = vec![TransactionPartition { topic, partition: 0 }];
+        let partitions =
+            vec![TransactionPartition { topic, topic_id: common::TopicId(uuid::Uuid::nil()), partition: 0 }];
         let (verdict, raises_epoch) = (Verdict::Commit, true);
         [
             InitProducerId {
@@ -100,7 +101,7 @@ mod tests {
         let partition = partition(&SimDisk::default(), &settings, &[], &[ME], &[ME]);
         let (requests, queue) = mpsc::channel(QUEUE_LENGTH);
         let (_config, config) = watch::channel(TransactionConfig::default());
-        let (_context, context) = watch::channel(None);
+        let (_context, context) = watch::channel(());
         let (started, mut actions) = mpsc::channel(1);
         let mut owner = Owner::<TransactionMachine> {
             epoch: partition.leader_epoch().unwrap().0,

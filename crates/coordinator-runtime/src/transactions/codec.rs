@@ -2,18 +2,22 @@
 //! `coordinator` crate's types.
 
 use bytes::Bytes;
-use common::{LeaderEpoch, TopicId, TopicName, topic_name::InvalidTopicName};
+use common::{TopicId, TopicName, topic_name::InvalidTopicName};
 use coordinator::{
     ProducerId,
     transactions::{
-        ProducerIdentity, TopicLife, TransactionRecord, TransactionStatus, TransactionTopic, TransactionValue,
+        PostponedMarkers, ProducerIdentity, TransactionRecord, TransactionStatus, TransactionTopic,
+        TransactionValue, Verdict,
     },
 };
 use kafka_wire::{
     DecodeError, EncodeError,
     codec::DecodeProblem,
     coordinator_record::{CoordinatorRecordKey, CoordinatorRecordValue, record_type},
-    transaction_records::{TransactionLogKey, TransactionLogValue, transaction_log::PartitionsSchema},
+    transaction_records::{
+        TransactionLogKey, TransactionLogValue,
+        transaction_log::{PartitionsSchema, PostponedMarkersSchema},
+    },
 };
 use thiserror::Error;
 
@@ -27,9 +31,6 @@ const NO_ID: i64 = -1;
 
 /// The sentinel for an absent epoch.
 const NO_EPOCH: i16 = -1;
-
-/// The sentinel for a topic that was never restored.
-const NOT_RESTORED: i32 = -1;
 
 /// The sentinel for an absent timestamp.
 const NO_TIME: i64 = -1;
@@ -87,10 +88,20 @@ pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<TransactionReco
 }
 
 fn into_wire(value: TransactionValue) -> TransactionLogValue {
-    let topic = |TransactionTopic { topic, partitions }: TransactionTopic| PartitionsSchema {
+    let topic = |TransactionTopic { topic, topic_id, partitions }: TransactionTopic| PartitionsSchema {
         topic: topic.as_str().to_owned(),
+        topic_id: topic_id.0,
         partition_ids: partitions,
     };
+    let postponed = value.postponed.into_iter().map(|markers| PostponedMarkersSchema {
+        topic: markers.topic.as_str().to_owned(),
+        topic_id: markers.topic_id.0,
+        partition_ids: markers.partitions.into_iter().collect(),
+        producer_id: markers.producer.id.0,
+        producer_epoch: markers.producer.epoch,
+        committed: markers.verdict == Verdict::Commit,
+        transaction_version: markers.transaction_version,
+    });
     let has_partitions = value.status != TransactionStatus::Empty;
     TransactionLogValue {
         producer_id: value.producer.id.0,
@@ -106,24 +117,29 @@ fn into_wire(value: TransactionValue) -> TransactionLogValue {
         client_transaction_version: value.client_transaction_version,
         owner: value.owner.as_str().to_owned(),
         evicted_until_ms: value.evicted_until_ms.unwrap_or(NO_TIME),
-        topic_ids: value.topic_lives.iter().map(|life| life.topic_id.0).collect(),
-        restored_in: value
-            .topic_lives
-            .iter()
-            .map(|life| life.restored_in.map_or(NOT_RESTORED, |it| it.0))
-            .collect(),
+        postponed_markers: postponed.collect(),
     }
 }
 
 fn from_wire(value: TransactionLogValue) -> Result<TransactionValue, RecordError> {
     let id = |id: i64| (id != NO_ID).then_some(ProducerId(id));
     let topics = value.transaction_partitions.unwrap_or_default().into_iter();
-    let topics = topics.map(|PartitionsSchema { topic, partition_ids }| {
-        TopicName::new(&topic).map(|topic| TransactionTopic { topic, partitions: partition_ids })
+    let topics = topics.map(|PartitionsSchema { topic, topic_id, partition_ids: partitions }| {
+        TopicName::new(&topic).map(|topic| TransactionTopic {
+            topic,
+            topic_id: TopicId(topic_id),
+            partitions,
+        })
     });
-    let topic_lives = value.topic_ids.into_iter().zip(value.restored_in).map(|(id, epoch)| TopicLife {
-        topic_id: TopicId(id),
-        restored_in: (epoch != NOT_RESTORED).then_some(LeaderEpoch(epoch)),
+    let postponed = value.postponed_markers.into_iter().map(|markers| {
+        TopicName::new(&markers.topic).map(|topic| PostponedMarkers {
+            topic,
+            topic_id: TopicId(markers.topic_id),
+            partitions: markers.partition_ids.into_iter().collect(),
+            producer: ProducerIdentity { id: ProducerId(markers.producer_id), epoch: markers.producer_epoch },
+            verdict: if markers.committed { Verdict::Commit } else { Verdict::Abort },
+            transaction_version: markers.transaction_version,
+        })
     });
     let status = value.transaction_status;
     Ok(TransactionValue {
@@ -140,7 +156,7 @@ fn from_wire(value: TransactionLogValue) -> Result<TransactionValue, RecordError
         client_transaction_version: value.client_transaction_version,
         owner: value.owner.into(),
         evicted_until_ms: Some(value.evicted_until_ms).filter(|ms| *ms != NO_TIME),
-        topic_lives: topic_lives.collect(),
+        postponed: postponed.collect::<Result<_, _>>()?,
     })
 }
 
@@ -161,16 +177,25 @@ mod tests {
             client_transaction_version: 2,
             owner: "User:a".into(),
             evicted_until_ms: Some(3),
-            topic_lives: [None, Some(LeaderEpoch(2))]
-                .map(|restored_in| TopicLife { topic_id: TopicId(uuid::Uuid::from_u128(9)), restored_in })
-                .into(),
+            postponed: vec![PostponedMarkers {
+                topic: TopicName::new("bills").unwrap(),
+                topic_id: TopicId(uuid::Uuid::from_u128(2)),
+                partitions: [1, 2].into(),
+                producer: ProducerIdentity { id: ProducerId(6), epoch: 3 },
+                verdict: Verdict::Commit,
+                transaction_version: 2,
+            }],
         };
         TransactionRecord { transactional_id: "id".into(), value: Some(value) }
     }
 
     #[test]
     fn encoded_records_can_be_decoded() {
-        let topic = TransactionTopic { topic: TopicName::new("orders").unwrap(), partitions: vec![0, 3] };
+        let topic = TransactionTopic {
+            topic: TopicName::new("orders").unwrap(),
+            topic_id: TopicId(uuid::Uuid::from_u128(1)),
+            partitions: vec![0, 3],
+        };
         let tombstone = TransactionRecord { transactional_id: "id".into(), value: None };
         let records = [
             record(TransactionStatus::PrepareCommit, vec![topic]),

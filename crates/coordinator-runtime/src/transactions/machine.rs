@@ -1,8 +1,6 @@
 //! The transaction state machine: the `coordinator` crate's `transactions` module, with records in
 //! Kafka's format.
 
-use std::sync::Arc;
-
 use common::LeaderEpoch;
 use coordinator::{
     Now, ProducerId, Token,
@@ -11,7 +9,7 @@ use coordinator::{
     },
 };
 
-use super::{codec, topic_lives::ImageTopics};
+use super::codec;
 use crate::state_machine::{Decided, ReplayError, StateMachine, Transition};
 
 /// The transactional ids of one partition of `__transaction_state`.
@@ -25,8 +23,8 @@ impl StateMachine for TransactionMachine {
     type Reply = Reply;
     type Action = Action;
     type Config = TransactionConfig;
-    /// Never changes. Absent in tests without metadata.
-    type Context = Option<ImageTopics>;
+    /// Requests and markers contain everything that depends on the cluster.
+    type Context = ();
     type Budget = TransactionMemory;
 
     fn new(config: TransactionConfig, memory: TransactionMemory) -> Self {
@@ -46,10 +44,7 @@ impl StateMachine for TransactionMachine {
     /// The records of this topic never belong to a transaction themselves.
     fn end_transaction(&mut self, _producer: ProducerId, _is_committed: bool) {}
 
-    fn activate(&mut self, topics: Self::Context, epoch: LeaderEpoch, now: Now) -> Decided<Self> {
-        if let Some(topics) = topics {
-            self.transactions.set_topics(Arc::new(topics));
-        }
+    fn activate(&mut self, (): (), epoch: LeaderEpoch, now: Now) -> Decided<Self> {
         encode(self.transactions.activate(epoch, now))
     }
 
@@ -61,7 +56,7 @@ impl StateMachine for TransactionMachine {
         self.transactions.set_config(config);
     }
 
-    fn set_context(&mut self, _topics: Self::Context, _now: Now) -> Decided<Self> {
+    fn set_context(&mut self, (): (), _now: Now) -> Decided<Self> {
         encode(TransactionDecision::default())
     }
 
@@ -80,12 +75,12 @@ impl StateMachine for TransactionMachine {
 
     fn is_read_only(request: &Request) -> bool {
         match request {
-            Request::VerifyPartitions(_)
-            | Request::DescribeTransaction(_)
-            | Request::ListTransactions(_)
-            | Request::AddProducerIds(_) => true,
+            Request::DescribeTransaction(_) | Request::ListTransactions(_) | Request::AddProducerIds(_) => {
+                true
+            }
             Request::InitProducerId(_)
             | Request::AddPartitionsToTxn(_)
+            | Request::VerifyPartitions(_)
             | Request::EndTxn(_)
             | Request::CompleteMarkers(_)
             | Request::AbortTransaction(_) => false,

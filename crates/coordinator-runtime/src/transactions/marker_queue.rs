@@ -29,8 +29,10 @@ pub(super) enum MarkerTarget {
     Leader(BrokerId),
     /// The partition has no leader at the moment.
     NoLeader,
-    /// The partition was deleted, so the marker is complete.
-    Deleted,
+    /// The topic was deleted and can be restored.
+    Restorable,
+    /// The topic no longer exists, so the marker is complete.
+    Purged,
 }
 
 /// A marker that has not been written yet.
@@ -55,6 +57,17 @@ pub(super) struct MarkerQueue {
     /// Markers to retry, keyed by due time. The number breaks ties.
     delayed: BTreeMap<(Instant, u64), PendingMarker>,
     delays: u64,
+    /// Postponed markers whose topics are still deleted.
+    dormant: Vec<PendingMarker>,
+}
+
+/// The markers that no broker can write. They stay in the queue until [`MarkerQueue::remove`] is
+/// called.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct UnwritableMarkers {
+    /// Their coordinators must postpone them.
+    pub(super) restorable: Vec<PendingMarker>,
+    pub(super) purged: Vec<PendingMarker>,
 }
 
 impl MarkerQueue {
@@ -66,36 +79,39 @@ impl MarkerQueue {
         }
     }
 
-    /// The number of markers that have not been reported yet.
+    /// The number of markers that have not been reported yet, except those that wait for the
+    /// restoration of their topic.
     pub(super) fn len(&self) -> usize {
-        self.known.len()
+        self.known.len().saturating_sub(self.dormant.len())
     }
 
-    /// Assigns all markers that can be sent now to brokers. Returns those whose partition was
-    /// deleted. Those stay in the queue until [`remove`](Self::remove) is called.
+    /// Assigns all markers that can be sent now to brokers.
     pub(super) fn assign(
         &mut self,
         now: Instant,
         target: impl Fn(&Marker) -> MarkerTarget,
-    ) -> Vec<PendingMarker> {
+    ) -> UnwritableMarkers {
         while let Some(first) = self.delayed.first_entry()
             && first.key().0 <= now
         {
             self.unassigned.push(first.remove());
         }
-        let mut deleted = Vec::new();
+        let mut unwritable = UnwritableMarkers::default();
         for pending in std::mem::take(&mut self.unassigned) {
             match target(&pending.marker) {
                 MarkerTarget::Leader(broker) => self.waiting.entry(broker).or_default().push(pending),
                 MarkerTarget::NoLeader => self.retry(pending, now),
-                MarkerTarget::Deleted => deleted.push(pending),
+                MarkerTarget::Restorable if pending.marker.is_postponed() => self.dormant.push(pending),
+                MarkerTarget::Restorable => unwritable.restorable.push(pending),
+                MarkerTarget::Purged => unwritable.purged.push(pending),
             }
         }
-        deleted
+        unwritable
     }
 
-    /// Reassigns all markers that are not in flight, after leaders have changed.
+    /// Reassigns all markers that are not in flight, after topics have changed.
     pub(super) fn reassign(&mut self) {
+        self.unassigned.append(&mut self.dormant);
         self.unassigned.extend(std::mem::take(&mut self.waiting).into_values().flatten());
         self.unassigned.extend(std::mem::take(&mut self.delayed).into_values());
     }
@@ -156,10 +172,14 @@ mod tests {
             transactional_id: "id".into(),
             producer: ProducerIdentity { id: ProducerId(7), epoch: 1 },
             verdict: Verdict::Commit,
-            partition: TransactionPartition { topic, partition },
+            partition: TransactionPartition {
+                topic,
+                topic_id: common::TopicId(uuid::Uuid::nil()),
+                partition,
+            },
             coordinator_epoch: LeaderEpoch(3),
             transaction_version: 2,
-            decided_timestamp_ms: 5,
+            decided_timestamp_ms: Some(5),
         }
     }
 
@@ -178,7 +198,7 @@ mod tests {
         for partition in [1, 2, 2] {
             queue.add(marker(partition), COORDINATOR);
         }
-        assert!(queue.assign(now, to(101)).is_empty());
+        assert_eq!(queue.assign(now, to(101)), UnwritableMarkers::default());
         assert_eq!(partitions(queue.take_request()), Some((101, vec![1, 2])), "the repeated one is ignored");
         for partition in 3..6 {
             queue.add(marker(partition), COORDINATOR);
@@ -219,11 +239,11 @@ mod tests {
     fn markers_wait_for_a_leader_but_not_for_a_deleted_topic() {
         let (mut queue, now) = (MarkerQueue::default(), Instant::now());
         queue.add(marker(1), COORDINATOR);
-        assert!(queue.assign(now, |_| MarkerTarget::NoLeader).is_empty());
-        assert!(queue.assign(now, to(101)).is_empty());
+        assert_eq!(queue.assign(now, |_| MarkerTarget::NoLeader), UnwritableMarkers::default());
+        assert_eq!(queue.assign(now, to(101)), UnwritableMarkers::default());
         assert_eq!(partitions(queue.take_request()), None, "the marker waits");
         queue.reassign();
-        let deleted = queue.assign(now, |_| MarkerTarget::Deleted);
+        let deleted = queue.assign(now, |_| MarkerTarget::Purged).purged;
         assert_eq!(deleted.len(), 1);
         queue.remove(&deleted[0].marker);
         assert!(queue.known.is_empty() && queue.next_retry().is_none());

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster_link::{
     changes::ChangeFeed, controller_link::ControllerLink, image::SharedImage, producer_ids::ProducerIds,
 };
-use common::{BrokerId, PartitionId};
+use common::{BrokerId, PartitionId, TopicId};
 use coordinator::{
     ProducerId,
     transactions::{Action, AddProducerIds, Call, CompleteMarkers, Marker, TransactionPartition, Verdict},
@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{
     PendingAction, Transactions,
     broker_connections::BrokerConnections,
-    marker_queue::{MarkerQueue, MarkerTarget, PendingMarker},
+    marker_queue::{MarkerQueue, MarkerTarget, PendingMarker, UnwritableMarkers},
 };
 
 /// The number of producer ids that a coordinator gets at a time.
@@ -155,17 +155,9 @@ impl MarkerSender {
     fn send_waiting(&mut self) {
         let image = Arc::clone(&self.image);
         let target = |marker: &Marker| image.read(|state| find_target(state, &marker.partition));
-        let deleted = self.queue.assign(Instant::now(), target);
-        for PendingMarker { marker, .. } in deleted.iter().filter(|it| it.marker.verdict == Verdict::Commit) {
-            tracing::warn!(
-                event = "coordinator.commit_dropped",
-                transactional_id = %marker.transactional_id, producer = marker.producer.id.0,
-                topic = %marker.partition.topic, partition = marker.partition.partition,
-                "a topic was deleted before it confirmed a commit marker; \
-                 if it is restored, the records of this transaction can be aborted in it",
-            );
-        }
-        self.complete(deleted);
+        let UnwritableMarkers { restorable, purged } = self.queue.assign(Instant::now(), target);
+        self.complete(restorable, true);
+        self.complete(purged, false);
         while let Some((broker, mut markers)) = self.queue.take_request() {
             // Another broker is the coordinator now, and sends the markers itself.
             let (transactions, queue) = (&self.transactions, &mut self.queue);
@@ -219,12 +211,12 @@ impl MarkerSender {
             codes = error_codes(&response);
         }
         let written = retry_unwritten(&mut self.queue, markers, &codes, Instant::now());
-        self.complete(written);
+        self.complete(written, false);
     }
 
     /// Reports written markers. They stay in the queue until the coordinator has recorded the
     /// report. Otherwise, a second copy could be sent and end the next transaction.
-    fn complete(&self, written: Vec<PendingMarker>) {
+    fn complete(&self, written: Vec<PendingMarker>, postpones: bool) {
         let mut by_coordinator: BTreeMap<PartitionId, Vec<Marker>> = BTreeMap::new();
         for PendingMarker { marker, coordinator, .. } in written {
             by_coordinator.entry(coordinator).or_default().push(marker);
@@ -232,7 +224,8 @@ impl MarkerSender {
         for (coordinator, markers) in by_coordinator {
             let transactions = self.transactions.clone();
             let reporting = async move {
-                report(&transactions, coordinator, CompleteMarkers { markers: markers.clone() }).await;
+                report(&transactions, coordinator, CompleteMarkers { markers: markers.clone(), postpones })
+                    .await;
                 SenderEvent::Reported(markers)
             };
             self.events.push(reporting.boxed());
@@ -314,53 +307,56 @@ async fn report<C: Call<Reply = ()> + Clone>(
 
 /// Finds the broker that must write a marker to a partition.
 ///
-/// This broker's metadata contains the topic, unless it was deleted: the coordinator checked it
-/// before it added the partition, and the election of a coordinator is a later change. A recreated
-/// topic gets the marker, too. It may have records of the transaction, and the marker has no effect
-/// if it has none.
+/// This broker's metadata contains the topic, unless it was purged: the coordinator checked it
+/// before it added the partition, and the election of a coordinator is a later change.
 fn find_target(state: &State, partition: &TransactionPartition) -> MarkerTarget {
-    let topic = state.topic(partition.topic.as_str());
+    let topic = state.topic_by_id(partition.topic_id);
     let index = usize::try_from(partition.partition).ok();
     match topic.zip(index).and_then(|(topic, index)| topic.partitions.get(index)) {
         Some(found) => found.leader.map_or(MarkerTarget::NoLeader, MarkerTarget::Leader),
-        None => MarkerTarget::Deleted,
+        None if state.deleted_topics().get(partition.topic_id).is_some() => MarkerTarget::Restorable,
+        None => MarkerTarget::Purged,
     }
 }
 
 /// Creates a request. The markers of a transaction share an entry.
 fn encode(markers: &[PendingMarker], proof: Bytes) -> WriteTxnMarkersRequest {
-    let mut entries: BTreeMap<_, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
+    let mut entries: BTreeMap<_, BTreeMap<(&str, TopicId), Vec<i32>>> = BTreeMap::new();
     for PendingMarker { marker, .. } in markers {
         let key = (marker.producer, marker.verdict, marker.coordinator_epoch, marker.transaction_version);
         let topics = entries.entry(key).or_default();
-        topics.entry(marker.partition.topic.as_str()).or_default().push(marker.partition.partition);
+        let TransactionPartition { topic, topic_id, partition } = &marker.partition;
+        topics.entry((topic.as_str(), *topic_id)).or_default().push(*partition);
     }
-    let entries = entries.into_iter().map(|((producer, verdict, coordinator_epoch, version), topics)| {
-        let topics = topics.into_iter().map(|(name, partition_indexes)| WritableTxnMarkerTopic {
-            name: name.to_owned(),
-            partition_indexes,
+    let entries =
+        entries.into_iter().map(|((producer, verdict, coordinator_epoch, version), topics)| {
+            let topics = topics.into_iter().map(|((name, topic_id), partition_indexes)| {
+                WritableTxnMarkerTopic { name: name.to_owned(), topic_id: topic_id.0, partition_indexes }
+            });
+            WritableTxnMarker {
+                producer_id: producer.id.0,
+                producer_epoch: producer.epoch,
+                transaction_result: verdict == Verdict::Commit,
+                topics: topics.collect(),
+                coordinator_epoch: coordinator_epoch.0,
+                transaction_version: i8::try_from(version).unwrap_or(i8::MAX),
+            }
         });
-        WritableTxnMarker {
-            producer_id: producer.id.0,
-            producer_epoch: producer.epoch,
-            transaction_result: verdict == Verdict::Commit,
-            topics: topics.collect(),
-            coordinator_epoch: coordinator_epoch.0,
-            transaction_version: i8::try_from(version).unwrap_or(i8::MAX),
-        }
-    });
     WriteTxnMarkersRequest { markers: entries.collect(), proof }
 }
 
-/// Returns the error codes by producer id, topic and partition. A producer has only one transaction
-/// at a time.
+/// Returns the error codes by producer id, topic and partition. A restored topic and its successor
+/// can have the same name here. If one of their markers fails, both are sent again.
 fn error_codes(response: &WriteTxnMarkersResponse) -> BTreeMap<(i64, String, i32), ErrorCode> {
     let mut codes = BTreeMap::new();
     for marker in &response.markers {
         for topic in &marker.topics {
             for partition in &topic.partitions {
                 let key = (marker.producer_id, topic.name.clone(), partition.partition_index);
-                codes.insert(key, partition.error_code);
+                let code = codes.entry(key).or_insert(ErrorCode::NONE);
+                if code.is_none() {
+                    *code = partition.error_code;
+                }
             }
         }
     }
@@ -369,9 +365,8 @@ fn error_codes(response: &WriteTxnMarkersResponse) -> BTreeMap<(i64, String, i32
 
 #[cfg(test)]
 mod tests {
-    use common::{ClusterId, LeaderEpoch, MetadataVersion, Partition, Topic, TopicName};
+    use common::{LeaderEpoch, TopicName};
     use coordinator::transactions::ProducerIdentity;
-    use metadata_core::Event;
 
     use super::*;
 
@@ -381,10 +376,14 @@ mod tests {
             transactional_id: "id".into(),
             producer: ProducerIdentity { id: ProducerId(7), epoch: 1 },
             verdict: Verdict::Commit,
-            partition: TransactionPartition { topic: TopicName::new("orders").unwrap(), partition: 0 },
+            partition: TransactionPartition {
+                topic: TopicName::new("orders").unwrap(),
+                topic_id: TopicId(uuid::Uuid::nil()),
+                partition: 0,
+            },
             coordinator_epoch: LeaderEpoch(3),
             transaction_version: 2,
-            decided_timestamp_ms: 5,
+            decided_timestamp_ms: Some(5),
         };
         for code in ErrorCode::all() {
             let (mut queue, now) = (MarkerQueue::default(), Instant::now());
@@ -396,36 +395,5 @@ mod tests {
             assert_eq!(written.len(), usize::from(code.is_none()), "{code}");
             assert_eq!((queue.len(), queue.next_retry().is_none()), (1, code.is_none()), "{code}");
         }
-    }
-
-    /// Without a marker, a transaction in the new topic would stay open.
-    #[test]
-    fn a_topic_that_was_created_again_gets_the_marker() {
-        let mut state = State::new(ClusterId("test".into()));
-        let topic_name = TopicName::new("orders").unwrap();
-        let created = |number: i32| {
-            let topic = Topic {
-                topic_name: topic_name.clone(),
-                topic_id: format!("00000000-0000-0000-0000-{number:012}").parse().unwrap(),
-                replication_factor: 1,
-                configs: BTreeMap::new(),
-                partitions: vec![Partition { leader: Some(BrokerId(number)), ..Partition::default() }],
-            };
-            Event::TopicCreated { topic: Arc::new(topic) }
-        };
-        let [first, second] = [created(101), created(102)];
-        let Event::TopicCreated { topic } = &first else { unreachable!() };
-        let topic_id = topic.topic_id;
-        let deleted =
-            Event::TopicDeleted { topic_name: topic_name.clone(), topic_id, restorable_until_ms: None };
-        let partition = TransactionPartition { topic: topic_name, partition: 0 };
-        let leader = |number| MarkerTarget::Leader(BrokerId(number));
-        let steps = [(&first, leader(101)), (&deleted, MarkerTarget::Deleted), (&second, leader(102))];
-        for (version, (event, target)) in (1..).zip(steps) {
-            state.evolve(MetadataVersion(version), event);
-            assert_eq!(find_target(&state, &partition), target);
-        }
-        let removed = TransactionPartition { partition: 1, ..partition };
-        assert_eq!(find_target(&state, &removed), MarkerTarget::Deleted);
     }
 }

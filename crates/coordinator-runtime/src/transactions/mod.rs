@@ -48,7 +48,6 @@ mod marker_hold;
 mod marker_queue;
 mod marker_sender;
 mod requests;
-mod topic_lives;
 mod verifier;
 
 #[cfg(test)]

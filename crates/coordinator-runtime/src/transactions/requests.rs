@@ -9,10 +9,7 @@ use replica_manager::partition::Partitions;
 use runtime::{Tasks, clock};
 use settings::broker_config;
 
-use super::{
-    PendingAction, actions::ActionQueue, machine::TransactionMachine, marker_hold::MarkerHold,
-    topic_lives::ImageTopics,
-};
+use super::{PendingAction, actions::ActionQueue, machine::TransactionMachine, marker_hold::MarkerHold};
 use crate::{
     host::{CoordinatorError, Host, Inputs, Stage},
     memory::secondary_bytes_max,
@@ -48,15 +45,15 @@ impl Transactions {
         let actions = Arc::new(ActionQueue::default());
         let queue = Arc::clone(&actions);
         let add = move |partition, _epoch, actions| queue.add(partition, actions);
-        let inputs = TransactionInputs { config: config.clone(), image: Arc::clone(image) };
         let host = Host::<TransactionMachine>::new(
             tasks,
             topic,
             TransactionConfig::default(),
-            inputs.context(),
+            (),
             memory.clone(),
             Arc::new(add),
         );
+        let inputs = TransactionInputs { config: config.clone(), image: Arc::clone(image) };
         host.follow_leadership(image, partitions, inputs);
         Self { shared: Arc::new(Shared { host, actions, markers: MarkerHold::default(), memory, config }) }
     }
@@ -179,7 +176,5 @@ impl Inputs<TransactionMachine> for TransactionInputs {
         }
     }
 
-    fn context(&self) -> Option<ImageTopics> {
-        Some(ImageTopics(Arc::clone(&self.image)))
-    }
+    fn context(&self) {}
 }

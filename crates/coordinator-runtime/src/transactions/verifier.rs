@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster_link::image::SharedImage;
-use common::{BrokerId, PartitionId};
+use common::{BrokerId, PartitionId, TopicId};
 use coordinator::transactions::ProducerIdentity;
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use kafka_client::{Connection, ConnectionOptions};
@@ -44,6 +44,8 @@ pub struct TransactionCheck {
     pub producer: ProducerIdentity,
     /// The topic.
     pub topic: String,
+    /// The id of the topic. A coordinator that knows another one refuses the check.
+    pub topic_id: TopicId,
     /// The partition.
     pub partition: i32,
     /// Whether the coordinator adds the partition to the transaction. If not, the client has
@@ -202,11 +204,12 @@ impl VerifierTask {
 /// Takes checks for the next request. A request can contain each id only once, so checks with
 /// different producers or a different purpose wait for a later request.
 fn take_request(waiting: &mut Vec<PendingCheck>) -> (AddPartitionsToTxnRequest, Vec<PendingCheck>) {
-    type Partitions = BTreeMap<String, BTreeSet<i32>>;
+    type Partitions = BTreeMap<(String, TopicId), BTreeSet<i32>>;
     let mut transactions: BTreeMap<String, (ProducerIdentity, bool, Partitions)> = BTreeMap::new();
     let (mut taken, mut left) = (Vec::new(), Vec::new());
     for pending in std::mem::take(waiting) {
-        let TransactionCheck { transactional_id, producer, topic, partition, adds } = &pending.check;
+        let TransactionCheck { transactional_id, producer, topic, topic_id, partition, adds } =
+            &pending.check;
         let is_full = transactions.len() >= TRANSACTIONS_PER_REQUEST;
         let fits = match transactions.get(transactional_id) {
             Some((other, other_adds, _)) => other == producer && other_adds == adds,
@@ -218,13 +221,14 @@ fn take_request(waiting: &mut Vec<PendingCheck>) -> (AddPartitionsToTxnRequest, 
         }
         let entry = transactions.entry(transactional_id.clone());
         let (_, _, partitions) = entry.or_insert_with(|| (*producer, *adds, Partitions::new()));
-        partitions.entry(topic.clone()).or_default().insert(*partition);
+        partitions.entry((topic.clone(), *topic_id)).or_default().insert(*partition);
         taken.push(pending);
     }
     *waiting = left;
     let transactions = transactions.into_iter().map(|(transactional_id, (producer, adds, partitions))| {
-        let topics = partitions.into_iter().map(|(name, partitions)| AddPartitionsToTxnTopic {
+        let topics = partitions.into_iter().map(|((name, topic_id), partitions)| AddPartitionsToTxnTopic {
             name,
+            topic_id: topic_id.0,
             partitions: partitions.into_iter().collect(),
         });
         AddPartitionsToTxnTransaction {
@@ -263,7 +267,14 @@ mod tests {
     fn pending(id: &str, epoch: i16, partition: i32, adds: bool) -> PendingCheck {
         let producer = ProducerIdentity { id: ProducerId(7), epoch };
         let (transactional_id, topic) = (id.to_owned(), "orders".to_owned());
-        let check = TransactionCheck { transactional_id, producer, topic, partition, adds };
+        let check = TransactionCheck {
+            transactional_id,
+            producer,
+            topic,
+            topic_id: TopicId(uuid::Uuid::nil()),
+            partition,
+            adds,
+        };
         PendingCheck { check, reply_to: oneshot::channel().0 }
     }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use common::TopicName;
+use common::{TopicId, TopicName};
 
 use super::{
     ProducerIdentity, TransactionDecision, TransactionError, Transactions,
@@ -17,21 +17,19 @@ use crate::{Now, TransactionalId, memory::of_transactional_id};
 /// or abort decision has a few more fields than the record of an open transaction.
 const RECORD_BYTES: usize = 512;
 
-/// The overhead of a topic in a record, in bytes.
-const TOPIC_BYTES: usize = 16;
-
-/// The size of a [`TopicLife`](super::TopicLife) in a record, in bytes.
-const LIFE_BYTES: usize = 20;
+/// The overhead of a topic in a record, in bytes. It is largest if its markers are postponed.
+const TOPIC_BYTES: usize = 48;
 
 /// The size of a partition in a record, in bytes.
 const PARTITION_BYTES: usize = 4;
 
-/// A partition in a transaction. Markers go to the topic that has this name at the time they are
-/// written, because a re-created topic can also contain records of the transaction.
+/// A partition in a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TransactionPartition {
-    /// The topic.
+    /// The name of the topic when the partition was added.
     pub topic: TopicName,
+    /// The topic that gets the marker. It can be deleted and restored under another name.
+    pub topic_id: TopicId,
     /// The partition.
     pub partition: i32,
 }
@@ -59,6 +57,9 @@ pub type AddPartitionsToTxnReply = Result<(), TransactionError>;
 
 /// Checks that partitions are part of an open transaction (AddPartitionsToTxn v4+ with
 /// `VerifyOnly`). Leaders send it before they accept the first batch of a transaction.
+///
+/// Clients add partitions by name. If a topic was deleted and created again since then, this
+/// request adds the partitions of the new topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifyPartitions {
     /// The transactional id.
@@ -86,34 +87,36 @@ impl Transactions {
             return Err(TransactionError::ConcurrentTransactions);
         }
         entry.check_producer(request.producer)?;
+        if entry.owes_markers_to(&request.partitions) {
+            return Err(TransactionError::ConcurrentTransactions);
+        }
         let none = Partitions::new();
         let present = if let State::Ongoing { partitions, .. } = &entry.state { partitions } else { &none };
         let requested = request.partitions.iter();
         let added: Partitions =
             requested.filter(|requested| !present.contains(*requested)).cloned().collect();
         let changes_record = !added.is_empty();
-        let lives: BTreeSet<_> =
-            added.iter().filter_map(|added| self.topics.as_ref()?.current(&added.topic)).collect();
         if changes_record {
-            let lives_bytes = (entry.topic_lives().count() + lives.len()) * LIFE_BYTES;
-            let bytes = id.as_str().len() + RECORD_BYTES + bytes_of(present) + bytes_of(&added) + lives_bytes;
+            let postponed = entry.postponed.values();
+            let postponed =
+                postponed.map(|it| bytes_of_topic(&it.topic) + it.partitions.len() * PARTITION_BYTES);
+            let topics_bytes = bytes_of(present) + bytes_of(&added) + postponed.sum::<usize>();
+            let bytes = id.as_str().len() + RECORD_BYTES + topics_bytes;
             let max = self.config.record_bytes_max;
             if bytes > max {
                 return Err(TransactionError::RecordTooLarge { bytes, max });
             }
-            let after = of_transactional_id(id.as_str(), entry.owner.as_str(), present.len() + added.len());
+            let partitions = present.len() + added.len() + entry.count_postponed();
+            let after = of_transactional_id(id.as_str(), entry.owner.as_str(), partitions);
             let before = if entry.is_idle() { 0 } else { entry.measure_memory(id) };
             self.memory.check(&entry.owner, after.saturating_sub(before), self.config.memory_bytes_max)?;
         }
         match &mut entry.state {
-            State::Ongoing { partitions, topic_lives, .. } => {
-                partitions.extend(added);
-                topic_lives.extend(lives);
-            }
+            State::Ongoing { partitions, .. } => partitions.extend(added),
             _ if added.is_empty() => {}
             state => {
                 let deadline_ms = now.monotonic_ms.saturating_add(entry.timeout_ms.into());
-                *state = State::Ongoing { partitions: added, topic_lives: lives, deadline_ms };
+                *state = State::Ongoing { partitions: added, deadline_ms };
                 entry.started_ms = Some(now.unix_ms);
             }
         }
@@ -123,24 +126,41 @@ impl Transactions {
         Ok(())
     }
 
-    pub(super) fn verify_partitions(&self, request: &VerifyPartitions) -> VerifyPartitionsReply {
+    pub(super) fn verify_partitions(
+        &mut self,
+        decision: &mut TransactionDecision,
+        request: &VerifyPartitions,
+        now: Now,
+    ) -> VerifyPartitionsReply {
         let entry =
             self.ids.get(&request.transactional_id).ok_or(TransactionError::InvalidProducerIdMapping)?;
         if let State::Ending { .. } = entry.state {
             return Err(TransactionError::ConcurrentTransactions);
         }
         entry.check_producer(request.producer)?;
-        let contains = |requested: &TransactionPartition| match &entry.state {
-            State::Ongoing { partitions, .. } => partitions.contains(requested),
-            State::Empty | State::Ending { .. } | State::Ended(_) => false,
+        let State::Ongoing { partitions: present, .. } = &entry.state else {
+            return Ok(request.partitions.clone());
         };
-        Ok(request.partitions.iter().filter(|requested| !contains(requested)).cloned().collect())
+        let absent: Vec<_> = request.partitions.iter().filter(|it| !present.contains(*it)).cloned().collect();
+        if absent.is_empty() {
+            return Ok(absent);
+        }
+        let names: BTreeSet<_> = present.iter().map(|it| (&it.topic, it.partition)).collect();
+        let (partitions, missing): (Vec<_>, _) =
+            absent.into_iter().partition(|it| names.contains(&(&it.topic, it.partition)));
+        let (transactional_id, producer) = (request.transactional_id.clone(), request.producer);
+        self.add_partitions(decision, &AddPartitionsToTxn { transactional_id, producer, partitions }, now)?;
+        Ok(missing)
     }
 }
 
 /// An upper bound on the space that the partitions take in a record, in bytes.
 fn bytes_of(partitions: &Partitions) -> usize {
-    let topics: BTreeSet<&TopicName> = partitions.iter().map(|partition| &partition.topic).collect();
-    let names: usize = topics.into_iter().map(|topic| topic.as_str().len() + TOPIC_BYTES).sum();
+    let topics: BTreeSet<_> = partitions.iter().map(|it| (&it.topic, it.topic_id)).collect();
+    let names: usize = topics.into_iter().map(|(topic, _)| bytes_of_topic(topic)).sum();
     names + partitions.len() * PARTITION_BYTES
+}
+
+fn bytes_of_topic(topic: &TopicName) -> usize {
+    topic.as_str().len() + TOPIC_BYTES
 }

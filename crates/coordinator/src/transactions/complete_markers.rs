@@ -3,7 +3,8 @@
 use common::LeaderEpoch;
 
 use super::{
-    ProducerIdentity, TransactionDecision, TransactionPartition, Transactions, Verdict, transactional::State,
+    Action, ProducerIdentity, TransactionDecision, TransactionPartition, Transactions, Verdict,
+    transactional::State,
 };
 use crate::{Now, TransactionalId};
 
@@ -26,8 +27,15 @@ pub struct Marker {
     /// open. With 0, the marker has the epoch of the client.
     pub transaction_version: i16,
     /// The time of the decision, in ms since 1970. It is different for each decision of a
-    /// transactional id.
-    pub decided_timestamp_ms: i64,
+    /// transactional id. `None` if the marker is postponed.
+    pub decided_timestamp_ms: Option<i64>,
+}
+
+impl Marker {
+    /// Whether the transaction has ended without this marker, because its topic was deleted.
+    pub fn is_postponed(&self) -> bool {
+        self.decided_timestamp_ms.is_none()
+    }
 }
 
 /// Reports markers that are replicated, or whose topic was deleted.
@@ -35,6 +43,9 @@ pub struct Marker {
 pub struct CompleteMarkers {
     /// The markers.
     pub markers: Vec<Marker>,
+    /// Whether their topics are deleted but can be restored. The coordinator then returns the
+    /// markers as postponed ones. Report those when they are replicated or their topic is purged.
+    pub postpones: bool,
 }
 
 impl Transactions {
@@ -49,17 +60,31 @@ impl Transactions {
         for marker in &request.markers {
             let id = &marker.transactional_id;
             let Some(entry) = self.ids.get_mut(id) else { continue };
-            let State::Ending { verdict, owed, .. } = &mut entry.state else { continue };
-            // The marker may belong to an earlier transaction. If it belongs to an earlier
-            // coordinator, a copy from this coordinator may still be in flight.
-            if marker.decided_timestamp_ms != entry.updated_ms
-                || marker.coordinator_epoch != self.coordinator_epoch
-            {
+            // If the marker belongs to an earlier coordinator, a copy from this coordinator may
+            // still be in flight.
+            if marker.coordinator_epoch != self.coordinator_epoch {
                 continue;
             }
-            owed.remove(&marker.partition);
-            if owed.is_empty() {
-                entry.state = State::Ended(*verdict);
+            if marker.is_postponed() {
+                // While a transaction ends, the time of its record identifies its markers.
+                if entry.remove_postponed(marker) && !matches!(entry.state, State::Ending { .. }) {
+                    self.store(decision, id, now);
+                } else {
+                    self.memory.update(id, entry);
+                }
+                continue;
+            }
+            let State::Ending { verdict, owed, .. } = &mut entry.state else { continue };
+            // The marker may belong to an earlier transaction.
+            if marker.decided_timestamp_ms != Some(entry.updated_ms) || !owed.remove(&marker.partition) {
+                continue;
+            }
+            let ended = owed.is_empty().then_some(State::Ended(*verdict));
+            if request.postpones {
+                decision.actions.push(Action::WriteMarker(entry.postpone(marker)));
+            }
+            if let Some(ended) = ended {
+                entry.state = ended;
                 let parked = std::mem::take(&mut entry.parked);
                 self.store(decision, id, now);
                 for request in parked {

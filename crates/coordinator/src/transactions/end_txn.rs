@@ -41,12 +41,8 @@ impl Transactions {
         let id = &request.transactional_id;
         let entry = self.ids.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
         let step = if request.raises_epoch { entry.check_end(request) } else { entry.check_end_v4(request) };
-        let is_interrupted = |life| self.topics.as_ref().is_some_and(|topics| topics.is_interrupted(life));
         match step? {
             Step::Repeat => Ok(entry.client),
-            Step::End if request.verdict == Verdict::Commit && entry.topic_lives().any(is_interrupted) => {
-                Err(TransactionError::TopicDeleted)
-            }
             Step::End => self.end_transaction(decision, id, request.verdict, request.raises_epoch, now),
         }
     }

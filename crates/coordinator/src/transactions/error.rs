@@ -38,9 +38,6 @@ pub enum TransactionError {
     /// INVALID_TXN_STATE (48).
     #[error("the transaction is not in a state that allows this request")]
     InvalidTxnState,
-    /// TRANSACTION_ABORTABLE (120). Kafka commits such a transaction, but cannot restore topics.
-    #[error("a topic of the transaction was deleted, and loses these records if it is restored; abort")]
-    TopicDeleted,
     /// TRANSACTIONAL_ID_NOT_FOUND (105).
     #[error("the transactional id does not exist")]
     TransactionalIdNotFound,

@@ -22,7 +22,8 @@ impl Transactions {
     }
 
     /// Starts serving requests as the leader in `coordinator_epoch`, after all records have been
-    /// replayed. The markers of all transactions that are ending are written again.
+    /// replayed. The markers of all transactions that are ending are written again, and so are
+    /// postponed markers.
     pub fn activate(&mut self, coordinator_epoch: LeaderEpoch, now: Now) -> TransactionDecision {
         self.coordinator_epoch = coordinator_epoch;
         let mut decision = TransactionDecision::default();
@@ -36,7 +37,9 @@ impl Transactions {
                 let left = started_ms.saturating_add(timeout_ms).saturating_sub(now.unix_ms);
                 *deadline_ms = now.monotonic_ms.saturating_add(left.clamp(0, timeout_ms));
             }
-            decision.actions.extend(entry.markers(id, coordinator_epoch).map(Action::WriteMarker));
+            let markers =
+                entry.markers(id, coordinator_epoch).chain(entry.postponed_markers(id, coordinator_epoch));
+            decision.actions.extend(markers.map(Action::WriteMarker));
             if let Some(deadline_ms) = entry.deadline(expiration_ms, now) {
                 self.timers.set(id.clone(), deadline_ms);
             }

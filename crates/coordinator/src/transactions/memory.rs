@@ -167,6 +167,6 @@ impl Transactional {
             State::Ongoing { partitions, .. } | State::Ending { owed: partitions, .. } => partitions.len(),
             State::Empty | State::Ended(_) => 0,
         };
-        of_transactional_id(id.as_str(), self.owner.as_str(), partitions)
+        of_transactional_id(id.as_str(), self.owner.as_str(), partitions + self.count_postponed())
     }
 }

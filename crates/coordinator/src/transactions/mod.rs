@@ -28,11 +28,11 @@ mod load;
 mod memory;
 #[cfg(test)]
 mod model;
+mod postponed;
 mod producer_ids;
 mod records;
 mod status;
 mod tick;
-mod topic_lives;
 mod transactional;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 mod transactions;
@@ -56,8 +56,8 @@ pub use error::TransactionError;
 pub use identity::ProducerIdentity;
 pub use init_producer_id::{InitProducerId, InitProducerIdReply};
 pub use memory::TransactionMemory;
+pub use postponed::PostponedMarkers;
 pub use producer_ids::AddProducerIds;
 pub use records::{TransactionRecord, TransactionTopic, TransactionValue};
 pub use status::{TransactionStatus, Verdict};
-pub use topic_lives::{TopicLife, TopicLives};
 pub use transactions::Transactions;

@@ -1,9 +1,9 @@
 //! The records of `__transaction_state`, with the fields of Kafka's TransactionLogKey and
 //! TransactionLogValue.
 
-use common::TopicName;
+use common::{TopicId, TopicName};
 
-use super::{ProducerIdentity, TopicLife, TransactionStatus};
+use super::{PostponedMarkers, ProducerIdentity, TransactionStatus};
 use crate::{IdOwner, ProducerId, TransactionalId};
 
 /// A record with its key and value.
@@ -46,8 +46,8 @@ pub struct TransactionValue {
     /// The last use of the newest id that the partition has evicted, in ms since 1970 (not in
     /// Kafka). Each record repeats it, because compaction removes the tombstones.
     pub evicted_until_ms: Option<i64>,
-    /// The topics of an open transaction as they were when they were added (not in Kafka).
-    pub topic_lives: Vec<TopicLife>,
+    /// The markers of earlier transactions for deleted topics (not in Kafka).
+    pub postponed: Vec<PostponedMarkers>,
 }
 
 /// The partitions of a topic in a transaction.
@@ -55,6 +55,8 @@ pub struct TransactionValue {
 pub struct TransactionTopic {
     /// The topic.
     pub topic: TopicName,
+    /// The id of the topic (not in Kafka).
+    pub topic_id: TopicId,
     /// The partitions, sorted.
     pub partitions: Vec<i32>,
 }

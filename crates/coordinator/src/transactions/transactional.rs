@@ -1,12 +1,12 @@
 //! The state of one transactional id.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use common::LeaderEpoch;
+use common::{LeaderEpoch, TopicId};
 
 use super::{
-    Marker, ProducerIdentity, Request, TopicLife, TransactionError, TransactionPartition, TransactionStatus,
-    TransactionTopic, TransactionValue, Verdict, usage::Charge,
+    Marker, PostponedMarkers, ProducerIdentity, Request, TransactionError, TransactionPartition,
+    TransactionStatus, TransactionTopic, TransactionValue, Verdict, usage::Charge,
 };
 use crate::{IdOwner, Now, Token, TransactionalId};
 
@@ -40,6 +40,7 @@ pub(super) struct Transactional {
     pub(super) state: State,
     /// Requests that wait until the transaction has ended. Empty unless the state is `Ending`.
     pub(super) parked: Vec<ParkedRequest>,
+    pub(super) postponed: BTreeMap<TopicId, PostponedMarkers>,
     pub(super) owner: IdOwner,
     /// `None` until the id is stored.
     pub(super) charge: Option<Charge>,
@@ -51,8 +52,6 @@ pub(super) enum State {
     Empty,
     Ongoing {
         partitions: Partitions,
-        /// The topics of the partitions as they were when they were added.
-        topic_lives: BTreeSet<TopicLife>,
         /// The time on the monotonic clock at which the transaction times out.
         deadline_ms: i64,
     },
@@ -85,6 +84,7 @@ impl Transactional {
             updated_ms: 0,
             state: State::Empty,
             parked: Vec::new(),
+            postponed: BTreeMap::new(),
             owner,
             charge: None,
         }
@@ -94,20 +94,18 @@ impl Transactional {
     pub(super) fn from_value(value: TransactionValue, epoch_max: i16) -> Self {
         let topics = value.topics.into_iter();
         let partitions: Partitions = topics
-            .flat_map(|TransactionTopic { topic, partitions }| {
-                partitions
-                    .into_iter()
-                    .map(move |partition| TransactionPartition { topic: topic.clone(), partition })
+            .flat_map(|TransactionTopic { topic, topic_id, partitions }| {
+                partitions.into_iter().map(move |partition| TransactionPartition {
+                    topic: topic.clone(),
+                    topic_id,
+                    partition,
+                })
             })
             .collect();
         let ending = |verdict, owed| State::Ending { verdict, marker: value.producer, owed };
         let state = match value.status {
             TransactionStatus::Empty => State::Empty,
-            TransactionStatus::Ongoing => State::Ongoing {
-                partitions,
-                topic_lives: value.topic_lives.into_iter().collect(),
-                deadline_ms: 0,
-            },
+            TransactionStatus::Ongoing => State::Ongoing { partitions, deadline_ms: 0 },
             TransactionStatus::PrepareCommit => ending(Verdict::Commit, partitions),
             TransactionStatus::PrepareAbort => ending(Verdict::Abort, partitions),
             TransactionStatus::CompleteCommit => State::Ended(Verdict::Commit),
@@ -126,6 +124,7 @@ impl Transactional {
             updated_ms: value.last_update_timestamp_ms,
             state,
             parked: Vec::new(),
+            postponed: value.postponed.into_iter().map(|markers| (markers.topic_id, markers)).collect(),
             owner: value.owner,
             charge: None,
         }
@@ -145,15 +144,8 @@ impl Transactional {
             client_transaction_version: self.transaction_version(),
             owner: self.owner.clone(),
             evicted_until_ms,
-            topic_lives: self.topic_lives().collect(),
+            postponed: self.postponed.values().cloned().collect(),
         }
-    }
-
-    /// The topics of the open transaction as they were when they were added.
-    pub(super) fn topic_lives(&self) -> impl Iterator<Item = TopicLife> + '_ {
-        let lives =
-            if let State::Ongoing { topic_lives, .. } = &self.state { Some(topic_lives) } else { None };
-        lives.into_iter().flatten().copied()
     }
 
     pub(super) fn status(&self) -> TransactionStatus {
@@ -181,10 +173,16 @@ impl Transactional {
             return Vec::new();
         };
         let mut topics: Vec<TransactionTopic> = Vec::new();
-        for TransactionPartition { topic, partition } in partitions {
+        for TransactionPartition { topic, topic_id, partition } in partitions {
             match topics.last_mut() {
-                Some(last) if last.topic == *topic => last.partitions.push(*partition),
-                _ => topics.push(TransactionTopic { topic: topic.clone(), partitions: vec![*partition] }),
+                Some(last) if last.topic == *topic && last.topic_id == *topic_id => {
+                    last.partitions.push(*partition)
+                }
+                _ => topics.push(TransactionTopic {
+                    topic: topic.clone(),
+                    topic_id: *topic_id,
+                    partitions: vec![*partition],
+                }),
             }
         }
         topics
@@ -225,7 +223,7 @@ impl Transactional {
                 partition: partition.clone(),
                 coordinator_epoch,
                 transaction_version: self.transaction_version(),
-                decided_timestamp_ms: self.updated_ms,
+                decided_timestamp_ms: Some(self.updated_ms),
             })
         })
     }
@@ -240,6 +238,7 @@ impl Transactional {
         match &self.state {
             State::Ongoing { deadline_ms, .. } => Some(*deadline_ms),
             State::Ending { .. } => self.parked.iter().map(|parked| parked.deadline_ms).min(),
+            State::Empty | State::Ended(_) if !self.postponed.is_empty() => None,
             State::Empty | State::Ended(_) => {
                 let left = self.updated_ms.saturating_add(expiration_ms).saturating_sub(now.unix_ms);
                 let pause = if now.is_confirmed || left > 0 { 1 } else { UNCONFIRMED_CLOCK_PAUSE_MS };
@@ -248,9 +247,9 @@ impl Transactional {
         }
     }
 
-    /// Whether the id has no open transaction.
+    /// Whether the id has no open transaction, not even in a deleted topic.
     pub(super) fn is_idle(&self) -> bool {
-        matches!(self.state, State::Empty | State::Ended(_))
+        matches!(self.state, State::Empty | State::Ended(_)) && self.postponed.is_empty()
     }
 
     /// Whether the id has been unused for the whole expiration period.

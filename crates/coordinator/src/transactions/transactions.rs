@@ -1,15 +1,12 @@
 //! The state of a partition of `__transaction_state`, and the dispatch of requests.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, VecDeque};
 
 use common::LeaderEpoch;
 
 use super::{
-    AddPartitionsToTxn, EndTxn, InitProducerId, Reply, Request, TopicLives, TransactionConfig,
-    TransactionDecision, TransactionError, TransactionMemory, TransactionRecord,
+    AddPartitionsToTxn, EndTxn, InitProducerId, Reply, Request, TransactionConfig, TransactionDecision,
+    TransactionError, TransactionMemory, TransactionRecord,
     memory::PartitionMemory,
     transactional::{ParkedRequest, Transactional},
 };
@@ -32,8 +29,6 @@ pub struct Transactions {
     pub(super) memory: PartitionMemory,
     /// The last use of the newest id that was evicted, in ms since 1970.
     pub(super) evicted_until_ms: Option<i64>,
-    /// Without it, no topic counts as deleted.
-    pub(super) topics: Option<Arc<dyn TopicLives>>,
 }
 
 impl Transactions {
@@ -47,13 +42,7 @@ impl Transactions {
             spare_ids: VecDeque::new(),
             memory: PartitionMemory::new(TransactionMemory::default()),
             evicted_until_ms: None,
-            topics: None,
         }
-    }
-
-    /// Sets the metadata in which deleted topics are looked up.
-    pub fn set_topics(&mut self, topics: Arc<dyn TopicLives>) {
-        self.topics = Some(topics);
     }
 
     /// Changes the configuration. It applies to later requests. The next [`tick`](Self::tick)
@@ -92,7 +81,9 @@ impl Transactions {
             Request::AddPartitionsToTxn(request) => {
                 Reply::AddPartitionsToTxn(self.add_partitions(decision, request, now))
             }
-            Request::VerifyPartitions(request) => Reply::VerifyPartitions(self.verify_partitions(request)),
+            Request::VerifyPartitions(request) => {
+                Reply::VerifyPartitions(self.verify_partitions(decision, request, now))
+            }
             Request::EndTxn(request) => Reply::EndTxn(self.end_txn(decision, request, now)),
             Request::CompleteMarkers(request) => {
                 self.complete_markers(decision, request, now);

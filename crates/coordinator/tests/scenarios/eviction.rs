@@ -6,7 +6,7 @@ use common::{LeaderEpoch, TopicName};
 use coordinator::{
     Now, ProducerId, Token, TransactionalId,
     transactions::{
-        Action, AddPartitionsToTxn, Call, CompleteMarkers, EndTxn, InitProducerId, ProducerIdentity,
+        Action, AddPartitionsToTxn, Call, CompleteMarkers, EndTxn, InitProducerId, Marker, ProducerIdentity,
         TransactionConfig, TransactionError, TransactionMemory, TransactionPartition, TransactionRecord,
         Transactions, Verdict,
     },
@@ -21,13 +21,22 @@ struct Partition {
     memory: TransactionMemory,
     log: BTreeMap<TransactionalId, TransactionRecord>,
     now_ms: i64,
+    is_topic_deleted: bool,
+    postponed: Vec<Marker>,
 }
 
 impl Partition {
     fn new(memory: &TransactionMemory) -> Self {
         let config = TransactionConfig { memory_bytes_max: MAX, ..TransactionConfig::default() };
         let transactions = Transactions::new(config).with_memory(memory.clone());
-        Self { transactions, memory: memory.clone(), log: BTreeMap::new(), now_ms: 0 }
+        Self {
+            transactions,
+            memory: memory.clone(),
+            log: BTreeMap::new(),
+            now_ms: 0,
+            is_topic_deleted: false,
+            postponed: Vec::new(),
+        }
     }
 
     fn now(&self) -> Now {
@@ -45,7 +54,11 @@ impl Partition {
         }
         for action in decision.actions {
             let Action::WriteMarker(marker) = action else { panic!("{action:?}") };
-            self.ask(CompleteMarkers { markers: vec![marker] });
+            if marker.is_postponed() {
+                self.postponed.push(marker);
+            } else {
+                self.ask(CompleteMarkers { markers: vec![marker], postpones: self.is_topic_deleted });
+            }
         }
         C::reply(decision.replies.remove(0).1).unwrap()
     }
@@ -66,7 +79,11 @@ impl Partition {
     }
 
     fn add(&mut self, id: &str, producer: ProducerIdentity) -> Result<(), TransactionError> {
-        let partitions = vec![TransactionPartition { topic: TopicName::new("t").unwrap(), partition: 0 }];
+        let partitions = vec![TransactionPartition {
+            topic: TopicName::new("t").unwrap(),
+            topic_id: common::TopicId(uuid::Uuid::nil()),
+            partition: 0,
+        }];
         self.ask(AddPartitionsToTxn { transactional_id: id.into(), producer, partitions })
     }
 
@@ -186,4 +203,21 @@ fn coordinators_divide_the_memory_of_their_process() {
     assert!((MAX - 8_192..=MAX).contains(&memory.used()));
     drop((first, second));
     assert_eq!(memory.used(), 0);
+}
+
+#[test]
+fn an_id_with_a_postponed_marker_stays_until_the_marker_is_written() {
+    let mut partition = Partition::new(&TransactionMemory::default());
+    let producer = partition.begin("ann", "job-9-0").unwrap();
+    partition.is_topic_deleted = true;
+    partition.commit("job-9-0", producer).unwrap();
+    partition.is_topic_deleted = false;
+    assert_eq!(partition.transactions.next_deadline(), None, "the id does not expire");
+    partition.checkpoints("ann", 2_000, flink);
+    assert_eq!(partition.add("job-9-0", producer), Err(TransactionError::ConcurrentTransactions));
+    let markers = std::mem::take(&mut partition.postponed);
+    assert!(matches!(markers.as_slice(), [Marker { verdict: Verdict::Commit, .. }]), "{markers:?}");
+    partition.ask(CompleteMarkers { markers, postpones: false });
+    assert_eq!(partition.add("job-9-0", producer), Ok(()));
+    partition.fail_over();
 }

@@ -136,6 +136,7 @@ impl Cluster {
             topics: vec![WritableTxnMarkerTopic {
                 name: topic.clone(),
                 partition_indexes: vec![partition.0],
+                ..Default::default()
             }],
             coordinator_epoch: transaction.coordinator_epoch.max(0),
             ..WritableTxnMarker::default()

@@ -159,7 +159,8 @@ async fn a_transaction_is_aborted_by_the_leader_of_its_partition() {
     let markers = Markers::default();
     let (_broker, cluster) = start(&markers).await;
     cluster.abort_in_partition(&hanging()).await.unwrap();
-    let topic = WritableTxnMarkerTopic { name: TOPIC.into(), partition_indexes: vec![0] };
+    let topic =
+        WritableTxnMarkerTopic { name: TOPIC.into(), partition_indexes: vec![0], ..Default::default() };
     let expected = WritableTxnMarker {
         producer_id: 8,
         producer_epoch: 3,

@@ -31,7 +31,11 @@ async fn add(context: &RequestContext, request: &AddOffsetsToTxnRequest) -> Resu
     let partition = topic.partition_of(&request.group_id).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let offsets = context.server.image.read(|state| state.topic(CONSUMER_OFFSETS_TOPIC).cloned());
     let offsets = offsets.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-    let partition = TransactionPartition { topic: offsets.topic_name.clone(), partition: partition.0 };
+    let partition = TransactionPartition {
+        topic: offsets.topic_name.clone(),
+        topic_id: offsets.topic_id,
+        partition: partition.0,
+    };
     let add = AddPartitionsToTxn {
         transactional_id: request.transactional_id.as_str().into(),
         producer: ProducerIdentity { id: ProducerId(request.producer_id), epoch: request.producer_epoch },

@@ -110,13 +110,18 @@ fn find_partitions<'a>(
             continue;
         }
         let found = context.server.image.read(|state| state.topic(&topic.name).cloned());
+        // Partition leaders also send the id. With another one, the marker would miss their log.
+        let found = found.filter(|found| topic.topic_id.is_nil() || topic.topic_id == found.topic_id.0);
         for index in topic.partitions.iter().copied() {
             let exists = |found: &&Arc<Topic>| {
                 usize::try_from(index).is_ok_and(|index| index < found.partitions.len())
             };
             match found.as_ref().filter(exists) {
-                Some(found) => partitions
-                    .push(TransactionPartition { topic: found.topic_name.clone(), partition: index }),
+                Some(found) => partitions.push(TransactionPartition {
+                    topic: found.topic_name.clone(),
+                    topic_id: found.topic_id,
+                    partition: index,
+                }),
                 None => {
                     refused.insert((topic.name.as_str(), index), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
                 }

@@ -126,10 +126,13 @@ async fn commit_offsets(
                 if guard.is_some() {
                     let producer =
                         ProducerIdentity { id: transaction.producer_id, epoch: transaction.producer_epoch };
+                    let offsets =
+                        context.server.image.read(|state| state.topic(CONSUMER_OFFSETS_TOPIC).cloned());
                     let check = TransactionCheck {
                         transactional_id: transactional_id.to_owned(),
                         producer,
                         topic: CONSUMER_OFFSETS_TOPIC.to_owned(),
+                        topic_id: offsets.ok_or(ErrorCode::NOT_COORDINATOR)?.topic_id,
                         partition: partition.0,
                         adds,
                     };

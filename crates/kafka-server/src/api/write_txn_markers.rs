@@ -75,11 +75,14 @@ async fn write_topic(
     topic: WritableTxnMarkerTopic,
     deadline: Instant,
 ) -> WritableTxnMarkerTopicResult {
-    let WritableTxnMarkerTopic { name, partition_indexes } = topic;
+    let WritableTxnMarkerTopic { name, topic_id, partition_indexes } = topic;
+    // Permissions of clients apply to the name, so only brokers can select a topic by its id.
+    let is_by_id = origin == Ok(MarkerOrigin::Broker) && !topic_id.is_nil();
+    let topic = if is_by_id { TopicRef::Id(topic_id) } else { TopicRef::Name(&name) };
     let partitions = partition_indexes.into_iter().map(|partition_index| {
-        let (name, marker) = (&name, &marker);
+        let marker = &marker;
         async move {
-            let written = write(context, origin, marker, name, partition_index, deadline).await;
+            let written = write(context, origin, marker, topic, partition_index, deadline).await;
             let error_code = written.err().unwrap_or_default();
             WritableTxnMarkerPartitionResult { partition_index, error_code }
         }
@@ -93,12 +96,12 @@ async fn write(
     context: &RequestContext,
     origin: Result<MarkerOrigin, ErrorCode>,
     marker: &TransactionMarker,
-    topic: &str,
+    topic: TopicRef<'_>,
     index: i32,
     deadline: Instant,
 ) -> Result<(), ErrorCode> {
     let origin = origin?;
-    let partition = context.server.leader_partition(TopicRef::Name(topic), index).await?;
+    let partition = context.server.leader_partition(topic, index).await?;
     let marker = match origin {
         MarkerOrigin::Broker => *marker,
         MarkerOrigin::Client => match limit(&partition, marker)? {
@@ -107,7 +110,7 @@ async fn write(
         },
     };
     let written = async {
-        if topic == CONSUMER_OFFSETS_TOPIC {
+        if partition.name().topic.as_str() == CONSUMER_OFFSETS_TOPIC {
             return context.server.groups.end_transaction(PartitionId(index), marker).await;
         }
         match partition.write_marker(&marker, None)? {

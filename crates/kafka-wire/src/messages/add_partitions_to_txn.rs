@@ -116,21 +116,35 @@ pub struct AddPartitionsToTxnTopic {
     pub name: String,
     /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
+    /// `TopicId`, of type `uuid` (since v4).
+    pub topic_id: Uuid,
 }
 
 impl Struct for AddPartitionsToTxnTopic {
     fn decode(decoder: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let version = decoder.version();
         let mut this = Self::default();
         this.name = decoder.read("Name")?;
         this.partitions = decoder.read("Partitions")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 if version >= 4 => this.topic_id = decoder.read("TopicId")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
     fn encode(&self, encoder: &mut Encoder) -> Result<(), EncodeError> {
+        let version = encoder.version();
         encoder.write("Name", &self.name)?;
         encoder.write("Partitions", &self.partitions)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        if version >= 4 {
+            encoder.tag(&mut tags, 1000, "TopicId", &self.topic_id, self.topic_id.is_nil())?;
+        }
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -103,6 +103,8 @@ pub struct WritableTxnMarkerTopic {
     pub name: String,
     /// `PartitionIndexes`, of type `[]int32`.
     pub partition_indexes: Vec<i32>,
+    /// `TopicId`, of type `uuid`.
+    pub topic_id: Uuid,
 }
 
 impl Struct for WritableTxnMarkerTopic {
@@ -110,14 +112,22 @@ impl Struct for WritableTxnMarkerTopic {
         let mut this = Self::default();
         this.name = decoder.read("Name")?;
         this.partition_indexes = decoder.read("PartitionIndexes")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 => this.topic_id = decoder.read("TopicId")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
     fn encode(&self, encoder: &mut Encoder) -> Result<(), EncodeError> {
         encoder.write("Name", &self.name)?;
         encoder.write("PartitionIndexes", &self.partition_indexes)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1000, "TopicId", &self.topic_id, self.topic_id.is_nil())?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -62,10 +62,8 @@ pub struct TransactionLogValue {
     pub owner: String,
     /// `EvictedUntilMs`, of type `int64` (since v1).
     pub evicted_until_ms: i64,
-    /// `TopicIds`, of type `[]uuid` (since v1).
-    pub topic_ids: Vec<Uuid>,
-    /// `RestoredIn`, of type `[]int32` (since v1).
-    pub restored_in: Vec<i32>,
+    /// `PostponedMarkers`, of type `[]PostponedMarkersSchema` (since v1).
+    pub postponed_markers: Vec<PostponedMarkersSchema>,
 }
 
 impl Default for TransactionLogValue {
@@ -84,8 +82,7 @@ impl Default for TransactionLogValue {
             client_transaction_version: 0,
             owner: Default::default(),
             evicted_until_ms: -1,
-            topic_ids: Default::default(),
-            restored_in: Default::default(),
+            postponed_markers: Default::default(),
         }
     }
 }
@@ -111,8 +108,7 @@ impl Struct for TransactionLogValue {
                 }
                 1000 if version >= 1 => this.owner = decoder.read("Owner")?,
                 1001 if version >= 1 => this.evicted_until_ms = decoder.read("EvictedUntilMs")?,
-                1002 if version >= 1 => this.topic_ids = decoder.read("TopicIds")?,
-                1003 if version >= 1 => this.restored_in = decoder.read("RestoredIn")?,
+                1002 if version >= 1 => this.postponed_markers = decoder.read("PostponedMarkers")?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -167,8 +163,13 @@ impl Struct for TransactionLogValue {
                 &self.evicted_until_ms,
                 self.evicted_until_ms == -1,
             )?;
-            encoder.tag(&mut tags, 1002, "TopicIds", &self.topic_ids, self.topic_ids.is_empty())?;
-            encoder.tag(&mut tags, 1003, "RestoredIn", &self.restored_in, self.restored_in.is_empty())?;
+            encoder.tag(
+                &mut tags,
+                1002,
+                "PostponedMarkers",
+                &self.postponed_markers,
+                self.postponed_markers.is_empty(),
+            )?;
         } else {
             encoder.absent("PreviousProducerId", self.previous_producer_id == -1)?;
             encoder.absent("NextProducerId", self.next_producer_id == -1)?;
@@ -193,20 +194,80 @@ pub struct PartitionsSchema {
     pub topic: String,
     /// `PartitionIds`, of type `[]int32`.
     pub partition_ids: Vec<i32>,
+    /// `TopicId`, of type `uuid` (since v1).
+    pub topic_id: Uuid,
 }
 
 impl Struct for PartitionsSchema {
     fn decode(decoder: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let version = decoder.version();
         let mut this = Self::default();
         this.topic = decoder.read("Topic")?;
         this.partition_ids = decoder.read("PartitionIds")?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 if version >= 1 => this.topic_id = decoder.read("TopicId")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
+        Ok(this)
+    }
+
+    fn encode(&self, encoder: &mut Encoder) -> Result<(), EncodeError> {
+        let version = encoder.version();
+        encoder.write("Topic", &self.topic)?;
+        encoder.write("PartitionIds", &self.partition_ids)?;
+        let mut tags = encoder.begin_tags();
+        if version >= 1 {
+            encoder.tag(&mut tags, 1000, "TopicId", &self.topic_id, self.topic_id.is_nil())?;
+        }
+        encoder.end_tags(tags);
+        Ok(())
+    }
+}
+
+/// An element of `PostponedMarkers`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PostponedMarkersSchema {
+    /// `Topic`, of type `string`.
+    pub topic: String,
+    /// `TopicId`, of type `uuid`.
+    pub topic_id: Uuid,
+    /// `PartitionIds`, of type `[]int32`.
+    pub partition_ids: Vec<i32>,
+    /// `ProducerId`, of type `int64`.
+    pub producer_id: i64,
+    /// `ProducerEpoch`, of type `int16`.
+    pub producer_epoch: i16,
+    /// `Committed`, of type `bool`.
+    pub committed: bool,
+    /// `TransactionVersion`, of type `int16`.
+    pub transaction_version: i16,
+}
+
+impl Struct for PostponedMarkersSchema {
+    fn decode(decoder: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let mut this = Self::default();
+        this.topic = decoder.read("Topic")?;
+        this.topic_id = decoder.read("TopicId")?;
+        this.partition_ids = decoder.read("PartitionIds")?;
+        this.producer_id = decoder.read("ProducerId")?;
+        this.producer_epoch = decoder.read("ProducerEpoch")?;
+        this.committed = decoder.read("Committed")?;
+        this.transaction_version = decoder.read("TransactionVersion")?;
         decoder.skip_tags()?;
         Ok(this)
     }
 
     fn encode(&self, encoder: &mut Encoder) -> Result<(), EncodeError> {
         encoder.write("Topic", &self.topic)?;
+        encoder.write("TopicId", &self.topic_id)?;
         encoder.write("PartitionIds", &self.partition_ids)?;
+        encoder.write("ProducerId", &self.producer_id)?;
+        encoder.write("ProducerEpoch", &self.producer_epoch)?;
+        encoder.write("Committed", &self.committed)?;
+        encoder.write("TransactionVersion", &self.transaction_version)?;
         encoder.no_tags();
         Ok(())
     }

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use common::{Audience, BrokerId, BrokerKey, Offset, PartitionId};
+use common::{Audience, BrokerId, BrokerKey, Offset, PartitionId, TopicId};
 use http_api::{paths, topics::RestoreTopicRequest};
 use kafka_client::{
     ClusterOptions, Consumer, ConsumerOptions, GroupMetadata, IsolationLevel, NewRecord, ProducerOptions,
@@ -28,7 +28,7 @@ use crate::support::{
     BrokerFixture, WAIT_TIMEOUT,
     groups::{NO_REBALANCE_DELAY, start_coordinator},
     kafka::{Client, produce_request},
-    metadata::{PUSH_MS, create_topic, delete_topic},
+    metadata::{PUSH_MS, create_topic, delete_topic, id_of_topic},
 };
 
 /// The levels of `transaction.version` with different protocols.
@@ -208,7 +208,11 @@ async fn write_marker(broker: &BrokerFixture, producer: (i64, i16), is_commit: b
         producer_id: producer.0,
         producer_epoch: producer.1,
         transaction_result: is_commit,
-        topics: vec![WritableTxnMarkerTopic { name: "orders".into(), partition_indexes: vec![0] }],
+        topics: vec![WritableTxnMarkerTopic {
+            name: "orders".into(),
+            partition_indexes: vec![0],
+            ..Default::default()
+        }],
         coordinator_epoch: i32::MAX,
         transaction_version: 0,
     };
@@ -257,7 +261,11 @@ fn clients_can_abort_an_open_transaction_in_a_partition() {
 fn markers_with_a_forged_proof_are_refused() {
     scenario(async |cluster| {
         let broker = start(cluster).await;
-        let topic = WritableTxnMarkerTopic { name: "orders".into(), partition_indexes: vec![0] };
+        let topic = WritableTxnMarkerTopic {
+            name: "orders".into(),
+            partition_indexes: vec![0],
+            ..Default::default()
+        };
         let marker =
             WritableTxnMarker { producer_id: 7, topics: vec![topic], ..WritableTxnMarker::default() };
         let own_key = BrokerKey::new([7; 32]).prove_to(Audience::Broker(BrokerId(101)));
@@ -371,48 +379,71 @@ fn a_batch_needs_a_transaction_that_contains_its_partition() {
     });
 }
 
-/// A restored topic aborts its part of a transaction, so the other topics must not commit theirs.
+/// When a deleted topic returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Restoration {
+    BeforeTheEnd,
+    AfterTheEnd,
+    /// The coordinator has to read the postponed markers from its log.
+    AfterARestart,
+    /// The transaction has also written to a new topic with the same name.
+    AfterASuccessor,
+}
+
+async fn end_transaction_of_deleted_topic(
+    cluster: &SimCluster,
+    version: i16,
+    restoration: Restoration,
+    commits: bool,
+) {
+    let broker = start(cluster).await;
+    let id = TopicId(id_of_topic(cluster, "orders").await);
+    let restore = async || cluster.call(api::restore_topic(id, &RestoreTopicRequest::default())).await;
+    let mut producer = producer(&broker, version, NO_TIMEOUT).await;
+    producer.begin().unwrap();
+    write(&producer, 0, "interrupted").await;
+    delete_topic(cluster, "orders").await;
+    match restoration {
+        Restoration::BeforeTheEnd => drop(restore().await),
+        Restoration::AfterASuccessor => drop(create_topic(cluster, "orders", 2, &[101]).await),
+        Restoration::AfterTheEnd | Restoration::AfterARestart => {}
+    }
+    sleep_ms(PUSH_MS).await;
+    if restoration == Restoration::AfterASuccessor {
+        write(&producer, 1, "in the successor").await;
+    }
+    if commits {
+        producer.commit().await.unwrap()
+    } else {
+        producer.abort().await.unwrap()
+    }
+    eventually("the transaction is complete", async || state(&broker).await.starts_with("Complete")).await;
+    match restoration {
+        Restoration::AfterARestart => cluster.restart(101).await,
+        Restoration::AfterASuccessor => delete_topic(cluster, "orders").await,
+        Restoration::BeforeTheEnd | Restoration::AfterTheEnd => {}
+    }
+    if restoration != Restoration::BeforeTheEnd {
+        restore().await;
+    }
+    sleep_ms(PUSH_MS).await;
+    producer.begin().unwrap();
+    write(&producer, 0, "next").await;
+    producer.commit().await.unwrap();
+    let expected: &[&str] = if commits { &["interrupted", "next"] } else { &["next"] };
+    assert_eq!(read_committed(&BrokerFixture::of(cluster, 101), expected.len()).await, expected);
+}
+
 #[test]
-fn a_transaction_with_a_deleted_topic_commits_only_if_the_topic_is_purged() {
-    let cases = VERSIONS.into_iter().flat_map(|it| ["deleted", "restored", "purged"].map(|fate| (it, fate)));
-    for (version, fate) in cases {
-        scenario(async move |cluster| {
-            let broker = start(cluster).await;
-            let id = create_topic(cluster, "bills", 1, &[101]).await;
-            sleep_ms(PUSH_MS).await;
-            let mut producer = producer(&broker, version, NO_TIMEOUT).await;
-            let write_both = async |producer: &mut TransactionalProducer, value| {
-                producer.begin().unwrap();
-                write(producer, 0, value).await;
-                let record = NewRecord { timestamp_ms: 1_000, key: None, value: None, headers: &[] };
-                producer.send("bills", Some(PartitionId(0)), &record).await.unwrap().acked().await.unwrap();
-            };
-            let restore =
-                async || cluster.call(api::restore_topic(id, &RestoreTopicRequest::default())).await;
-            write_both(&mut producer, "a").await;
-            delete_topic(cluster, "bills").await;
-            match fate {
-                "restored" => {
-                    restore().await;
-                    cluster.restart(101).await;
-                }
-                "purged" => cluster.call(api::purge_topic(id)).await,
-                _ => {}
+fn a_restored_topic_gets_the_verdict_of_a_transaction_that_it_missed() {
+    use Restoration::{AfterARestart, AfterASuccessor, AfterTheEnd, BeforeTheEnd};
+    for version in VERSIONS {
+        for restoration in [BeforeTheEnd, AfterTheEnd, AfterARestart, AfterASuccessor] {
+            for commits in [true, false] {
+                scenario(async move |cluster| {
+                    end_transaction_of_deleted_topic(cluster, version, restoration, commits).await;
+                });
             }
-            sleep_ms(PUSH_MS).await;
-            let committed = producer.commit().await;
-            if fate == "purged" {
-                return committed.unwrap();
-            }
-            assert!(matches!(committed, Err(TransactionError::Abortable(_))), "{fate}: {committed:?}");
-            producer.abort().await.unwrap();
-            if fate == "deleted" {
-                restore().await;
-                sleep_ms(PUSH_MS).await;
-            }
-            write_both(&mut producer, "b").await;
-            producer.commit().await.unwrap();
-            assert_eq!(read_committed(&BrokerFixture::of(cluster, 101), 1).await, ["b"]);
-        });
+        }
     }
 }

@@ -41,18 +41,38 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
         r#"{"name": "EvictedUntilMs", "type": "int64", "versions": "1+", "taggedVersions": "1+", "tag": 1001,
             "default": -1, "ignorable": true}"#,
     ),
-    // The topics of an open transaction, and for each one the leader epoch of its last restoration.
+    // Markers go to the topic that has the records, even if another one has taken its name.
     (
-        "TransactionLogValue",
-        "TransactionLogValue",
-        r#"{"name": "TopicIds", "type": "[]uuid", "versions": "1+", "taggedVersions": "1+", "tag": 1002,
+        "AddPartitionsToTxnRequest",
+        "AddPartitionsToTxnTopic",
+        r#"{"name": "TopicId", "type": "uuid", "versions": "4+", "taggedVersions": "4+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "WriteTxnMarkersRequest",
+        "WritableTxnMarkerTopic",
+        r#"{"name": "TopicId", "type": "uuid", "versions": "1+", "taggedVersions": "1+", "tag": 1000,
             "ignorable": true}"#,
     ),
     (
         "TransactionLogValue",
-        "TransactionLogValue",
-        r#"{"name": "RestoredIn", "type": "[]int32", "versions": "1+", "taggedVersions": "1+", "tag": 1003,
+        "PartitionsSchema",
+        r#"{"name": "TopicId", "type": "uuid", "versions": "1+", "taggedVersions": "1+", "tag": 1000,
             "ignorable": true}"#,
+    ),
+    // The markers of earlier transactions for deleted topics that can be restored.
+    (
+        "TransactionLogValue",
+        "TransactionLogValue",
+        r#"{"name": "PostponedMarkers", "type": "[]PostponedMarkersSchema", "versions": "1+",
+            "taggedVersions": "1+", "tag": 1002, "ignorable": true, "fields": [
+            {"name": "Topic", "type": "string", "versions": "1+"},
+            {"name": "TopicId", "type": "uuid", "versions": "1+"},
+            {"name": "PartitionIds", "type": "[]int32", "versions": "1+"},
+            {"name": "ProducerId", "type": "int64", "versions": "1+"},
+            {"name": "ProducerEpoch", "type": "int16", "versions": "1+"},
+            {"name": "Committed", "type": "bool", "versions": "1+"},
+            {"name": "TransactionVersion", "type": "int16", "versions": "1+"}]}"#,
     ),
 ];
 
@@ -63,6 +83,8 @@ pub(super) fn add(schema: &mut Schema) -> Result<(), String> {
             .map_err(|error| format!("cannot parse an additional field of {structure}: {error}"))?;
         let declared = if schema.name == *structure {
             Some(&mut schema.fields)
+        } else if let Some(common) = schema.common_structs.iter_mut().find(|it| it.name == *structure) {
+            Some(&mut common.fields)
         } else {
             declaration(&mut schema.fields, structure)
         };

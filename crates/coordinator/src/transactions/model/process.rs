@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::{
     super::{
         AddPartitionsToTxn, EndTxn, EndTxnReply, InitProducerId, ProducerIdentity, Reply, Request,
-        TransactionError, TransactionPartition, Verdict,
+        TransactionError, Verdict,
     },
     PARTITIONS,
     partition::{Produce, Transaction},
-    world::{Message, Origin, name_of, topic},
+    world::{Message, Origin, name_of, partition_of_topic},
 };
 use crate::ProducerId;
 
@@ -112,7 +112,7 @@ impl Process {
 
     fn produce(&mut self, producer: ProducerIdentity, transaction: usize, partition: usize) -> Message {
         if !self.is_v2 && !self.added.contains(&partition) {
-            let added = TransactionPartition { topic: topic(), partition: i32::try_from(partition).unwrap() };
+            let added = partition_of_topic(i32::try_from(partition).unwrap());
             let transactional_id = name_of(self.id);
             return self.request(AddPartitionsToTxn { transactional_id, producer, partitions: vec![added] });
         }

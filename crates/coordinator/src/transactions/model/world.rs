@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use common::{LeaderEpoch, TopicName};
+use common::{LeaderEpoch, TopicId, TopicName};
 
 use super::{
     super::{
@@ -79,8 +79,12 @@ pub(super) fn name_of(id: usize) -> TransactionalId {
     format!("id-{id}").into()
 }
 
-pub(super) fn topic() -> TopicName {
-    TopicName::new("t").unwrap()
+pub(super) fn partition_of_topic(partition: i32) -> TransactionPartition {
+    TransactionPartition {
+        topic: TopicName::new("t").unwrap(),
+        topic_id: TopicId(uuid::Uuid::nil()),
+        partition,
+    }
 }
 
 fn config() -> TransactionConfig {
@@ -223,7 +227,7 @@ impl World {
             }
             Message::Marker(marker) => self.mark(marker),
             Message::Marked(marker) => {
-                let report = CompleteMarkers { markers: vec![marker.clone()] };
+                let report = CompleteMarkers { markers: vec![marker.clone()], postpones: false };
                 self.request(Origin::Report(marker), report.into());
             }
         }
@@ -408,7 +412,7 @@ impl World {
     fn verify(&mut self, guard: u64, batch: Produce) {
         let transactional_id = name_of(self.processes[batch.process].id);
         let (producer, partition) = (batch.producer, i32::try_from(batch.partition).unwrap());
-        let partitions = vec![TransactionPartition { topic: topic(), partition }];
+        let partitions = vec![partition_of_topic(partition)];
         let request = if batch.is_v2 {
             Request::from(AddPartitionsToTxn { transactional_id, producer, partitions })
         } else {
@@ -434,7 +438,7 @@ impl World {
         let partition = usize::try_from(marker.partition.partition).unwrap();
         let is_committed = self.log.iter().any(|TransactionRecord { transactional_id, value }| {
             let time = value.as_ref().map(|value| value.last_update_timestamp_ms);
-            *transactional_id == marker.transactional_id && time == Some(marker.decided_timestamp_ms)
+            *transactional_id == marker.transactional_id && time == marker.decided_timestamp_ms
         });
         assert!(is_committed, "the decision can still be lost: {marker:?}");
         match self.partitions[partition].mark(&marker, self.mutant) {

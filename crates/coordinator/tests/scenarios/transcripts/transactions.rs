@@ -122,6 +122,7 @@ impl TransactionTranscript {
         let partitions = words.rest().filter_map(words::partition);
         let partitions = partitions.map(|(topic, partition)| TransactionPartition {
             topic: TopicName::new(topic).unwrap(),
+            topic_id: common::TopicId(uuid::Uuid::nil()),
             partition,
         });
         let end =
@@ -183,7 +184,7 @@ impl TransactionTranscript {
             partitions.is_empty() || partitions.contains(&partition)
         };
         let markers = self.markers.extract_if(.., is_written).collect();
-        self.send("", CompleteMarkers { markers });
+        self.send("", CompleteMarkers { markers, postpones: false });
     }
 
     /// `list [state=NAME] [producer=ID] [longer=MS] [pattern=X]`

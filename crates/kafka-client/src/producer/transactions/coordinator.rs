@@ -129,9 +129,11 @@ impl TransactionCoordinator {
         for TopicPartition { topic, partition } in partitions {
             topics.entry(topic).or_default().push(partition.0);
         }
-        let topics = topics
-            .into_iter()
-            .map(|(name, partitions)| AddPartitionsToTxnTopic { name: name.to_owned(), partitions });
+        let topics = topics.into_iter().map(|(name, partitions)| AddPartitionsToTxnTopic {
+            name: name.to_owned(),
+            partitions,
+            ..Default::default()
+        });
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.transactional_id.clone(),
             v3_and_below_producer_id: producer.id.0,

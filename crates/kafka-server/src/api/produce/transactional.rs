@@ -91,6 +91,7 @@ async fn begin_in_partition(
                     transactional_id: batch.transactional_id.to_owned(),
                     producer: ProducerIdentity { id: ProducerId(producer.id.0), epoch: producer.epoch },
                     topic: partition.name().topic.to_string(),
+                    topic_id: partition.name().topic_id,
                     partition: batch.partition,
                     adds,
                 };

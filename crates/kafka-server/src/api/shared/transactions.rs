@@ -55,10 +55,6 @@ fn code_for_version(api: ApiKey, version: i16, code: ErrorCode) -> ErrorCode {
     };
     match code {
         ErrorCode::PRODUCER_FENCED if version < fenced_since => ErrorCode::INVALID_PRODUCER_EPOCH,
-        // Java and librdkafka abort after this code, but cannot recover from INVALID_TXN_STATE.
-        ErrorCode::TRANSACTION_ABORTABLE if version < abortable_since && api == ApiKey::EndTxn => {
-            ErrorCode::UNKNOWN_PRODUCER_ID
-        }
         ErrorCode::TRANSACTION_ABORTABLE if version < abortable_since => ErrorCode::INVALID_TXN_STATE,
         code => code,
     }
@@ -83,7 +79,7 @@ mod tests {
         assert_eq!(fenced(ApiKey::TxnOffsetCommit, 5), ErrorCode::INVALID_PRODUCER_EPOCH);
         let abortable = |api, version| code_for_version(api, version, ErrorCode::TRANSACTION_ABORTABLE);
         assert_eq!(abortable(ApiKey::EndTxn, 4), ErrorCode::TRANSACTION_ABORTABLE);
-        assert_eq!(abortable(ApiKey::EndTxn, 3), ErrorCode::UNKNOWN_PRODUCER_ID);
+        assert_eq!(abortable(ApiKey::EndTxn, 3), ErrorCode::INVALID_TXN_STATE);
         assert_eq!(abortable(ApiKey::AddPartitionsToTxn, 4), ErrorCode::INVALID_TXN_STATE);
     }
 }

@@ -1,16 +1,9 @@
 //! Monitors long-running transactions, which block `read_committed` consumers and log compaction.
-//! Transactions left open in a restored topic are aborted.
-
-use std::sync::Arc;
 
 use common::Offset;
 use replica::Replica;
 
-use crate::partition::{
-    Partition, PartitionName,
-    serve::produce::RETRIES_MS,
-    state::{PartitionState, Running},
-};
+use crate::partition::{Partition, PartitionName, serve::produce::RETRIES_MS, state::Running};
 
 /// Transactions that stay open longer than this (in ms) are reported. As in Kafka, the value is the
 /// default `transaction.max.timeout.ms` plus five minutes.
@@ -46,35 +39,6 @@ impl Partition {
         let running = state.running().ok()?;
         let oldest = running.oldest_transaction.filter(|_| matches!(running.replica, Replica::Leader(_)))?;
         oldest.is_late(now_ms).then_some(oldest.first)
-    }
-
-    /// If the topic was restored, aborts the transactions that were open when it was deleted. Their
-    /// coordinators do not send markers to deleted topics.
-    pub(in crate::partition) fn abort_interrupted_transactions(self: &Arc<Self>, state: &mut PartitionState) {
-        let Some(restored_in) = state.desired.metadata.partition.restored_in else { return };
-        // A read-only topic imports its markers along with its records.
-        if state.desired.config.read_only {
-            return;
-        }
-        let now = self.services().now();
-        let Ok(Running { log, replica: Replica::Leader(leader), is_older_copy: false, .. }) = state.running()
-        else {
-            return;
-        };
-        if log.fence().is_some() || log.awaits_restore() {
-            return;
-        }
-        match log.abort_transactions(restored_in, leader.leader_epoch(), now.wall) {
-            Ok(0) => {}
-            Ok(transactions) => {
-                tracing::info!(
-                    event = "partition.transactions_aborted", partition = %self.name(), transactions,
-                    "aborted the transactions that were open when the topic was deleted",
-                );
-                self.handle_append(state);
-            }
-            Err(error) => self.storage_failed(state, &error),
-        }
     }
 }
 
@@ -124,49 +88,26 @@ impl Running {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use commit_log::{TransactionVersion::V1, disk::sim::SimDisk};
-    use common::LeaderEpoch;
     use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
     use replica::Acks;
 
     use super::*;
-    use crate::partition::{state::DesiredState, testing::leader};
+    use crate::partition::testing::leader;
 
     /// Returns a partition with an open transaction.
     fn partition_with_transaction() -> Arc<Partition> {
         let partition = leader(&SimDisk::new(), &[]);
-        begin_transaction(&partition, 0);
-        partition
-    }
-
-    fn begin_transaction(partition: &Arc<Partition>, base_sequence: i32) {
-        let producer = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence };
+        let producer = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence: 0 };
         let guard = partition.transaction_guard(producer, V1).unwrap();
         let mut builder = BatchBuilder::default().producer(producer).transactional();
         let batch = builder.record(0, None, None).build(Offset(0)).unwrap();
         let prepared = partition.prepare(batch.into()).unwrap();
         partition.produce_prepared(prepared, Acks::All, guard.as_ref()).unwrap();
         while partition.flush() {}
-    }
-
-    /// Such a transaction stayed open, and the next commit of its producer made it readable.
-    #[test]
-    fn a_restored_topic_aborts_only_the_transactions_from_before_its_deletion() {
-        let partition = partition_with_transaction();
-        let elect = |leader_epoch| {
-            let DesiredState { mut metadata, config } = partition.lock().desired.clone();
-            metadata.partition.leader_epoch = LeaderEpoch(leader_epoch);
-            metadata.partition.restored_in = Some(LeaderEpoch(1));
-            partition.assign(DesiredState { metadata, config });
-            let mut state = partition.lock();
-            let log = &state.running().unwrap().log;
-            let open: Vec<_> = log.open_transactions().into_iter().map(|it| it.first).collect();
-            (open, log.aborted_transactions(&(Offset(0)..log.log_end())).len())
-        };
-        assert_eq!(elect(2), (vec![], 1));
-        while partition.flush() {}
-        begin_transaction(&partition, 1);
-        assert_eq!(elect(3), (vec![Offset(2)], 1));
+        partition
     }
 
     #[test]

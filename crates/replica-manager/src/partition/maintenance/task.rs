@@ -122,7 +122,6 @@ impl Partition {
         let now = self.services.now();
         let mut state = self.lock();
         state.acks.remove_abandoned();
-        self.abort_interrupted_transactions(&mut state);
         let queued = state.flush_queued;
         let replicas = state.desired.metadata.partition.replicas.len();
         let Ok(running) = state.running() else { return };

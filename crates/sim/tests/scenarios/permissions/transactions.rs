@@ -22,7 +22,8 @@ const DENIED: ErrorCode = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 
 /// Adds the topics `orders` and `payroll` to a transaction. Returns their error codes.
 async fn add_partitions(client: &mut Client, id: &str) -> Vec<ErrorCode> {
-    let topic = |name: &str| AddPartitionsToTxnTopic { name: name.into(), partitions: vec![0] };
+    let topic =
+        |name: &str| AddPartitionsToTxnTopic { name: name.into(), partitions: vec![0], ..Default::default() };
     let request = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: id.into(),
         v3_and_below_topics: ["orders", "payroll"].map(topic).into(),
@@ -77,7 +78,11 @@ fn transactions_need_permissions() {
 
         // Only brokers and administrators may send these requests.
         assert_eq!(client.call(5, &AddPartitionsToTxnRequest::default()).await.error_code, CLUSTER_DENIED);
-        let topic = WritableTxnMarkerTopic { name: "payroll".into(), partition_indexes: vec![0] };
+        let topic = WritableTxnMarkerTopic {
+            name: "payroll".into(),
+            partition_indexes: vec![0],
+            ..Default::default()
+        };
         let marker = WritableTxnMarker { topics: vec![topic], ..WritableTxnMarker::default() };
         let request = WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
         let refused = client.call(1, &request).await;

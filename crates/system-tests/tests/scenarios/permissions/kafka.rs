@@ -384,7 +384,11 @@ fn transactions(Names { topic, group, transactional_id: id, .. }: Names) -> Vec<
     let idempotent = InitProducerIdRequest { transactional_id: None, ..begin };
     let partitions = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: id.into(),
-        v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: topic.into(), partitions: vec![0] }],
+        v3_and_below_topics: vec![AddPartitionsToTxnTopic {
+            name: topic.into(),
+            partitions: vec![0],
+            ..Default::default()
+        }],
         ..AddPartitionsToTxnRequest::default()
     };
     let offsets = AddOffsetsToTxnRequest {
@@ -402,7 +406,8 @@ fn transactions(Names { topic, group, transactional_id: id, .. }: Names) -> Vec<
         topics: vec![committed],
         ..TxnOffsetCommitRequest::default()
     };
-    let marked = WritableTxnMarkerTopic { name: topic.into(), partition_indexes: vec![0] };
+    let marked =
+        WritableTxnMarkerTopic { name: topic.into(), partition_indexes: vec![0], ..Default::default() };
     let marker = WritableTxnMarker { topics: vec![marked], ..WritableTxnMarker::default() };
     let markers = WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
     let find = FindCoordinatorRequest { key: id.into(), key_type: 1, ..FindCoordinatorRequest::default() };
