@@ -9,7 +9,7 @@ use super::{
     BodyChunk, ChunkState, JobBody, JobKey, JobPhase, JobProgress, JobRecord, Jobs, JobsDecision, Schedule,
     SourcePartition, StoredJob,
     job::Job,
-    queue::{IndexEntries, Queue, queue_memory_bytes},
+    queue::{IndexEntries, Queue, REMEMBERED_MS, queue_memory_bytes},
     schedule::schedule_memory_bytes,
 };
 use crate::{JobId, Now};
@@ -168,6 +168,8 @@ impl Jobs {
     /// Starts serving requests after all records have been replayed.
     pub fn activate(&mut self, now: Now) -> JobsDecision {
         self.context.now = now;
+        // The ids were stored by the clock of another broker, which may have been behind.
+        self.ids_kept_until_ms = now.monotonic_ms.saturating_add(REMEMBERED_MS);
         for upload in self.loading.uploads.values_mut() {
             upload.ends_ms = now.monotonic_ms.saturating_add(UPLOAD_MS_MAX);
         }

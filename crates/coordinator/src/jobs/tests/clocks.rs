@@ -99,6 +99,17 @@ fn ids_are_kept_for_five_minutes_after_all_clocks_jump_forward() {
 }
 
 #[test]
+fn ids_are_kept_for_five_minutes_after_a_failover_from_a_clock_that_was_behind() {
+    let mut partition = partition_with_finished_job();
+    partition.clock_error_ms = DAY_MS;
+    partition.fail_over(true);
+    partition.wait(299_999);
+    assert!(!partition.enqueue(new_job("a")).unwrap().is_new);
+    partition.wait(20_001);
+    assert_eq!(partition.state("a"), None);
+}
+
+#[test]
 fn a_job_that_seems_expired_waits_for_a_confirmed_clock() {
     let mut partition = Partition::with_queue();
     let expires_ms = Some(partition.now().unix_ms + 60_000);
