@@ -53,7 +53,7 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     }
     if plan.keys {
         let servers = plan.final_nodes().chain(brokers()).collect();
-        clients.spawn(keys::read_and_write(servers, history.add_client("keys"), plan.has_wrong_clocks()));
+        clients.spawn(keys::read_and_write(servers, history.add_client("keys")));
     }
     if plan.jobs {
         clients.spawn(jobs::enqueue_and_work(brokers(), history.add_client("jobs"), plan.has_wrong_clocks()));

@@ -14,9 +14,9 @@ use crate::{
 const TIME_LIMIT: Duration = Duration::from_secs(25);
 
 /// Reads and changes keys through these metadata nodes and brokers until the last phase.
-pub(crate) async fn read_and_write(servers: Vec<u16>, history: History, has_wrong_clocks: bool) {
+pub(crate) async fn read_and_write(servers: Vec<u16>, history: History) {
     let urls: Vec<String> = servers.into_iter().map(url).collect();
     let keys = KeyStoreWorkload::start(urls);
     history.wait_for(Phase::Last).await;
-    history.client_finished(keys.finish(TIME_LIMIT, has_wrong_clocks).await);
+    history.client_finished(keys.finish(TIME_LIMIT).await);
 }

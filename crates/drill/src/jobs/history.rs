@@ -44,13 +44,6 @@ pub(crate) enum JobAction {
     Fail { attempt: u32, due_ms: u64 },
 }
 
-impl JobAction {
-    /// Whether a worker has sent an acknowledgement, with any result.
-    fn is_acknowledgement(self) -> bool {
-        matches!(self, Self::Acknowledge { .. } | Self::AcknowledgeWithoutResponse | Self::AcknowledgeTooLate)
-    }
-}
-
 /// A request that succeeded.
 #[derive(Debug, Clone, Copy)]
 struct Success {
@@ -141,16 +134,12 @@ impl JobHistory {
     /// Like [`violations`](Self::violations), but only for the guarantees that do not depend on
     /// the wall clocks of the brokers.
     ///
-    /// With a wrong clock, jobs can run early or hours late. The queue can also forget the ids of
-    /// finished jobs. It then refuses a repeated acknowledgement, and accepts a repeated job.
-    pub(crate) fn violations_with_wrong_clocks(&self) -> [(&'static str, Vec<String>); 2] {
-        let lost = self.find(|id, events| {
-            let is_accepted = events.iter().any(|event| matches!(event.action, JobAction::Enqueue { .. }));
-            let may_be_finished = events.iter().any(|event| event.action.is_acknowledgement());
-            let is_lost = is_accepted && !may_be_finished && !self.remaining.contains_key(id);
-            is_lost.then(|| "was not finished and has disappeared".to_owned())
-        });
-        [("no job is lost", lost), ("no job is in two states", self.repeated.clone())]
+    /// With a wrong clock, jobs can run early, or so late that they are still in the queue.
+    pub(crate) fn violations_with_wrong_clocks(&self) -> [(&'static str, Vec<String>); 3] {
+        let [_, repeated, _, conflicts] = self.violations();
+        let lost =
+            self.find(|id, events| self.find_loss(id, events).filter(|_| !self.remaining.contains_key(id)));
+        [("no job is lost", lost), repeated, conflicts]
     }
 
     /// Compares the statistics of the queue with the history. All jobs must be finished or dead.

@@ -42,13 +42,13 @@ impl JobQueueWorkload {
     /// Waits until further jobs are enqueued and acknowledged. Then stops the producer, and waits
     /// until the jobs in the queue match the history.
     ///
-    /// A list can differ from the history for a while: jobs are still running, and a replaced owner
-    /// can return a stale list. A job that was lost, early or repeated stays in the history.
+    /// A list can differ from the history for a while: jobs are still running. A job that was lost,
+    /// early or repeated stays in the history.
     /// Errors of clients are not checked, because a broker with old metadata does not know the
     /// queue.
     ///
-    /// If a wall clock has jumped, set `has_wrong_clocks`. Jobs then only have to be finished or
-    /// still in the queue.
+    /// If a wall clock has jumped, set `has_wrong_clocks`. Jobs may then run early, or still be in
+    /// the queue.
     ///
     /// # Errors
     /// Returns the problem that remains after `patience`.

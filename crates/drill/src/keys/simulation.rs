@@ -26,14 +26,10 @@ impl KeyStoreWorkload {
 
     /// Waits until further requests succeed, then stops the clients and checks their histories.
     ///
-    /// If a wall clock has jumped, set `has_wrong_clocks`. The store may then have forgotten
-    /// idempotency keys and applied a write twice, so only lost additions and stale reads of the
-    /// counter are violations.
-    ///
     /// # Errors
     /// Returns an error if the clients make no progress for `patience`, or if a guarantee was
     /// violated.
-    pub async fn finish(self, patience: Duration, has_wrong_clocks: bool) -> Result<(), String> {
+    pub async fn finish(self, patience: Duration) -> Result<(), String> {
         let Self(keys) = self;
         let failed = |problem: &str| format!("key-value store: {problem}");
         let before = keys.count_results();
@@ -44,14 +40,13 @@ impl KeyStoreWorkload {
         };
         retry(patience, has_resumed).await.map_err(|()| failed("the clients make no progress"))?;
         let history = keys.finish().await.map_err(|error| failed(&error.to_string()))?;
-        find_violation(&history, has_wrong_clocks).map_or(Ok(()), |violation| Err(failed(&violation)))
+        find_violation(&history).map_or(Ok(()), |violation| Err(failed(&violation)))
     }
 }
 
-fn find_violation(history: &KeyHistory, has_wrong_clocks: bool) -> Option<String> {
+fn find_violation(history: &KeyHistory) -> Option<String> {
     let (counter, value) = (history.counter, history.value);
-    let is_valid = if has_wrong_clocks { value >= counter.acknowledged } else { counter.allows(value) };
-    if !is_valid {
+    if !counter.allows(value) {
         let (acknowledged, unknown) = (counter.acknowledged, counter.unknown);
         return Some(format!(
             "the counter is {value} after {acknowledged} acknowledged and {unknown} unknown additions"
@@ -60,7 +55,7 @@ fn find_violation(history: &KeyHistory, has_wrong_clocks: bool) -> Option<String
     if let Some(read) = history.reads.outdated.first() {
         return Some(format!("a plain read of the counter returned {read}"));
     }
-    if has_wrong_clocks { None } else { history.registers.describe_violation() }
+    history.registers.describe_violation()
 }
 
 #[cfg(test)]
@@ -69,8 +64,8 @@ mod tests {
     use crate::keys::history::{CounterHistory, PlainReads, RegisterHistories};
 
     #[test]
-    fn wrong_clocks_explain_repeated_additions_but_not_lost_ones() {
-        let is_valid = |value: i64, has_wrong_clocks: bool| {
+    fn lost_and_repeated_additions_are_found() {
+        let is_valid = |value: i64| {
             let history = KeyHistory {
                 counter: CounterHistory { acknowledged: 5, unknown: 0 },
                 value,
@@ -78,9 +73,8 @@ mod tests {
                 registers: RegisterHistories::default(),
                 longest_pause: Duration::ZERO,
             };
-            find_violation(&history, has_wrong_clocks).is_none()
+            find_violation(&history).is_none()
         };
-        assert_eq!([4, 5, 6].map(|value| is_valid(value, false)), [false, true, false]);
-        assert_eq!([4, 5, 6].map(|value| is_valid(value, true)), [false, true, true]);
+        assert_eq!([4, 5, 6].map(is_valid), [false, true, false]);
     }
 }

@@ -64,8 +64,8 @@ fn lost_jobs_are_found_with_their_history() {
 #[test]
 fn wrong_clocks_explain_early_and_late_jobs_but_not_lost_ones() {
     let count_lost = |built: &HistoryBuilder| {
-        let [(_, lost), (_, repeated)] = built.history.violations_with_wrong_clocks();
-        assert!(repeated.is_empty(), "{repeated:?}");
+        let [(_, lost), (_, repeated), (_, conflicts)] = built.history.violations_with_wrong_clocks();
+        assert!(repeated.is_empty() && conflicts.is_empty(), "{repeated:?} {conflicts:?}");
         lost.len()
     };
     let mut built = HistoryBuilder::new();
@@ -75,7 +75,7 @@ fn wrong_clocks_explain_early_and_late_jobs_but_not_lost_ones() {
     built.history.set_remaining(&[]);
     assert_eq!(count_lost(&built), 1);
     built.add("a", 20, 30, JobAction::AcknowledgeTooLate);
-    assert_eq!(count_lost(&built), 0, "the queue may have forgotten an earlier attempt");
+    assert_eq!(count_lost(&built), 1, "the queue must remember an earlier acknowledgement");
     assert_eq!(built.violated(), ["no job is lost", "no job runs before its time"]);
 }
 
