@@ -400,7 +400,7 @@ async fn end_transaction_of_deleted_topic(
     let id = TopicId(id_of_topic(cluster, "orders").await);
     let restore = async || cluster.call(api::restore_topic(id, &RestoreTopicRequest::default())).await;
     let mut producer = producer(&broker, version, NO_TIMEOUT).await;
-    producer.begin().unwrap();
+    producer.begin().await.unwrap();
     write(&producer, 0, "interrupted").await;
     delete_topic(cluster, "orders").await;
     match restoration {
@@ -427,7 +427,7 @@ async fn end_transaction_of_deleted_topic(
         restore().await;
     }
     sleep_ms(PUSH_MS).await;
-    producer.begin().unwrap();
+    producer.begin().await.unwrap();
     write(&producer, 0, "next").await;
     producer.commit().await.unwrap();
     let expected: &[&str] = if commits { &["interrupted", "next"] } else { &["next"] };
