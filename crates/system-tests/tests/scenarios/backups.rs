@@ -59,15 +59,23 @@ async fn a_deleted_topic_is_restored_with_its_records_and_positions() {
     run(&shell, &["topic", "config", "orders", "-c", "deletion.protection=true"]).await;
     let refused = shell.run(&["topic", "delete", "orders"]).await;
     assert!(refused.exit == 1 && refused.stderr.contains("deletion.protection"), "{}", refused.stderr);
+    eventually("benchmarks refuse the topic", DEADLINE, async || {
+        let output = shell.run(&["bench", "produce", "-t", "orders", "-n", "1", "--append"]).await;
+        if output.stderr.contains("deletion.protection") { Ok(()) } else { Err(output.stderr) }
+    })
+    .await;
     run(&shell, &["topic", "config", "orders", "-c", "deletion.protection=false"]).await;
     run(&shell, &["topic", "delete", "orders", "--purge"]).await;
     assert_eq!(shell.run(&["topic", "restore", "orders"]).await.exit, 1);
 
     // The space of a topic that was deleted before can be freed, too.
-    run(&shell, &["topic", "create", "old"]).await;
+    let created = run(&shell, &["topic", "create", "old", "-o", "json"]).await.json();
+    let id = created["topicId"].as_str().unwrap();
     run(&shell, &["topic", "delete", "old"]).await;
+    let by_name = shell.run(&["topic", "delete", "old", "--purge"]).await;
+    assert!(by_name.exit == 1 && by_name.stderr.contains("by the id"), "{}", by_name.stderr);
     eventually("the space is free", DEADLINE, async || {
-        let output = shell.run(&["topic", "delete", "old", "--purge"]).await;
+        let output = shell.run(&["topic", "delete", id, "--purge"]).await;
         if output.exit == 0 { Ok(()) } else { Err(output.stderr) }
     })
     .await;
