@@ -21,6 +21,7 @@ pub(super) fn coordinator_settings(
     image: &SharedImage,
 ) -> coordinator::CoordinatorConfig {
     let minutes = i64::from(config.get(broker_config::OFFSETS_RETENTION_MINUTES));
+    let is_cleanup_paused = config.get(broker_config::LOG_CLEANUP_PAUSED);
     coordinator::CoordinatorConfig {
         group_min_session_timeout_ms: config.get(broker_config::GROUP_MIN_SESSION_TIMEOUT_MS),
         group_max_session_timeout_ms: config.get(broker_config::GROUP_MAX_SESSION_TIMEOUT_MS),
@@ -44,7 +45,7 @@ pub(super) fn coordinator_settings(
             .min(OFFSET_METADATA_BYTES_MAX),
         record_bytes_max: record_bytes_max(config, image, CONSUMER_OFFSETS_TOPIC),
         memory_bytes_max: config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES),
-        offsets_retention_ms: minutes.saturating_mul(60_000),
+        offsets_retention_ms: if is_cleanup_paused { i64::MAX } else { minutes.saturating_mul(60_000) },
         offsets_retention_check_interval_ms: clock::as_signed_ms(
             config.get(broker_config::OFFSETS_RETENTION_CHECK_INTERVAL_MS),
         ),

@@ -243,7 +243,7 @@ impl DirectoryReconciler {
         self.create(&changes, &mut error);
         self.finish_moves();
         self.remove_due(&mut error);
-        self.schedule_removals();
+        self.schedule_removals(&changes);
         self.failures = if error.is_some() { self.failures.saturating_add(1) } else { 0 };
         let pause = match &error {
             Some(_) => Some(BACK_OFF.pause(self.failures)),
@@ -430,12 +430,17 @@ impl DirectoryReconciler {
                 self.pending.deleted.insert((topic.clone(), *topic_id));
             }
         }
+        // A full image can come from a recovery that did not know of this broker's replicas. They
+        // may then have the only copy of their records.
+        let is_doubtful = changes.full && self.is_cleanup_paused();
+        let reason = if is_doubtful { RenameReason::Stray } else { RenameReason::Deleted };
         for (topic_id, partition) in self.moved_away(changes) {
             let name = self.image.read(|state| state.topic_by_id(topic_id).map(|it| it.topic_name.clone()));
             let Some(topic) = name else { continue };
             self.partitions.remove(topic_id, partition);
-            if let Err(error) = self.dirs.retire_replica(&topic, topic_id, partition) {
+            if let Err(error) = self.dirs.retire_replica(&topic, topic_id, partition, reason) {
                 *last_error = Some(error.to_string());
+                self.pending.full |= is_doubtful;
                 self.pending.removed.insert((topic_id, partition, self.options.broker_id));
             }
         }
@@ -470,6 +475,10 @@ impl DirectoryReconciler {
     fn is_registered(&self, state: &State) -> bool {
         let broker = state.broker(self.options.broker_id);
         broker.is_some_and(|broker| broker.incarnation_id == self.options.incarnation_id)
+    }
+
+    fn is_cleanup_paused(&self) -> bool {
+        self.partitions.services().config().get(broker_config::LOG_CLEANUP_PAUSED)
     }
 
     fn create(&mut self, changes: &Changes, last_error: &mut Option<String>) {
@@ -543,14 +552,17 @@ impl DirectoryReconciler {
     }
 
     /// Schedules the removal of renamed directories, except those of topics that can be restored.
-    fn schedule_removals(&mut self) {
+    fn schedule_removals(&mut self, changes: &Changes) {
         // Before the first image, it is unknown which topics can be restored.
         if !self.applied_full_image {
             return;
         }
         let at = Instant::now() + self.options.delete_delay;
         let scheduled: BTreeSet<&Path> = self.removals.iter().map(|(_, dir)| dir.as_path()).collect();
-        let deleted = self.image.read(|state| self.dirs.to_delete(state, self.options.broker_id));
+        // Deletions that precede a full image may be those of a lost quorum.
+        let confirmed: BTreeSet<TopicId> =
+            changes.deleted.iter().filter(|_| !changes.full).map(|(_, id)| *id).collect();
+        let deleted = self.image.read(|state| self.dirs.to_delete(state, self.options.broker_id, &confirmed));
         let new = deleted.into_iter().filter(|dir| !scheduled.contains(dir)).map(Path::to_owned);
         let new: Vec<_> = new.collect();
         self.removals.extend(new.into_iter().map(|dir| (at, dir)));
@@ -563,7 +575,7 @@ impl DirectoryReconciler {
     /// not enough, purges another topic once the data has been removed.
     async fn free_space(&mut self) {
         // Outdated metadata can list a topic as deleted although it was restored.
-        if self.partitions.services().config().get(broker_config::LOG_CLEANUP_PAUSED) {
+        if self.is_cleanup_paused() {
             return;
         }
         let mut full = Vec::new();

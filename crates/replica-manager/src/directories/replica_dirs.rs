@@ -10,6 +10,7 @@ use std::{
 
 use common::{BrokerId, PartitionId, Topic, TopicId, TopicName};
 use metadata_core::State;
+use settings::broker_config::LOG_CLEANUP_PAUSED;
 
 use super::{
     log_copy::LogCopy,
@@ -238,8 +239,20 @@ impl ReplicaDirs {
     }
 
     /// Returns the directories to delete, excluding those whose topic can be or has been restored.
-    pub(super) fn to_delete(&self, state: &State, broker: BrokerId) -> Vec<&Path> {
+    ///
+    /// While the cleanup is paused, `state` may be a recovered copy that lacks restorable topics.
+    /// A deleted topic then stays unless its deletion is in `confirmed`.
+    pub(super) fn to_delete(
+        &self,
+        state: &State,
+        broker: BrokerId,
+        confirmed: &BTreeSet<TopicId>,
+    ) -> Vec<&Path> {
+        let is_paused: bool = state.broker_configs().cluster_value(LOG_CLEANUP_PAUSED);
         let is_kept = |(topic_id, partition): ReplicaId| {
+            if is_paused && !confirmed.contains(&topic_id) {
+                return true;
+            }
             let Some(topic) = state.topic_by_id(topic_id) else {
                 return state.deleted_topics().get(topic_id).is_some();
             };
@@ -441,16 +454,17 @@ impl ReplicaDirs {
         replicas.iter().try_for_each(|replica| self.retire(replica, Some(topic_id), reason))
     }
 
-    /// Renames the directory of a replica that moved to another broker, so that it will be deleted.
+    /// Renames the directory of a replica that moved to another broker.
     pub(super) fn retire_replica(
         &mut self,
         topic: &TopicName,
         topic_id: TopicId,
         partition: PartitionId,
+        reason: RenameReason,
     ) -> io::Result<()> {
         let replica = (topic.clone(), partition);
         if self.replicas.get(&replica).is_some_and(|dir| dir.topic_id == topic_id) {
-            self.retire(&replica, None, RenameReason::Deleted)?;
+            self.retire(&replica, None, reason)?;
         }
         Ok(())
     }
@@ -605,7 +619,7 @@ impl ReplicaDirs {
         if reason == RenameReason::Stray {
             tracing::warn!(
                 event = "replica.stray", dir = %dir.display(), now = %renamed.display(),
-                "renamed a directory that does not belong to the current topic; delete it if not needed",
+                "renamed a directory that is not a current replica; delete it if not needed",
             );
             self.strays += 1;
         } else {

@@ -70,7 +70,7 @@ fn a_replica_that_moves_back_starts_empty_after_a_restart() {
     let (roots, topic) = (roots(dir.path()), orders());
     write_replica(&roots[0].join("orders-0"), "outdated");
     let mut dirs = ReplicaDirs::open(&roots).unwrap();
-    dirs.retire_replica(&topic.topic_name, topic.topic_id, PartitionId(0)).unwrap();
+    dirs.retire_replica(&topic.topic_name, topic.topic_id, PartitionId(0), RenameReason::Deleted).unwrap();
     let mut dirs = ReplicaDirs::open(&roots).unwrap();
     assert!(dirs.ensure(&topic, ME, &BTreeSet::new()).error.is_none());
     assert!(!dirs.path(&topic, PartitionId(0)).unwrap().join("0.log").exists());

@@ -88,6 +88,9 @@ async fn delete_unused_groups(context: &Context) {
     let services = context.partitions.services();
     loop {
         sleep(services.config().get(broker_config::OFFSETS_RETENTION_CHECK_INTERVAL_MS)).await;
+        if services.config().get(broker_config::LOG_CLEANUP_PAUSED) {
+            continue;
+        }
         let minutes = services.config().get(broker_config::OFFSETS_RETENTION_MINUTES);
         // An incorrect clock must not cause groups to be deleted.
         let Some(now_ms) = services.wall_clock().now().confirmed_ms() else { continue };

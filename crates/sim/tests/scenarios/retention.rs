@@ -5,7 +5,11 @@ use metadata_client::{HttpClient, api};
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
-use crate::support::{BrokerFixture, groups::post_to_group, metadata::delete_topic};
+use crate::support::{
+    BrokerFixture,
+    groups::post_to_group,
+    metadata::{create_topic, delete_topic, reassign},
+};
 
 const FREQUENT_CHECKS: [&str; 2] = ["log.retention.check.interval.ms=500", "log.cleaner.backoff.ms=500"];
 
@@ -83,6 +87,74 @@ fn nothing_is_removed_while_the_cleanup_is_paused() {
             eventually(topic, async || !has_all_records(&broker, topic).await).await;
         }
         assert!(!reports(&broker, "cleanup").await);
+    });
+}
+
+#[test]
+fn offsets_do_not_expire_while_the_cleanup_is_paused() {
+    scenario(async |cluster| {
+        let retention = ["offsets.retention.minutes=1", "offsets.retention.check.interval.ms=1000"];
+        let broker = BrokerFixture::start(cluster, &retention).await;
+        fill(&broker, "orders", &[]).await;
+        let reset = json!({"to": {"offset": 2}, "topics": [{"topic": "orders"}], "dryRun": false});
+        post_to_group(&broker, "offsets", reset).await;
+        configure(cluster, "log.cleanup.paused", "true").await;
+        sleep_ms(70_000).await;
+        assert_eq!(broker.get("/api/v1/groups/g").await.status, 200);
+
+        configure(cluster, "log.cleanup.paused", "false").await;
+        eventually("the group expires", async || broker.get("/api/v1/groups/g").await.status == 404).await;
+    });
+}
+
+/// As after a recovery, the broker starts with metadata that does not list a deleted topic.
+#[test]
+fn only_explicit_purges_remove_deleted_topics_while_the_cleanup_is_paused() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        configure(cluster, "log.cleanup.paused", "true").await;
+        let mut ids = Vec::new();
+        for topic in ["unlisted", "purged"] {
+            fill(&broker, topic, &[]).await;
+            ids.push(cluster.call(api::topic(topic)).await.topic_id);
+            delete_topic(cluster, topic).await;
+        }
+        sleep_ms(ROUNDS_MS).await;
+        broker.stop().await;
+        cluster.call(api::purge_topic(ids[0])).await;
+        cluster.start(101).await;
+        sleep_ms(ROUNDS_MS).await;
+        cluster.call(api::purge_topic(ids[1])).await;
+        let is_stored = async |topic: &str| {
+            let found: Value = broker.get("/api/v1/storage/logs").await.json().unwrap();
+            found["logs"].as_array().unwrap().iter().any(|log| log["topicName"] == topic)
+        };
+        sleep_ms(70_000).await;
+        assert_eq!((is_stored("unlisted").await, is_stored("purged").await), (true, false));
+
+        configure(cluster, "log.cleanup.paused", "false").await;
+        sleep_ms(70_000).await;
+        assert!(!is_stored("unlisted").await);
+    });
+}
+
+/// As after a recovery, the broker starts with metadata that does not list its replica.
+#[test]
+fn an_unassigned_replica_is_kept_if_the_cleanup_is_paused() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        cluster.start_brokers(&[102], &[]).await;
+        create_topic(cluster, "orders", 1, &[102, 101]).await;
+        configure(cluster, "log.cleanup.paused", "true").await;
+        sleep_ms(ROUNDS_MS).await;
+        broker.stop().await;
+        reassign(cluster, "orders", &[102]).await;
+        cluster.start(101).await;
+        sleep_ms(ROUNDS_MS).await;
+        configure(cluster, "log.cleanup.paused", "false").await;
+        sleep_ms(70_000).await;
+        let checks = broker.readiness().await.checks;
+        assert!(format!("{checks:?}").contains("1 of them are not in the metadata"), "{checks:?}");
     });
 }
 
