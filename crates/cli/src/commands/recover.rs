@@ -1,5 +1,8 @@
 //! `dmq metadata recover`: creates a new quorum after most metadata nodes have lost their
 //! databases.
+//!
+//! No copy can be proven current: even a running broker may have missed the last changes. Every
+//! recovery therefore pauses the cleanup, and known gaps require `--allow-missing`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,7 +55,8 @@ pub(crate) struct RecoverArgs {
     /// File containing the backup's encryption key
     #[arg(long, value_name = "FILE", requires = "backup")]
     key_file: Option<PathBuf>,
-    /// Continue without the logs of some brokers. Records stored only on those brokers are lost
+    /// Continue although brokers do not respond, logs are missing, or the keys are outdated. The
+    /// missing records and changes are lost
     #[arg(long)]
     allow_missing: bool,
     /// Show what would be recovered, and change nothing
@@ -86,6 +90,10 @@ struct Survivors {
     copies: Vec<(String, State)>,
     /// The newest key-value store. Only metadata nodes have it.
     keys: KeyValueStore,
+    /// The node that provides `keys`, and the metadata version in its database.
+    keys_origin: Option<(NodeId, MetadataVersion)>,
+    /// The brokers in `services.json`.
+    configured: BTreeSet<BrokerId>,
     /// The URLs that were queried.
     asked: BTreeSet<String>,
     /// The brokers that responded.
@@ -123,8 +131,13 @@ impl RecoverArgs {
         };
         let topics = count(state.topic_count(), "topic");
         say!("using the metadata of {origin}: version {}, {topics}", state.version());
-        if self.databases.is_empty() {
-            say!("the keys of `dmq kv` are not recovered: only a --database has them");
+        match survivors.keys_origin {
+            Some((node, version)) => say!(
+                "using the keys of metadata node {node}: version {version}, revision {}; later changes of \
+                 keys are undone",
+                survivors.keys.revision().0
+            ),
+            None => say!("the keys of `dmq kv` are not recovered: only a --database has them"),
         }
         survivors.ask_others(&http, &state).await;
         survivors.check_quorum(&origin, &state)?;
@@ -133,18 +146,15 @@ impl RecoverArgs {
             let advice = format!("give the nodes new ids in services.json, beginning with {next}");
             return Err(Failure::usage(format!("node id {id} may have been used before; {advice}")));
         }
-        let brokers: Vec<BrokerLogs> = std::mem::take(&mut survivors.brokers).into_values().collect();
+        let brokers: Vec<BrokerLogs> = survivors.brokers.values().cloned().collect();
         // JavaScript can represent ids below 2^53 exactly.
         let first_producer_id = fastrand::i64(0..1 << 53);
-        // Only a running broker shows that no later settings were in effect.
-        let may_be_outdated = survivors.newest_broker.is_none() || state.version() < survivors.version;
+        survivors.version = survivors.version.max(state.version());
         let recovered = state.recover(survivors.version, first_producer_id, &brokers);
         let mut recovered = recovered.map_err(Failure::failed)?;
-        self.report(&recovered, &survivors.unreadable)?;
-        if may_be_outdated {
-            recovered.pause_cleanup();
-            warn_of_outdated_copy(&recovered.state);
-        }
+        self.report(&recovered, &survivors.gaps(&recovered))?;
+        recovered.pause_cleanup();
+        warn_of_outdated_copy(&recovered.state);
         if self.dry_run {
             return Ok(());
         }
@@ -159,15 +169,14 @@ impl RecoverArgs {
     async fn find_survivors(&self, connection: &ConnectionArgs) -> Result<Survivors, Failure> {
         let services = connection.services.clone().unwrap_or_else(|| DEFAULT_FILE.into());
         let config = runtime::services_json::load(&services).map_err(Failure::usage)?;
-        let mut survivors = Survivors::default();
+        let configured = config.brokers.iter().map(|broker| broker.id).collect();
+        let mut survivors = Survivors { configured, ..Survivors::default() };
         for StoppedNode { id, database } in &self.databases {
             let stored = metadata_node::read_database(services.clone(), *id, database.clone()).await;
             let stored = stored.map_err(|error| database_failure(*id, &error))?;
             survivors.term = survivors.term.max(stored.term);
             survivors.last_node = survivors.last_node.max(stored.last_node).max(Some(*id));
-            if stored.keys.revision() > survivors.keys.revision() {
-                survivors.keys = stored.keys;
-            }
+            survivors.add_keys(*id, stored.state.version(), stored.keys);
             survivors.copies.push((format!("metadata node {id}"), stored.state));
         }
         if let Some(url) = &self.backup {
@@ -182,34 +191,63 @@ impl RecoverArgs {
         Ok(survivors)
     }
 
-    /// Prints everything that differs from the previous cluster. Fails if records may be lost.
-    fn report(&self, recovered: &RecoveredMetadata, unreadable: &[String]) -> Result<(), Failure> {
+    /// Prints everything that differs from the previous cluster. Fails if there are `gaps`.
+    fn report(&self, recovered: &RecoveredMetadata, gaps: &[String]) -> Result<(), Failure> {
         for (topic, id) in &recovered.unknown_topics {
             say!(
-                "topic `{topic}` ({id}) is not in the metadata; its logs stay on the disks unless it was deleted"
+                "topic `{topic}` ({id}) is not in the metadata; its logs stay on the disks, but only until \
+                 you resume the cleanup if it was deleted"
             );
         }
         for (topic, id) in &recovered.restored_topics {
             say!("topic `{topic}` was restored after the copy; bring it back with `dmq topic restore {id}`");
         }
-        for (topic, partition) in &recovered.missing_logs {
-            say!("{topic}-{partition}: no log was found");
-        }
-        unreadable.iter().for_each(|log| say!("{log}"));
-        for (broker, replicas) in &recovered.silent_brokers {
-            say!("broker {broker} does not respond; it has {}", count(replicas, "replica"));
-        }
-        let is_complete = unreadable.is_empty() && recovered.silent_brokers.is_empty();
-        if is_complete || self.allow_missing || self.dry_run {
+        gaps.iter().for_each(|gap| say!("{gap}"));
+        if gaps.is_empty() || self.allow_missing || self.dry_run {
             return Ok(());
         }
-        let message = "some logs could not be inspected and may contain the newest records; start their \
-                       brokers, or use --allow-missing if the logs are lost";
+        let message = "the recovery would be incomplete; start all brokers and specify the newest \
+                       --database, or use --allow-missing if everything listed above is lost";
         Err(Failure::failed(message))
     }
 }
 
 impl Survivors {
+    /// Describes each sign that the recovery loses records or keys.
+    fn gaps(&self, recovered: &RecoveredMetadata) -> Vec<String> {
+        let missing = recovered.missing_logs.iter();
+        let mut gaps: Vec<String> =
+            missing.map(|(topic, partition)| format!("{topic}-{partition}: no log was found")).collect();
+        gaps.extend(self.unreadable.iter().cloned());
+        // A broker without replicas in the copy may have received some later.
+        let mut expected = self.configured.clone();
+        expected.extend(recovered.state.brokers().map(|broker| broker.broker_id));
+        expected.extend(recovered.silent_brokers.keys().copied());
+        for broker in expected.iter().filter(|broker| !self.brokers.contains_key(*broker)) {
+            let replicas = count(recovered.silent_brokers.get(broker).unwrap_or(&0), "replica");
+            gaps.push(format!(
+                "broker {broker} does not respond; it has {replicas} in this copy, and may have more"
+            ));
+        }
+        if let Some((node, version)) = self.keys_origin.filter(|(_, version)| *version < self.version) {
+            gaps.push(format!(
+                "the keys of metadata node {node} are outdated: it has version {version}, but the cluster \
+                 reached {}",
+                self.version
+            ));
+        }
+        gaps
+    }
+
+    /// Uses the keys of a database with this metadata version, unless another one is newer.
+    fn add_keys(&mut self, node: NodeId, version: MetadataVersion, keys: KeyValueStore) {
+        let best = self.keys_origin.map(|(_, version)| (self.keys.revision(), version));
+        if best < Some((keys.revision(), version)) {
+            self.keys = keys;
+            self.keys_origin = Some((node, version));
+        }
+    }
+
     /// Refuses copies of another quorum than that of the brokers, or of the chosen copy. The other
     /// copies matter too, because they provide the keys.
     fn check_quorum(&self, origin: &str, chosen: &State) -> Result<(), Failure> {
@@ -325,6 +363,51 @@ async fn check_stopped(connection: &ConnectionArgs) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns a recovery without topics, to which these brokers have responded.
+    fn recovery_with(brokers: &[i32]) -> (Survivors, RecoveredMetadata) {
+        let logs = |id: &i32| BrokerLogs {
+            broker_id: BrokerId(*id),
+            host: "localhost".to_owned(),
+            port: 8081,
+            logs: Vec::new(),
+        };
+        let logs: Vec<BrokerLogs> = brokers.iter().map(logs).collect();
+        let state = State::new(common::ClusterId("test".to_owned()));
+        let recovered = state.recover(MetadataVersion(0), 0, &logs).unwrap();
+        let brokers = logs.into_iter().map(|logs| (logs.broker_id, logs)).collect();
+        (Survivors { brokers, ..Survivors::default() }, recovered)
+    }
+
+    #[test]
+    fn silent_brokers_are_gaps_even_without_replicas() {
+        let (mut survivors, recovered) = recovery_with(&[101, 102]);
+        assert_eq!(survivors.gaps(&recovered), [""; 0]);
+        survivors.brokers.remove(&BrokerId(102));
+        survivors.configured = [BrokerId(101), BrokerId(103)].into();
+        let gaps = survivors.gaps(&recovered);
+        let silent: Vec<_> = gaps.iter().filter_map(|gap| Some(gap.split_once(" does not")?.0)).collect();
+        assert_eq!(silent, ["broker 102", "broker 103"]);
+    }
+
+    #[test]
+    fn a_partition_without_a_log_is_a_gap() {
+        let (survivors, mut recovered) = recovery_with(&[101]);
+        recovered.missing_logs.push((common::TopicName::new("orders").unwrap(), common::PartitionId(0)));
+        assert_eq!(survivors.gaps(&recovered), ["orders-0: no log was found"]);
+    }
+
+    #[test]
+    fn keys_from_an_outdated_database_are_a_gap() {
+        let (mut survivors, recovered) = recovery_with(&[101]);
+        survivors.version = MetadataVersion(9);
+        survivors.add_keys(NodeId(3), MetadataVersion(5), KeyValueStore::default());
+        let gap = "the keys of metadata node 3 are outdated: it has version 5, but the cluster reached 9";
+        assert_eq!(survivors.gaps(&recovered), [gap]);
+        survivors.add_keys(NodeId(2), MetadataVersion(9), KeyValueStore::default());
+        survivors.add_keys(NodeId(1), MetadataVersion(7), KeyValueStore::default());
+        assert_eq!(survivors.gaps(&recovered), [""; 0]);
+    }
 
     #[test]
     fn stopped_nodes_have_an_id_and_a_database() {

@@ -616,7 +616,8 @@ async fn the_metadata_is_recovered_from_a_broker() {
     assert!(refused.exit == 3 && refused.stderr.contains("belongs to quorum"), "{}", refused.stderr);
     run(&shell, &["metadata", "recover", "--id", first, "--dry-run"]).await;
     let recovered = run(&shell, &["metadata", "recover", "--id", first]).await;
-    assert!(!recovered.stderr.contains("outdated"), "{}", recovered.stderr);
+    // Even a running broker may have missed the last changes.
+    assert!(recovered.stderr.contains("are paused"), "{}", recovered.stderr);
     let _first = start_node(&services, first);
     let _second = start_node(&services, second);
     eventually("another node joins", DEADLINE, async || {
