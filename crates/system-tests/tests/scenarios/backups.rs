@@ -455,12 +455,16 @@ async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
         operation: Operation::Read,
         permission: Permission::Deny,
     };
-    let add = AlterAclsRequest { add: vec![deny(PatternType::Prefixed, "ord")], remove: Vec::new() };
+    let add = AlterAclsRequest {
+        add: vec![deny(PatternType::Prefixed, "ord")],
+        remove: Vec::new(),
+        match_all: false,
+    };
     cluster.client().call(&api::alter_acls(&add)).await.unwrap();
     run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
     run(&shell, &["topic", "create", "kept", "-p", "1"]).await;
     run(&shell, &["backup", "create", url, "--key-file", key_file]).await;
-    let remove = AlterAclsRequest { add: Vec::new(), remove: vec![AclFilter::default()] };
+    let remove = AlterAclsRequest { add: Vec::new(), remove: vec![AclFilter::default()], match_all: true };
     cluster.client().call(&api::alter_acls(&remove)).await.unwrap();
 
     let command = ["backup", "restore", url, "--topic", "orders", "--as"];
