@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use common::{BrokerId, LeaderEpoch, Offset, PartitionId};
+use common::{LeaderEpoch, Offset, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -14,10 +14,6 @@ use record_batch::ProducerId;
 use uuid::Uuid;
 
 use super::ConsumerOptions;
-use crate::{
-    address::Address,
-    cluster::{Leader, LeaderHint},
-};
 
 /// The last version of Fetch that identifies topics by name.
 const VERSION_WITH_NAMES: i16 = 12;
@@ -98,15 +94,6 @@ impl<'a> FetchResults<'a> {
 pub(super) fn aborted_transactions(data: &PartitionData) -> Vec<(ProducerId, Offset)> {
     let all = data.aborted_transactions.iter().flatten();
     all.map(|transaction| (ProducerId(transaction.producer_id), Offset(transaction.first_offset))).collect()
-}
-
-/// The new leader of a partition, if the response names it (KIP-951).
-pub(super) fn leader_hint(response: &FetchResponse, data: &PartitionData) -> Option<LeaderHint> {
-    let broker = data.current_leader.leader_id;
-    let leader = Leader { broker: BrokerId(broker), epoch: LeaderEpoch(data.current_leader.leader_epoch) };
-    let node = response.node_endpoints.iter().find(|node| node.node_id == broker);
-    let address = node.and_then(|node| Address::advertised(&node.host, node.port));
-    (broker >= 0).then_some(LeaderHint { leader, address })
 }
 
 /// Whether a later fetch may succeed, possibly from another broker.

@@ -71,7 +71,7 @@ impl Consumer {
             match results.get(target) {
                 _ if repeat_at_once => self.end_fetch(target),
                 _ if !code.is_none() => self.retry_later(target, code),
-                Some(data) => self.apply_partition(target, response, data),
+                Some(data) => self.apply_partition(target, data),
                 None if is_incremental => self.mark_healthy(target),
                 None => self.retry_later(target, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
             }
@@ -97,20 +97,16 @@ impl Consumer {
     }
 
     /// Buffers the records of a partition or handles its error.
-    fn apply_partition(&mut self, target: &FetchTarget, response: &FetchResponse, data: &PartitionData) {
+    fn apply_partition(&mut self, target: &FetchTarget, data: &PartitionData) {
         let (topic, partition, offset) = (target.topic.clone(), target.partition, target.offset);
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
                 return self.stop(target, ConsumeError::OffsetOutOfRange { topic, partition, offset });
             }
-            code => {
-                let hint = fetch::leader_hint(response, data);
-                if hint.is_some_and(|hint| self.cluster.apply_hint(&topic, partition, &hint)) {
-                    return self.end_fetch(target);
-                }
-                return self.retry_later(target, code);
-            }
+            // The leader hint (KIP-951) is ignored, because it follows the topic id. A topic that is
+            // restored under another name has a new leader epoch, and only a refresh reveals that.
+            code => return self.retry_later(target, code),
         }
         self.mark_healthy(target);
         let Some(assigned) = self.partitions.get_mut(&target.key) else { return };

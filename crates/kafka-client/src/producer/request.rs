@@ -25,7 +25,8 @@ use crate::{
     connection::{Connection, PendingResponse, PendingWrite, RequestError},
 };
 
-/// The last version of Produce that identifies topics by name.
+/// The last version of Produce that identifies topics by name. Later versions are not used, because
+/// a cached id stays valid when its topic is deleted and restored under another name.
 const VERSION_WITH_NAMES: i16 = 12;
 
 /// The batches of one request, at most one per partition.
@@ -98,18 +99,13 @@ impl RequestBatches {
             timeout_ms: i32::try_from(timeout_ms).unwrap_or(i32::MAX),
             topic_data: Vec::new(),
         };
-        let mut version_max =
+        let version_max =
             state.transaction.as_ref().map_or(i16::MAX, |transaction| transaction.produce_version_max());
         let mut last_topic = None;
         for (queue_id, batch) in &mut self.batches {
             if last_topic != Some(queue_id.topic) {
-                let metadata = topic(*queue_id);
-                let topic_id = metadata.as_ref().map(|metadata| metadata.id).unwrap_or_default();
-                let name = metadata.map(|metadata| metadata.name.to_string()).unwrap_or_default();
-                if topic_id.is_nil() {
-                    version_max = version_max.min(VERSION_WITH_NAMES);
-                }
-                produce.topic_data.push(TopicProduceData { name, topic_id, partition_data: Vec::new() });
+                let name = topic(*queue_id).map(|metadata| metadata.name.to_string()).unwrap_or_default();
+                produce.topic_data.push(TopicProduceData { name, ..TopicProduceData::default() });
                 last_topic = Some(queue_id.topic);
             }
             let index = i32::try_from(queue_id.partition).unwrap_or(-1);
@@ -119,7 +115,7 @@ impl RequestBatches {
                 topic.partition_data.push(PartitionProduceData { index, records });
             }
         }
-        PreparedRequest { produce, version_max }
+        PreparedRequest { produce, version_max: version_max.min(VERSION_WITH_NAMES) }
     }
 
     /// The result of each batch, in the order of the batches. `None` if the response does not
@@ -140,13 +136,7 @@ impl RequestBatches {
             .iter()
             .flat_map(|topic| topic.partition_data.iter().map(move |partition| (topic, partition.index)));
         let results = partitions.map(|(topic, index)| {
-            let result = responses.iter().find(|result| {
-                if result.name.is_empty() {
-                    result.topic_id == topic.topic_id
-                } else {
-                    result.name == topic.name
-                }
-            })?;
+            let result = responses.iter().find(|result| result.name == topic.name)?;
             let result = result.partition_responses.iter().find(|partition| partition.index == index)?;
             Some(PartitionResult::new(result, address))
         });

@@ -29,9 +29,15 @@ use crate::{
 pub(super) struct Sender {
     state: Arc<ProducerState>,
     links: BTreeMap<BrokerId, BrokerLink>,
-    /// The identity for new partitions, once an idempotent producer has one.
+    /// The identity of a transactional producer.
     identity: Option<ProducerIdentity>,
-    is_identifying: bool,
+    /// The identity for the new partitions of each topic, if there are no transactions.
+    ///
+    /// Each topic name has its own producer id. A log keeps its producers when it is restored under
+    /// another name, and would mistake the batches for that name for duplicates.
+    topic_identities: BTreeMap<usize, ProducerIdentity>,
+    /// The topics that wait for an identity.
+    identifying: BTreeSet<usize>,
     is_adding_partitions: bool,
     metadata: MetadataRefresher,
     /// Rotates the order of partitions, so that each request begins with a different one.
@@ -59,7 +65,7 @@ enum BrokerLink {
 enum SenderEvent {
     Connected(BrokerId, Result<Connection, ClusterError>),
     Refreshed(RefreshResult),
-    Identified(Result<ProducerIdentity, ClusterError>),
+    Identified(usize, Result<ProducerIdentity, ClusterError>),
     AddedPartitions(Result<(), ClusterError>),
     Produced(BrokerId, Arc<Connection>, RequestBatches, ProduceResults),
 }
@@ -72,7 +78,8 @@ type ProduceResults = Result<Option<Vec<Option<PartitionResult>>>, RequestError>
 struct SendPlan {
     requests: BTreeMap<BrokerId, RequestBatches>,
     connect: BTreeSet<BrokerId>,
-    identify: bool,
+    /// The topics that need an identity.
+    identify: BTreeSet<usize>,
     /// Partitions to add to the transaction before their batches are sent.
     add_partitions: BTreeSet<TopicPartition>,
     /// The ordinal number of the transaction that needs these partitions.
@@ -94,7 +101,8 @@ impl Sender {
             state,
             links: BTreeMap::new(),
             identity: None,
-            is_identifying: false,
+            topic_identities: BTreeMap::new(),
+            identifying: BTreeSet::new(),
             is_adding_partitions: false,
             turn: 0,
             events: FuturesUnordered::new(),
@@ -165,8 +173,9 @@ impl Sender {
             if !self.can_send(broker, now, &mut plan) {
                 continue;
             }
-            if options.is_idempotent() && self.identity.is_none() {
-                plan.identify = true;
+            let identity = self.identity.or_else(|| self.topic_identities.get(&queue_id.topic).copied());
+            if options.is_idempotent() && identity.is_none() {
+                plan.identify.insert(queue_id.topic);
                 continue;
             }
             if let Some(transaction) = &state.transaction
@@ -177,7 +186,7 @@ impl Sender {
                 continue;
             }
             let request = plan.requests.entry(broker).or_default();
-            let identity = self.identity.filter(|_| options.is_idempotent());
+            let identity = identity.filter(|_| options.is_idempotent());
             if request.has_room(options.request_bytes_max)
                 && let Some(batch) = accumulator.queue(queue_id).and_then(|queue| queue.take_batch(identity))
             {
@@ -230,12 +239,13 @@ impl Sender {
             self.events
                 .push(async move { SenderEvent::Connected(broker, cluster.open(broker).await) }.boxed());
         }
-        if plan.identify && !self.is_identifying {
-            self.is_identifying = true;
-            let cluster = self.state.cluster.clone();
-            let identifying =
-                async move { SenderEvent::Identified(request::init_producer_id(&cluster).await) };
-            self.events.push(identifying.boxed());
+        for topic in plan.identify.iter().copied() {
+            if self.identifying.insert(topic) {
+                let cluster = self.state.cluster.clone();
+                let identifying =
+                    async move { SenderEvent::Identified(topic, request::init_producer_id(&cluster).await) };
+                self.events.push(identifying.boxed());
+            }
         }
         if !plan.add_partitions.is_empty()
             && !self.is_adding_partitions
@@ -305,17 +315,17 @@ impl Sender {
                     Err(error) => self.record_error(None, &error),
                 }
             }
-            SenderEvent::Identified(result) => {
-                self.is_identifying = false;
+            SenderEvent::Identified(topic, result) => {
+                self.identifying.remove(&topic);
                 match result {
-                    Ok(identity) => self.identity = Some(identity),
-                    Err(error) => self.fail_all(&error),
+                    Ok(identity) => _ = self.topic_identities.insert(topic, identity),
+                    Err(error) => self.fail_waiting(Some(topic), &error),
                 }
             }
             SenderEvent::AddedPartitions(result) => {
                 self.is_adding_partitions = false;
                 if let Err(error) = result {
-                    self.fail_all(&error);
+                    self.fail_waiting(None, &error);
                 }
             }
             SenderEvent::Produced(broker, connection, batches, results) => {
@@ -369,7 +379,8 @@ impl Sender {
                 let has_new_leader =
                     result.hint.is_some_and(|hint| state.cluster.apply_hint(&topic.name, partition, &hint));
                 queue.requeue(batch, if has_new_leader { now } else { retry_at });
-                if leader_changed && !has_new_leader {
+                // A hint does not show whether the name now belongs to another topic.
+                if leader_changed {
                     self.metadata.mark_stale();
                 }
                 if has_new_leader && let Some(metadata) = state.cluster.known_topic(&topic.name) {
@@ -386,8 +397,9 @@ impl Sender {
                 queue.last_error = Some(LastError::from_broker(code, result.message));
                 let identity = queue.identity();
                 if queue.requeue_out_of_order(batch, retry_at) {
-                    self.identity = next_identity(self.identity, identity);
-                    if let Some(identity) = self.identity {
+                    let current = self.topic_identities.remove(&queue_id.topic);
+                    if let Some(identity) = next_identity(current, identity) {
+                        self.topic_identities.insert(queue_id.topic, identity);
                         queue.restart_sequence(identity);
                     }
                 }
@@ -467,11 +479,14 @@ impl Sender {
         }
     }
 
-    /// Fails all batches, because none can be sent without a producer identity.
-    fn fail_all(&self, error: &ClusterError) {
+    /// Fails the waiting batches of a topic, or of all topics if it is `None`.
+    fn fail_waiting(&self, topic: Option<usize>, error: &ClusterError) {
         let last_error = LastError::from_cluster(error);
         let now = Instant::now();
-        for (_, _, queue) in self.state.accumulator().queues() {
+        for (queue_id, _, queue) in self.state.accumulator().queues() {
+            if topic.is_some_and(|topic| topic != queue_id.topic) {
+                continue;
+            }
             for batch in queue.take_expired(now) {
                 batch.completion.fail(last_error.clone());
             }
