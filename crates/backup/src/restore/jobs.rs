@@ -8,14 +8,17 @@ use std::collections::BTreeMap;
 
 use common::{LeaderEpoch, Offset, topic_name::JOBS_TOPIC};
 use http_api::TopicInfo;
-use kafka_client::{Cluster, OffsetSpec, TopicPartition};
 use metadata_client::api;
 use object_storage::ObjectStorage;
 use record_batch::{Batch, BatchBuilder};
 use settings::{TopicConfig, topic_config::is_read_only};
 use uuid::Uuid;
 
-use super::{plan::RestorePlan, reader::BatchReader};
+use super::{
+    marks::{self, TopicOwners},
+    plan::RestorePlan,
+    reader::BatchReader,
+};
 use crate::{
     BackupError,
     copy::name_of,
@@ -40,11 +43,8 @@ impl DelayTopics {
     ///
     /// A topic that a client has created under an old name gets no position, because its queue
     /// would skip its first records.
-    pub(super) async fn find(
-        cluster: &Cluster,
-        controllers: &Controllers,
-        manifest: &Manifest,
-    ) -> Result<Self, BackupError> {
+    pub(super) async fn find(controllers: &Controllers, manifest: &Manifest) -> Result<Self, BackupError> {
+        let origins = marks::read_origins(controllers).await?;
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
         let existing: BTreeMap<_, _> =
             existing.iter().map(|topic| (topic.topic_name.as_str(), topic)).collect();
@@ -53,7 +53,7 @@ impl DelayTopics {
             if let Some(found) = existing.get(&*topic.name)
                 && (found.topic_id.0 == topic.id
                     || is_read_only(&found.configs)
-                    || was_restored(cluster, found, &topic.partitions).await?)
+                    || origins.get(&found.topic_id.0).is_some_and(|origin| origin.original_id == topic.id))
             {
                 ids.insert(topic.id, found.topic_id.0);
             }
@@ -73,7 +73,49 @@ impl DelayTopics {
             topic.name != JOBS_TOPIC && TopicConfig::new(&configs).cleanup_policy.compact
         });
         let ids = compacted.filter_map(|topic| Some(manifest.topic(&topic.original_name)?.id));
-        let topics = Self(ids.map(|id| (id, id)).collect());
+        Self::any_read(storage, manifest, ids.map(|id| (id, id)).collect()).await
+    }
+
+    /// Returns a conflict for each writable delay topic that has copies of the backup's records, but
+    /// not necessarily up to the same offsets. Its queue could skip records or deliver them again.
+    pub(super) async fn conflicts(
+        controllers: &Controllers,
+        storage: &ObjectStorage,
+        manifest: &Manifest,
+        existing: &[TopicInfo],
+        owners: &TopicOwners,
+    ) -> Result<Vec<String>, BackupError> {
+        let origins = marks::read_origins(controllers).await?;
+        let mut conflicts = Vec::new();
+        for found in existing.iter().filter(|found| !is_read_only(&found.configs)) {
+            let name = found.topic_name.as_str();
+            let Some(topic) = manifest.topic(name).filter(|topic| topic.id != found.topic_id.0) else {
+                continue;
+            };
+            let reason = match origins.get(&found.topic_id.0) {
+                Some(origin) if origin.backup == manifest.id || origin.original_id != topic.id => continue,
+                Some(origin) => format!("was restored from backup {}", origin.backup),
+                None if owners.restoration(found).is_some() => "was not completely restored".to_owned(),
+                None if owners.promoted.contains(name) => "was copied by a mirror".to_owned(),
+                None => continue,
+            };
+            if Self::any_read(storage, manifest, [(topic.id, topic.id)].into()).await? {
+                conflicts.push(format!(
+                    "delay topic `{name}` {reason}, so the position of its queue is unknown; delete the \
+                     topic to restore it from this backup, or restore the other topics with --topic"
+                ));
+            }
+        }
+        Ok(conflicts)
+    }
+
+    /// Whether a queue in the backup has a position in one of these topics.
+    async fn any_read(
+        storage: &ObjectStorage,
+        manifest: &Manifest,
+        ids: BTreeMap<Uuid, Uuid>,
+    ) -> Result<bool, BackupError> {
+        let topics = Self(ids);
         let Some(jobs) = manifest.topic(JOBS_TOPIC).filter(|_| !topics.0.is_empty()) else {
             return Ok(false);
         };
@@ -113,32 +155,6 @@ impl DelayTopics {
         let id = self.0.get(&id.parse().ok()?)?;
         Some([POSITION_KEY.as_slice(), format!("{queue}/{id}/{partition}").as_bytes()].concat())
     }
-}
-
-/// Whether an earlier restore has created a writable topic. Each log then begins a new leader epoch
-/// at the end of the backup.
-async fn was_restored(
-    cluster: &Cluster,
-    topic: &TopicInfo,
-    partitions: &[PartitionBackup],
-) -> Result<bool, BackupError> {
-    for stored in partitions {
-        let Some(last) = stored.objects.last() else { continue };
-        let epoch = last.leader_epoch;
-        if !topic.partitions.iter().any(|it| it.id == stored.partition && it.leader_epoch > epoch) {
-            return Ok(false);
-        }
-        let partition = TopicPartition::new(topic.topic_name.as_str(), stored.partition);
-        let epoch_end = cluster.end_of_epoch(&partition, epoch).await?;
-        // Retention can move the end of an epoch to the start of the log.
-        let starts = cluster.offsets([(partition, OffsetSpec::Earliest)]).await?;
-        let latest = starts.into_values().flatten().fold(stored.end, Offset::max);
-        if !epoch_end.is_some_and(|end| (last.end_offset..=latest).contains(&end)) {
-            return Ok(false);
-        }
-    }
-    // Without records in the backup, there is nothing that a queue could deliver again.
-    Ok(partitions.iter().any(|stored| !stored.objects.is_empty()))
 }
 
 /// The latest positions in a partition of `__jobs`.

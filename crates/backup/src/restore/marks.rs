@@ -1,4 +1,5 @@
-//! Marks in the key-value store that identify the topics of unfinished restores.
+//! Marks in the key-value store that identify the topics of unfinished restores, and the origin of
+//! restored topics.
 //!
 //! Being read-only is not enough to identify them, since mirrors and operators also make topics
 //! read-only. Resuming a restore on such a topic would append unrelated records, move its group
@@ -16,9 +17,11 @@ use metadata_client::api;
 use metadata_core::kv::limits::RESTORE_KEYS;
 use serde::{Deserialize, Serialize};
 use serde_json::value::to_raw_value;
+use settings::topic_config::is_read_only;
+use uuid::Uuid;
 
 use super::{history::BackupPart, plan::PlannedTopic};
-use crate::{BackupError, cut::Controllers};
+use crate::{BackupError, cut::Controllers, manifest::Manifest};
 
 /// The origin of a topic that is being restored.
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,6 +33,18 @@ pub(super) struct RestoreMark {
     pub(super) original_name: String,
     /// The id of the new topic. `None` while it is being created.
     pub(super) topic_id: Option<TopicId>,
+}
+
+/// The origin of a topic whose records are completely restored. This mark is never removed.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct TopicOrigin {
+    /// The id of the backup.
+    pub(super) backup: String,
+    /// The id of the topic in the backup.
+    pub(super) original_id: Uuid,
+    /// The id of the topic in this cluster.
+    topic_id: Uuid,
 }
 
 /// The fields of a mirrored topic's state that show whether the mirror still uses the topic.
@@ -46,6 +61,8 @@ pub(super) struct TopicOwners {
     pub(super) marks: BTreeMap<String, RestoreMark>,
     /// The topics that mirrors copy to.
     pub(super) mirrored: BTreeSet<String>,
+    /// The topics that mirrors have copied to.
+    pub(super) promoted: BTreeSet<String>,
 }
 
 impl TopicOwners {
@@ -62,7 +79,9 @@ impl TopicOwners {
             let state: MirrorState = serde_json::from_str(value.get()).map_err(|error| {
                 BackupError::Request(format!("this version cannot read key `{key}`: {error}"))
             })?;
-            if state.phase != "promoted" {
+            if state.phase == "promoted" {
+                owners.promoted.insert(state.name);
+            } else {
                 owners.mirrored.insert(state.name);
             }
         }
@@ -87,10 +106,7 @@ pub(super) async fn write(
 ) -> Result<(), BackupError> {
     let mark =
         RestoreMark { backup: backup.to_owned(), original_name: topic.original_name.clone(), topic_id };
-    let value = to_raw_value(&mark).map_err(|error| BackupError::Request(error.to_string()))?;
-    let request = PutKeyRequest { value, if_revision: None, session: None, ttl_ms: None, max_wait_ms: None };
-    controllers.metadata.call(&api::kv::put(&format!("{RESTORE_KEYS}{}", topic.name), &request)).await?;
-    Ok(())
+    put(controllers, &format!("{RESTORE_KEYS}{}", topic.name), &mark).await
 }
 
 /// Removes the mark of a topic.
@@ -99,16 +115,51 @@ pub(super) async fn remove(controllers: &Controllers, topic: &PlannedTopic) -> R
     Ok(())
 }
 
+/// Records the origin of topics that are imported and still read-only.
+pub(super) async fn write_origins(
+    controllers: &Controllers,
+    manifest: &Manifest,
+    topics: &[PlannedTopic],
+) -> Result<(), BackupError> {
+    let existing = controllers.metadata.call(&api::latest_topics()).await?;
+    let existing = existing.iter().filter(|topic| is_read_only(&topic.configs));
+    let ids: BTreeMap<_, _> = existing.map(|topic| (topic.topic_name.as_str(), topic.topic_id.0)).collect();
+    for topic in topics {
+        let (Some(&topic_id), Some(original)) = (ids.get(&*topic.name), manifest.topic(&topic.original_name))
+        else {
+            continue;
+        };
+        let origin = TopicOrigin { backup: manifest.id.clone(), original_id: original.id, topic_id };
+        put(controllers, &format!("{}{topic_id}", origin_keys()), &origin).await?;
+    }
+    Ok(())
+}
+
+/// Returns the origins of the restored topics, indexed by their ids in this cluster.
+pub(super) async fn read_origins(
+    controllers: &Controllers,
+) -> Result<BTreeMap<Uuid, TopicOrigin>, BackupError> {
+    let mut origins = BTreeMap::new();
+    for KeyInfo { key, value, .. } in list(controllers, origin_keys()).await? {
+        let origin: TopicOrigin = serde_json::from_str(value.get()).map_err(|error| {
+            BackupError::Request(format!("this version cannot read key `{key}`: {error}"))
+        })?;
+        origins.insert(origin.topic_id, origin);
+    }
+    Ok(origins)
+}
+
+fn origin_keys() -> String {
+    format!("{RESTORE_KEYS}origins/")
+}
+
 /// Records that a part of a backup from `origin` is restored. This mark is never removed.
 pub(super) async fn write_part(
     controllers: &Controllers,
     origin: &str,
     part: BackupPart,
 ) -> Result<(), BackupError> {
-    let value = to_raw_value(&true).map_err(|error| BackupError::Request(error.to_string()))?;
-    let request = PutKeyRequest { value, if_revision: None, session: None, ttl_ms: None, max_wait_ms: None };
-    controllers.metadata.call(&api::kv::put(&part_key(origin, part), &request)).await?;
-    Ok(())
+    put(controllers, &part_key(origin, part), &true).await
 }
 
 /// Whether a part of a backup from `origin` has been restored.
@@ -123,6 +174,13 @@ pub(super) async fn has_part(
 /// Topic names contain no `/`, so this is never the mark of a topic.
 fn part_key(origin: &str, part: BackupPart) -> String {
     format!("{RESTORE_KEYS}{origin}/{}", part.name())
+}
+
+async fn put(controllers: &Controllers, key: &str, value: &impl Serialize) -> Result<(), BackupError> {
+    let value = to_raw_value(value).map_err(|error| BackupError::Request(error.to_string()))?;
+    let request = PutKeyRequest { value, if_revision: None, session: None, ttl_ms: None, max_wait_ms: None };
+    controllers.metadata.call(&api::kv::put(key, &request)).await?;
+    Ok(())
 }
 
 async fn list(controllers: &Controllers, prefix: String) -> Result<Vec<KeyInfo>, BackupError> {

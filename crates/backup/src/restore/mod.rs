@@ -3,7 +3,7 @@
 //! - [`plan`]: finds conflicts before the first write.
 //! - `fit`: adapts the plan to a cluster that differs from the original one.
 //! - `topic`: creates a read-only topic and imports its records.
-//! - `marks`: identifies the topics of unfinished restores.
+//! - `marks`: identifies the topics of unfinished restores, and the origin of restored topics.
 //! - [`history`]: finds the keys, permissions and settings that must not return.
 //! - `dead_letters`: finds dead letters that name an unrelated topic.
 //! - `reader`: reads the records from the objects.
@@ -126,10 +126,11 @@ pub fn restore<'a>(
             if !topic.exists && created_early != Some(&topic.name) {
                 topic::create(controllers, &manifest.id, topic).await?;
             }
-            topic::import(&target.cluster, controllers, storage, manifest, topic).await?;
+            topic::import(controllers, storage, manifest, topic).await?;
             restored.topics += 1;
             restored.bytes = restored.bytes.saturating_add(topic.bytes);
         }
+        marks::write_origins(controllers, manifest, &plan.topics).await?;
         groups::restore(&target.cluster, controllers, storage, manifest, plan, &mut restored).await?;
         if !options.read_only {
             // All topics stay read-only until this point, so that `resume` can recognize the ones

@@ -12,6 +12,7 @@ use settings::{TopicConfig, broker_config, topic_config};
 use super::{
     RestoreOptions, dead_letters, denials, fit,
     history::{BackupPart, RestoreHistory},
+    jobs::DelayTopics,
     marks::TopicOwners,
 };
 use crate::{
@@ -100,6 +101,10 @@ impl RestorePlan {
         plan.keep_retention(manifest, defaults, current, restores_settings);
         Box::pin(fit::plan(controllers, manifest, options, &existing, &mut plan)).await?;
         Box::pin(dead_letters::plan(storage, manifest, options, &existing, &mut plan)).await?;
+        if options.resume && plan.topics.iter().any(|topic| topic.name == JOBS_TOPIC) {
+            let conflicts = DelayTopics::conflicts(controllers, storage, manifest, &existing, &owners);
+            plan.conflicts.extend(Box::pin(conflicts).await?);
+        }
         Box::pin(denials::plan(controllers, storage, manifest, options, &mut plan)).await?;
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =

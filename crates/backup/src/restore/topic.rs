@@ -8,7 +8,6 @@ use http_api::{
     backups::{ImportQuery, ImportResponse},
     topics::RaiseLeaderEpochsRequest,
 };
-use kafka_client::Cluster;
 use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
 use settings::topic_config::READ_ONLY;
@@ -32,7 +31,6 @@ const PROTECTION: &str = "deletion.protection";
 
 /// Imports all records, or resumes an interrupted import.
 pub(super) async fn import(
-    cluster: &Cluster,
     controllers: &Controllers,
     storage: &ObjectStorage,
     manifest: &Manifest,
@@ -44,11 +42,8 @@ pub(super) async fn import(
         epochs.map(|object| object.leader_epoch).max().map_or(LeaderEpoch(0), LeaderEpoch::next);
     let request = RaiseLeaderEpochsRequest { topic_name: topic.name.clone(), leader_epoch };
     controllers.metadata.call(&api::raise_leader_epochs(&request)).await?;
-    let delay_topics = if topic.name == JOBS_TOPIC {
-        Some(DelayTopics::find(cluster, controllers, manifest).await?)
-    } else {
-        None
-    };
+    let delay_topics =
+        if topic.name == JOBS_TOPIC { Some(DelayTopics::find(controllers, manifest).await?) } else { None };
     let imports = stream::iter(&topic.partitions).map(async |partition| {
         let target = ImportTarget::new(controllers, &topic.name, partition.partition);
         PartitionImport {
