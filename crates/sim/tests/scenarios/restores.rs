@@ -130,3 +130,41 @@ fn a_delay_topic_is_not_compacted_before_its_queue_is_restored() {
         eventually("the topic is compacted", async || stored().await < 3).await;
     });
 }
+
+fn only_the_delay_topic() -> RestoreOptions {
+    RestoreOptions { topics: vec!["later".to_owned()], ..RestoreOptions::default() }
+}
+
+#[test]
+fn a_delay_topic_that_was_restored_first_is_not_delivered_again() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, 0..3).await;
+        wait_for_deliveries(&broker, 3).await;
+        sleep_ms(1_000).await;
+        let recovery = Recovery::begin(cluster).await;
+        recovery.restore(only_the_delay_topic()).await;
+        write(&recovery.broker, [3]).await;
+        recovery.restore(RestoreOptions { resume: true, ..RestoreOptions::default() }).await;
+        wait_for_deliveries(&recovery.broker, 4).await;
+        sleep_ms(3_000).await;
+        assert_eq!(count_records(&recovery.broker, "due").await, 4);
+    });
+}
+
+#[test]
+fn a_queue_is_not_restored_for_a_delay_topic_from_another_backup() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, 0..3).await;
+        wait_for_deliveries(&broker, 3).await;
+        sleep_ms(1_000).await;
+        let recovery = Recovery::begin(cluster).await;
+        recovery.restore(only_the_delay_topic()).await;
+        let other = Manifest { id: "other".to_owned(), ..recovery.manifest };
+        let (target, storage) = (source(cluster).await, recovery.store.into());
+        let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
+        let plan = Box::pin(RestorePlan::new(&target, &storage, &other, &options)).await.unwrap();
+        assert!(plan.conflicts.concat().contains("delay topic `later` was restored from backup"), "{plan:?}");
+    });
+}

@@ -1,7 +1,8 @@
 //! A deleted topic returns with the progress of its groups, even if its name was used meanwhile.
 
-use common::TopicId;
+use common::{Offset, PartitionId, TopicId};
 use http_api::topics::RestoreTopicRequest;
+use kafka_client::{ClusterOptions, Consumer, ConsumerOptions, StartAt, TopicPartition};
 use metadata_client::api;
 use serde_json::{Value, json};
 use sim::{eventually, scenario, sleep_ms};
@@ -100,5 +101,96 @@ fn each_delay_topic_of_one_name_is_delivered_once() {
             broker.get("/api/v1/topics/orders/partitions/0/records?offset=earliest").await.json().unwrap();
         let values = page["records"].as_array().unwrap().iter().map(|it| it["value"].as_str().unwrap());
         assert_eq!(values.collect::<String>(), "abcdefg");
+    });
+}
+
+/// Writes each character in its own request.
+async fn write_each(broker: &BrokerFixture, topic: &str, values: &str) {
+    sleep_ms(PUSH_MS).await;
+    for value in values.chars() {
+        let records = json!({"records": [{"value": value}]});
+        assert_eq!(broker.post(&format!("/api/v1/topics/{topic}/records"), &records).await.status, 200);
+    }
+}
+
+async fn read_all(broker: &BrokerFixture, topic: &str) -> String {
+    let path = format!("/api/v1/topics/{topic}/partitions/0/records?offset=earliest");
+    let page: Value = broker.get(&path).await.json().unwrap();
+    page["records"].as_array().unwrap().iter().map(|it| it["value"].as_str().unwrap()).collect()
+}
+
+async fn restore_as(broker: &BrokerFixture, id: TopicId, name: &str) {
+    let request = RestoreTopicRequest { topic_name: Some(name.to_owned()) };
+    broker.cluster.call(api::restore_topic(id, &request)).await;
+    sleep_ms(1_000).await;
+}
+
+#[test]
+fn writes_to_a_renamed_topic_are_not_duplicates_of_its_old_records() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        let first = create_topic(cluster, "first", 1, &[101]).await;
+        let second = create_topic(cluster, "second", 1, &[101]).await;
+        write_each(&broker, "first", "abc").await;
+        write_each(&broker, "second", "12345").await;
+        delete_topic(cluster, "first").await;
+        delete_topic(cluster, "second").await;
+        restore_as(&broker, first, "unused").await;
+        restore_as(&broker, second, "first").await;
+        write_each(&broker, "unused", "defg").await;
+        write_each(&broker, "first", "6789").await;
+        assert_eq!(read_all(&broker, "unused").await, "abcdefg");
+        assert_eq!(read_all(&broker, "first").await, "123456789");
+    });
+}
+
+#[test]
+fn writes_and_reads_do_not_follow_a_topic_to_its_new_name() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        let original = create_topic(cluster, "orders", 1, &[101]).await;
+        write_each(&broker, "orders", "a").await;
+        let client = broker.kafka_cluster(ClusterOptions::default());
+        client.topic("orders").await.unwrap();
+        delete_topic(cluster, "orders").await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        restore_as(&broker, original, "orders-old").await;
+
+        write_each(&broker, "orders", "bc").await;
+        let transaction = json!({"topics": [{"topic": "orders", "records": [{"value": "d"}]}]});
+        assert_eq!(broker.post("/api/v1/transactions", &transaction).await.status, 200);
+        sleep_ms(1_000).await;
+        assert_eq!(read_all(&broker, "orders").await, "bcd");
+        assert_eq!(read_all(&broker, "orders-old").await, "a");
+
+        let mut consumer = Consumer::new(client, ConsumerOptions::default());
+        let partition = TopicPartition::new("orders", PartitionId(0));
+        consumer.assign([(partition, StartAt::Offset(Offset(0)))]).await.unwrap();
+        consumer.next().await.unwrap();
+        assert!(consumer.position("orders", PartitionId(0)) > Some(Offset(1)), "`orders-old` has one record");
+    });
+}
+
+/// librdkafka forgets the sequence numbers of a topic that is gone, but keeps its producer id.
+#[test]
+fn only_retries_are_duplicates_of_batches_from_before_a_deletion() {
+    scenario(async |cluster| {
+        let broker = start_with_orders(cluster, &[]).await;
+        let id = TopicId(id_of_topic(cluster, "orders").await);
+        let mut client = Client::new(&broker).await;
+        let mut send = async |epoch, timestamp_ms| {
+            let stamp = ProducerStamp { id: ProducerId(7), epoch, base_sequence: 0 };
+            let mut builder = BatchBuilder::default().producer(stamp);
+            let batch = builder.record(timestamp_ms, None, Some(b"value")).build(Offset(0)).unwrap();
+            let response = produce_batch(&mut client, batch.into()).await;
+            if response.error_code.is_none() { Ok(response.base_offset) } else { Err(response.error_code) }
+        };
+        assert_eq!(send(0, 1_000).await, Ok(0));
+        delete_topic(cluster, "orders").await;
+        restore_as(&broker, id, "orders").await;
+        assert_eq!(send(0, 1_000).await, Ok(0));
+        assert_eq!(send(0, 2_000).await, Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+        assert_eq!(send(1, 2_000).await, Ok(1));
+        assert_eq!(send(1, 3_000).await, Ok(1), "some clients set the timestamp for each attempt");
     });
 }
