@@ -64,6 +64,10 @@ pub struct Partition {
     /// The records in object storage, if the topic uses tiered storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier: Option<Box<TierPointer>>,
+    /// The first leader epoch after the topic was deleted and restored. Producers may have
+    /// restarted their sequence numbers since the batches of earlier epochs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_in: Option<LeaderEpoch>,
 }
 
 /// A partition's records in object storage, covering the offsets from `start` to `end`.

@@ -110,6 +110,12 @@ pub(crate) fn topic(topic: &Topic) -> u64 {
 
 /// The hash of a partition.
 pub(crate) fn partition(topic_id: TopicId, partition: &Partition) -> u64 {
+    let digest = partition_without_restoration(topic_id, partition);
+    // Hash this field only if it is set, to match older builds without restored topics.
+    partition.restored_in.map_or(digest, |epoch| Digest::new(12).word(digest).int(epoch.0).finish())
+}
+
+fn partition_without_restoration(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_tier(topic_id, partition);
     // Hash the tier only if there is one, to match older builds without tiers.
     let Some(tier) = partition.tier.as_deref() else { return digest };

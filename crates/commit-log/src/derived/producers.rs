@@ -218,10 +218,22 @@ fn add_wrapping(sequence: i32, records: i32) -> i32 {
 
 impl Producers {
     /// Checks the epoch and the sequence number of a client's batch. Changes nothing.
-    pub(crate) fn check_batch(&self, header: &BatchHeader) -> Result<Admission, ProducerError> {
+    /// `restored_end` returns the end of the records from before the last restoration of the topic.
+    pub(crate) fn check_batch(
+        &self,
+        header: &BatchHeader,
+        restored_end: impl FnOnce() -> Offset,
+    ) -> Result<Admission, ProducerError> {
         let Some(stamp) = header.producer() else { return Ok(Admission::Append) };
         let Some(entry) = self.entries.get(&stamp.id) else { return Ok(Admission::Append) };
-        if let Some(known) = entry.find(header, stamp) {
+        // A producer starts at sequence number 0 again if a topic was gone, or has another name.
+        // Its new batches then get an error, instead of an acknowledgement of old records.
+        let is_retry = |known: &&ProducerBatch| {
+            known.timestamp_ms == header.max_timestamp_ms
+                || stamp.id.is_of_request()
+                || known.base_offset >= restored_end()
+        };
+        if let Some(known) = entry.find(header, stamp).filter(is_retry) {
             return Ok(Admission::Duplicate {
                 base_offset: known.base_offset,
                 last_offset: known.last_offset,

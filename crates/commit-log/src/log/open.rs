@@ -570,6 +570,7 @@ impl LogRecovery {
             segments: self.segments,
             derived: self.derived,
             guards: TransactionGuards::default(),
+            restored_in: None,
             active: None,
             active_since_ms: since,
             missing,

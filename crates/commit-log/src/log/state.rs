@@ -45,6 +45,8 @@ pub struct Log {
     /// The state at the end of the log.
     pub(super) derived: DerivedState,
     pub(super) guards: TransactionGuards,
+    /// See [`Log::set_restored_in`].
+    pub(super) restored_in: Option<LeaderEpoch>,
     /// The latest batches.
     pub(super) tail: Tail,
     /// The `.log` file of the last segment. `None` if nothing was appended to it yet, or if the

@@ -71,6 +71,18 @@ impl Log {
         if producers.is_in_transaction(producer.id) { Ok(()) } else { self.guards.check(producer, guard) }
     }
 
+    /// Sets the first leader epoch after the topic was last deleted and restored. A batch counts as
+    /// a retry of an earlier one only if it also has the same timestamp.
+    pub fn set_restored_in(&mut self, epoch: Option<LeaderEpoch>) {
+        self.restored_in = epoch;
+    }
+
+    fn restored_end(&self) -> Offset {
+        let Some(restored_in) = self.restored_in else { return Offset(0) };
+        let later = self.epochs().iter().find(|(epoch, _)| *epoch >= restored_in);
+        later.map_or_else(|| self.log_end(), |(_, start)| *start)
+    }
+
     /// Checks the epoch, the sequence number and the transaction of a client's batch.
     pub(super) fn check_producer(
         &self,
@@ -79,7 +91,7 @@ impl Log {
     ) -> Result<Admission, ProducerError> {
         let Some(producer) = header.producer() else { return Ok(Admission::Append) };
         let producers = &self.derived.producers;
-        let admission = match producers.check_batch(header) {
+        let admission = match producers.check_batch(header, || self.restored_end()) {
             Err(error @ ProducerError::OutOfOrder { .. }) => {
                 self.guards.check_turn(producer)?;
                 return Err(error);

@@ -138,13 +138,15 @@ fn restored_partition(
     }
     let with_data =
         |ids: &[BrokerId]| ids.iter().copied().filter(|id| has_data(state, deleted, *id)).collect::<Vec<_>>();
+    let leader_epoch = former.leader_epoch.next();
     let restored = Partition {
         leader: None,
-        leader_epoch: former.leader_epoch.next(),
+        leader_epoch,
         partition_epoch: former.partition_epoch.next(),
         isr: with_data(&former.isr),
         eligible_leader_replicas: with_data(&former.eligible_leader_replicas),
         reassignment: None,
+        restored_in: Some(leader_epoch),
         ..former.clone()
     };
     let is_online = |id| state.brokers.is_online(id);

@@ -460,6 +460,7 @@ fn partitions_from(
             eligible_leader_replicas: Vec::new(),
             reassignment: None,
             tier: None,
+            restored_in: None,
         };
         let (leader_epoch, partition_epoch) = (full.leader_epoch, full.partition_epoch);
         let settled = update_leadership(&full, rules, candidates).unwrap_or(full);

@@ -585,6 +585,9 @@ fn print_partition(topic: &TopicName, partition: &Partition, results: &mut Strin
     if let Some(moving) = &partition.reassignment {
         write!(results, ", moving to {}", ids(&moving.target)).unwrap();
     }
+    if let Some(epoch) = partition.restored_in {
+        write!(results, ", restored in epoch {epoch}").unwrap();
+    }
     let (leader_epoch, partition_epoch) = (partition.leader_epoch, partition.partition_epoch);
     writeln!(results, " (leader epoch {leader_epoch}, partition epoch {partition_epoch})").unwrap();
 }

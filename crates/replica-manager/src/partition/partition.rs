@@ -177,6 +177,7 @@ impl Partition {
         let settings = self.services.replica_settings(&config, &metadata);
         let now = self.services.now();
         let me = self.services.settings.broker_id;
+        log.set_restored_in(metadata.partition.restored_in);
         let is_older_copy = self.is_older_copy(&state.desired, &settings, &log, high_watermark);
         if metadata.partition.leader == Some(me) && !is_older_copy {
             self.continue_after_copied(&state.desired, &mut log);
@@ -231,6 +232,7 @@ impl Partition {
         if *running.log.options() != options {
             running.log.set_options(options);
         }
+        running.log.set_restored_in(desired.metadata.partition.restored_in);
         running.retention = retention(&desired.config);
         running.unsynced_records_max = unsynced_records_max(&desired.config);
         let me = self.services.settings.broker_id;

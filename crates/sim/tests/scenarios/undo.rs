@@ -3,14 +3,17 @@
 use common::{Offset, PartitionId, TopicId};
 use http_api::topics::RestoreTopicRequest;
 use kafka_client::{ClusterOptions, Consumer, ConsumerOptions, StartAt, TopicPartition};
+use kafka_wire::ErrorCode;
 use metadata_client::api;
+use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::{Value, json};
 use sim::{eventually, scenario, sleep_ms};
 
 use crate::support::{
     BrokerFixture,
     groups::post_to_group,
-    metadata::{PUSH_MS, create_topic, delete_topic},
+    kafka::{Client, produce_batch, start_with_orders},
+    metadata::{PUSH_MS, create_topic, delete_topic, id_of_topic},
 };
 
 async fn poll(broker: &BrokerFixture, records: i64) -> Value {
