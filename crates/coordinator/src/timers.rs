@@ -11,6 +11,8 @@ pub(crate) enum Timer {
     Retention,
     /// Apply topic changes to consumer groups.
     Topics,
+    /// Retain the offsets that a transaction has committed for a deleted topic.
+    DisplacedOffsets,
     /// The deadline for the members of a classic group to join.
     Join(GroupId),
     /// The deadline for the members of a classic group to fetch their assignments.

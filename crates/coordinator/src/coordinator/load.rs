@@ -83,6 +83,9 @@ impl Coordinator {
     /// Ends a transaction. Call this for each marker, whether it is read during loading or written
     /// later.
     pub fn end_transaction(&mut self, producer_id: ProducerId, committed: bool) {
+        if self.offsets.has_displaced(&self.topics, producer_id) {
+            self.timers.set(Timer::DisplacedOffsets, 0);
+        }
         for group_id in self.offsets.end_transaction(producer_id, committed) {
             self.remove_if_unused(&group_id);
         }
@@ -128,6 +131,13 @@ impl Coordinator {
             self.timers.set(Timer::Topics, now.monotonic_ms.saturating_add(TOPIC_CHANGES_DELAY_MS));
         }
         decision
+    }
+
+    /// Checks all offsets against the current topics, as after loading.
+    pub(super) fn retain_displaced_offsets(&mut self, decision: &mut Decision) {
+        for group_id in self.offsets.delete_topics(decision, &Topics::default(), &self.topics) {
+            self.remove_if_unused(&group_id);
+        }
     }
 
     /// Computes new target assignments for the consumer groups whose topics have changed.

@@ -43,6 +43,7 @@ impl Coordinator {
         let group_id = match &timer {
             Timer::Retention => return self.expire_offsets(decision, now),
             Timer::Topics => return self.process_topic_changes(decision, now),
+            Timer::DisplacedOffsets => return self.retain_displaced_offsets(decision),
             Timer::Join(group_id)
             | Timer::Sync(group_id)
             | Timer::Session(group_id, _)

@@ -1,5 +1,7 @@
 //! OffsetDelete, DeleteGroups, and offsets of deleted topics.
 
+use std::collections::BTreeSet;
+
 use common::TopicName;
 
 use super::store::{Entry, Offsets};
@@ -37,7 +39,9 @@ impl Offsets {
 
     /// Deletes all offsets of a group, including those of open transactions.
     pub(crate) fn delete_group(&mut self, decision: &mut Decision, group_id: &GroupId) {
-        self.delete_where(decision, group_id, |_| true, |_, _| true);
+        for (topic, partition) in self.find(group_id, |_| true, |_, _| true) {
+            self.tombstone(decision, group_id, &topic, partition);
+        }
     }
 
     /// Deletes the offsets of topics that were deleted since `before` or since the offset was
@@ -64,20 +68,23 @@ impl Offsets {
         let group_ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         for group_id in &group_ids {
             self.retain_displaced(decision, now, group_id);
-            self.delete_where(decision, group_id, is_affected, is_gone);
+            for (topic, partition) in self.find(group_id, is_affected, is_gone) {
+                if !self.awaits_verdict(now, group_id, (&topic, partition)) {
+                    self.tombstone(decision, group_id, &topic, partition);
+                }
+            }
             self.release_retained(decision, now, group_id);
         }
         group_ids
     }
 
-    fn delete_where(
-        &mut self,
-        decision: &mut Decision,
+    fn find(
+        &self,
         group_id: &GroupId,
         is_affected: impl Fn(&TopicName) -> bool,
         is_gone: impl Fn(&TopicName, &Entry) -> bool,
-    ) {
-        let mut gone = std::collections::BTreeSet::new();
+    ) -> BTreeSet<(TopicName, i32)> {
+        let mut gone = BTreeSet::new();
         for (topic, partitions) in self.groups.get(group_id).into_iter().flatten() {
             let is_gone = |entry: &Entry| is_affected(topic) && is_gone(topic, entry);
             let partitions = partitions.iter().filter(|(_, entry)| is_gone(entry));
@@ -88,8 +95,6 @@ impl Offsets {
             let partitions = partitions.iter().filter(|(_, producers)| producers.values().any(is_gone));
             gone.extend(partitions.map(|(partition, _)| (topic.clone(), *partition)));
         }
-        for (topic, partition) in gone {
-            self.tombstone(decision, group_id, &topic, partition);
-        }
+        gone
     }
 }

@@ -8,7 +8,7 @@
 use common::{TopicId, TopicName};
 
 use super::store::{Entry, Offsets};
-use crate::{Decision, GroupId, Record, Topics, records::OffsetCommitValue};
+use crate::{Decision, GroupId, ProducerId, Record, Topics, records::OffsetCommitValue};
 
 const PREFIX: &str = "__deleted.";
 
@@ -47,6 +47,27 @@ impl Offsets {
             let value = OffsetCommitValue { expire_timestamp_ms: None, ..entry.value.clone() };
             self.store(decision, group_id, name, partition, value);
         }
+    }
+
+    /// Whether an open transaction has an offset for a topic that has lost this name and can
+    /// return. Such an offset is retained when its verdict is known; a tombstone would remove it.
+    pub(super) fn awaits_verdict(
+        &self,
+        topics: &Topics,
+        group_id: &GroupId,
+        (topic, partition): (&TopicName, i32),
+    ) -> bool {
+        let pending = self.transactions.of_group(group_id).and_then(|all| all.get(topic)?.get(&partition));
+        let mut ids = pending.into_iter().flatten().filter_map(|(_, entry)| entry.value.topic_id);
+        ids.any(|id| {
+            topics.name_of_records(id) == Some(topic) && topics.owner_of_offsets(topic.as_str()) != Some(id)
+        })
+    }
+
+    /// Whether [`delete_topics`](Self::delete_topics) must run again after this transaction.
+    pub(crate) fn has_displaced(&self, topics: &Topics, producer_id: ProducerId) -> bool {
+        let mut keys = self.transactions.of_producer(producer_id);
+        keys.any(|(group_id, topic, partition)| self.awaits_verdict(topics, group_id, (topic, *partition)))
     }
 
     /// Retains the offsets of a group whose topics have lost their names.

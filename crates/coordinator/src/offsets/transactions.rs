@@ -37,6 +37,11 @@ impl Transactions {
         self.pending.get(group_id)
     }
 
+    /// The partitions whose offsets the open transaction of a producer changes.
+    pub(super) fn of_producer(&self, producer_id: ProducerId) -> impl Iterator<Item = &PartitionKey> {
+        self.producers.get(&producer_id).into_iter().flatten()
+    }
+
     /// A partition's offset in a producer's open transaction.
     pub(super) fn get(
         &self,

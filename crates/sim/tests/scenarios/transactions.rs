@@ -447,3 +447,28 @@ fn a_restored_topic_gets_the_verdict_of_a_transaction_that_it_missed() {
         }
     }
 }
+
+#[test]
+fn offsets_of_a_transaction_return_with_a_topic_whose_name_was_reused() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let id = TopicId(id_of_topic(cluster, "orders").await);
+        let mut producer = producer(&broker, 2, NO_TIMEOUT).await;
+        let group = GroupMetadata::without_member("g");
+        for offset in [7, 1] {
+            let offsets = BTreeMap::from([(TopicPartition::new("orders", PartitionId(0)), Offset(offset))]);
+            producer.begin().await.unwrap();
+            producer.send_offsets(&group, &offsets).await.unwrap();
+            if offset == 7 {
+                delete_topic(cluster, "orders").await;
+                create_topic(cluster, "orders", 2, &[101]).await;
+                sleep_ms(1_000).await;
+            }
+            producer.commit().await.unwrap();
+        }
+        eventually("the new topic has its offset", async || stable_offset(&broker).await == Some(1)).await;
+        delete_topic(cluster, "orders").await;
+        cluster.call(api::restore_topic(id, &RestoreTopicRequest::default())).await;
+        eventually("the old offset is back", async || stable_offset(&broker).await == Some(7)).await;
+    });
+}
