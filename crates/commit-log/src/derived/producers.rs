@@ -218,22 +218,21 @@ fn add_wrapping(sequence: i32, records: i32) -> i32 {
 
 impl Producers {
     /// Checks the epoch and the sequence number of a client's batch. Changes nothing.
-    /// `restored_end` returns the end of the records from before the last restoration of the topic.
+    ///
+    /// A producer starts at sequence number 0 again if a topic was gone, or has another name. A
+    /// batch that is below `restored_end` therefore has a duplicate only if `is_equal` confirms it.
     pub(crate) fn check_batch(
         &self,
         header: &BatchHeader,
-        restored_end: impl FnOnce() -> Offset,
+        restored_end: Offset,
+        is_equal: impl FnOnce(&ProducerBatch) -> bool,
     ) -> Result<Admission, ProducerError> {
         let Some(stamp) = header.producer() else { return Ok(Admission::Append) };
         let Some(entry) = self.entries.get(&stamp.id) else { return Ok(Admission::Append) };
-        // A producer starts at sequence number 0 again if a topic was gone, or has another name.
-        // Its new batches then get an error, instead of an acknowledgement of old records.
-        let is_retry = |known: &&ProducerBatch| {
-            known.timestamp_ms == header.max_timestamp_ms
-                || stamp.id.is_of_request()
-                || known.base_offset >= restored_end()
-        };
-        if let Some(known) = entry.find(header, stamp).filter(is_retry) {
+        // The id of a single-request producer depends on its records.
+        let is_certain =
+            |known: &ProducerBatch| known.base_offset >= restored_end || stamp.id.is_of_request();
+        if let Some(known) = entry.find(header, stamp).filter(|known| is_certain(known) || is_equal(known)) {
             return Ok(Admission::Duplicate {
                 base_offset: known.base_offset,
                 last_offset: known.last_offset,
@@ -247,7 +246,8 @@ impl Producers {
         let ProducerStamp { id, epoch, base_sequence: sequence } = stamp;
         let last = if epoch == entry.epoch { entry.last_sequence() } else { -1 };
         // -1 + 1 = 0: the first sequence number of an epoch is 0.
-        if sequence != add_wrapping(last, 1) {
+        let is_restart = sequence == 0 && entry.batches.back().is_some_and(|last| !is_certain(last));
+        if sequence != add_wrapping(last, 1) && !is_restart {
             return Err(ProducerError::OutOfOrder { id, sequence, last });
         }
         if entry.open.is_some() && epoch == entry.epoch && !header.attributes.is_transactional() {
@@ -524,7 +524,7 @@ impl Entry {
     /// Returns the remembered batch that this one repeats.
     fn find(&self, header: &BatchHeader, stamp: ProducerStamp) -> Option<&ProducerBatch> {
         let last_sequence = add_wrapping(stamp.base_sequence, header.last_offset_delta);
-        self.batches.iter().find(|batch| {
+        self.batches.iter().rfind(|batch| {
             self.epoch == stamp.epoch
                 && batch.first_sequence == stamp.base_sequence
                 && batch.last_sequence == last_sequence

@@ -29,7 +29,7 @@ fn marker(stamp: ProducerStamp, result: TransactionResult, base: i64) -> BatchSu
 }
 
 fn check(derived: &DerivedState, stamp: ProducerStamp, records: i32) -> Result<Admission, ProducerError> {
-    derived.producers.check_batch(&data(stamp, records, false, 1_000).header, common::Offset::default)
+    derived.producers.check_batch(&data(stamp, records, false, 1_000).header, common::Offset(0), |_| false)
 }
 
 #[test]

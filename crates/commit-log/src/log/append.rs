@@ -259,7 +259,7 @@ impl Log {
             Origin::Coordinator | Origin::Internal => batch.check_crc().map_err(InvalidBatch::from)?,
         }
         let mut applied = BatchSummary::of(&batch).map_err(InvalidBatch::from)?;
-        if let Some(known) = self.check_origin(&applied, origin, guard)? {
+        if let Some(known) = self.check_origin(bytes, &applied, origin, guard)? {
             return Ok(PreparedBatch::Known(known));
         }
         let header = &mut applied.header;
@@ -277,6 +277,7 @@ impl Log {
     /// Checks the producer of a batch. Returns its position if the log already contains it.
     fn check_origin(
         &self,
+        bytes: &[u8],
         batch: &BatchSummary,
         origin: Origin,
         guard: Option<&TransactionGuard>,
@@ -287,7 +288,7 @@ impl Log {
             self.derived.producers.check_marker(producer, control, TransactionVersion::V1)?;
         } else if origin.is_client() {
             if let Admission::Duplicate { base_offset, last_offset, timestamp_ms } =
-                self.check_producer(header, guard)?
+                self.check_producer(bytes, header, guard)?
             {
                 let log_append_time_ms = match self.options.rules.timestamp_type {
                     TimestampType::LogAppendTime => timestamp_ms,

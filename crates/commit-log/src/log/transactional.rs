@@ -6,11 +6,11 @@
 use bytes::Bytes;
 use common::{LeaderEpoch, Offset};
 use record_batch::{
-    BatchBuilder, BatchHeader, ControlRecord, InvalidBatch, LeaderTime, ProducerId, ProducerStamp,
-    TransactionResult,
+    Batch, BatchBuilder, BatchHeader, ControlRecord, HEADER_BYTES, InvalidBatch, LeaderTime, ProducerId,
+    ProducerStamp, TransactionResult,
 };
 
-use super::{AppendedBatch, Log, Origin, RejectedBatch, transaction_guards::TransactionGuard};
+use super::{AppendedBatch, Log, Origin, ReadPlan, RejectedBatch, transaction_guards::TransactionGuard};
 use crate::{
     derived::{Admission, MarkerAdmission, OpenTransaction, ProducerError, TransactionVersion},
     error::LogError,
@@ -72,7 +72,7 @@ impl Log {
     }
 
     /// Sets the first leader epoch after the topic was last deleted and restored. A batch counts as
-    /// a retry of an earlier one only if it also has the same timestamp.
+    /// a retry of an earlier one only if it also has the same records.
     pub fn set_restored_in(&mut self, epoch: Option<LeaderEpoch>) {
         self.restored_in = epoch;
     }
@@ -83,15 +83,31 @@ impl Log {
         later.map_or_else(|| self.log_end(), |(_, start)| *start)
     }
 
+    /// Whether the batch at `offset` has the records of `batch`. In case of doubt it does not,
+    /// because a duplicate is better than a loss. Only retries across a restoration need this read.
+    fn has_records_of(&self, batch: &[u8], header: &BatchHeader, offset: Offset) -> bool {
+        let read = self.plan_read(offset, self.log_end(), 0).and_then(ReadPlan::read);
+        let stored = read.ok().and_then(|read| read.pieces.into_iter().next()).unwrap_or_default();
+        Batch::split_first(&stored).is_ok_and(|(stored, _)| {
+            stored.header().base_offset == offset
+                && stored.header().base_timestamp_ms == header.base_timestamp_ms
+                && stored.bytes().get(HEADER_BYTES..) == batch.get(HEADER_BYTES..)
+        })
+    }
+
     /// Checks the epoch, the sequence number and the transaction of a client's batch.
     pub(super) fn check_producer(
         &self,
+        batch: &[u8],
         header: &BatchHeader,
         guard: Option<&TransactionGuard>,
     ) -> Result<Admission, ProducerError> {
         let Some(producer) = header.producer() else { return Ok(Admission::Append) };
         let producers = &self.derived.producers;
-        let admission = match producers.check_batch(header, || self.restored_end()) {
+        let checked = producers.check_batch(header, self.restored_end(), |known| {
+            self.has_records_of(batch, header, known.base_offset)
+        });
+        let admission = match checked {
             Err(error @ ProducerError::OutOfOrder { .. }) => {
                 self.guards.check_turn(producer)?;
                 return Err(error);

@@ -12,7 +12,7 @@ use sim::{eventually, scenario, sleep_ms};
 use crate::support::{
     BrokerFixture,
     groups::post_to_group,
-    kafka::{Client, produce_batch, start_with_orders},
+    kafka::{Client, produce_batch, start},
     metadata::{PUSH_MS, create_topic, delete_topic, id_of_topic},
 };
 
@@ -178,22 +178,22 @@ fn writes_and_reads_do_not_follow_a_topic_to_its_new_name() {
 #[test]
 fn only_retries_are_duplicates_of_batches_from_before_a_deletion() {
     scenario(async |cluster| {
-        let broker = start_with_orders(cluster, &[]).await;
+        let broker = start(cluster, &[]).await;
         let id = TopicId(id_of_topic(cluster, "orders").await);
         let mut client = Client::new(&broker).await;
-        let mut send = async |epoch, timestamp_ms| {
-            let stamp = ProducerStamp { id: ProducerId(7), epoch, base_sequence: 0 };
+        let mut send = async |base_sequence, value: &str| {
+            let stamp = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence };
             let mut builder = BatchBuilder::default().producer(stamp);
-            let batch = builder.record(timestamp_ms, None, Some(b"value")).build(Offset(0)).unwrap();
+            let batch = builder.record(1_000, None, Some(value.as_bytes())).build(Offset(0)).unwrap();
             let response = produce_batch(&mut client, batch.into()).await;
             if response.error_code.is_none() { Ok(response.base_offset) } else { Err(response.error_code) }
         };
-        assert_eq!(send(0, 1_000).await, Ok(0));
+        assert_eq!((send(0, "a").await, send(1, "b").await), (Ok(0), Ok(1)));
         delete_topic(cluster, "orders").await;
         restore_as(&broker, id, "orders").await;
-        assert_eq!(send(0, 1_000).await, Ok(0));
-        assert_eq!(send(0, 2_000).await, Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
-        assert_eq!(send(1, 2_000).await, Ok(1));
-        assert_eq!(send(1, 3_000).await, Ok(1), "some clients set the timestamp for each attempt");
+        assert_eq!(send(1, "b").await, Ok(1), "a retry");
+        assert_eq!(send(1, "d").await, Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+        assert_eq!((send(0, "c").await, send(1, "d").await), (Ok(2), Ok(3)));
+        assert_eq!(send(0, "c").await, Ok(2), "a retry");
     });
 }
