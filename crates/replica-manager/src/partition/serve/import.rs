@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commit_log::{RejectedBatch, TransactionMarker, TransactionVersion};
 use common::{LeaderEpoch, Offset};
-use record_batch::{Batch, BatchBuilder, InvalidBatch, TransactionResult};
+use record_batch::{Batch, BatchBuilder, BatchHeader, InvalidBatch, TransactionResult};
 
 use crate::partition::{Partition, PartitionError, options::retention_limits, state::PartitionState};
 
@@ -79,8 +79,8 @@ impl Partition {
         Ok(end)
     }
 
-    /// Returns the highest start offset up to `start` that `deletion.protection` allows. A protected
-    /// topic loses only records that exceed its own retention limits. Blocks.
+    /// Returns the highest start offset up to `start` that `deletion.protection` allows. A
+    /// protected topic loses only records that exceed its own retention limits. Blocks.
     ///
     /// # Errors
     /// Returns the same errors as [`import`](Self::import).
@@ -104,7 +104,15 @@ impl Partition {
             }
             None => log.log_start(),
         };
-        Ok(start.min(expired_end))
+        if start <= expired_end.max(log.log_start()) {
+            return Ok(start);
+        }
+        // The source's log can begin inside the first batch, whose earlier records are deleted.
+        let first = log.plan_read(log.log_start(), leader.high_watermark(), 0)?.read()?;
+        let first = first.pieces.first().and_then(|batch| BatchHeader::parse(batch).ok());
+        let is_first_start =
+            first.is_some_and(|it| log.log_start() <= it.base_offset && start <= it.last_offset());
+        Ok(if is_first_start { start } else { expired_end })
     }
 
     /// Sets the start offset of an imported log, which may fall inside its first batch. All records
@@ -210,6 +218,21 @@ mod tests {
         assert!(matches!(latest, OffsetLookup::Known(Offset(3), _)), "no transaction is open");
         let mut state = partition.lock();
         assert!(state.running().unwrap().log.producers().is_empty());
+    }
+
+    #[test]
+    fn a_protected_copy_can_begin_inside_its_first_batch_once() {
+        let settings = [("read.only", "true"), ("deletion.protection", "true"), ("retention.ms", "-1")];
+        let partition = leader(&SimDisk::new(), &settings);
+        let mut builder = BatchBuilder::default().leader_epoch(LeaderEpoch(0));
+        for _ in 0..10 {
+            builder.record(1_000, None, Some(b"value"));
+        }
+        partition.import(Offset(0), &builder.build(Offset(20)).unwrap().into()).unwrap();
+        while partition.flush() {}
+        assert!(partition.allowed_import_start(Offset(30)).unwrap() <= Offset(20));
+        assert_eq!(partition.set_import_start(Offset(25)), Ok(()));
+        assert_eq!(partition.allowed_import_start(Offset(27)), Ok(Offset(25)));
     }
 
     #[test]
