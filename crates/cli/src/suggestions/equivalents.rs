@@ -43,7 +43,7 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("reassign-partitions --list|--verify", "dmq topic reassignments"),
     ("reassign-partitions --cancel", "dmq topic cancel-reassign TOPIC:0"),
     ("reassign-partitions --generate", "dmq cluster rebalance --dry-run"),
-    ("reassign-partitions", "dmq topic reassign TOPIC:0=101,102"),
+    ("reassign-partitions", "dmq topic reassign TOPIC:0=101,102,103"),
     ("leader-election", "dmq topic elect"),
     // In these scripts, the subcommand can come after an option.
     ("transactions --describe|describe", "dmq transaction describe TRANSACTIONAL-ID"),

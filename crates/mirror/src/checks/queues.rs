@@ -49,7 +49,9 @@ pub(super) async fn check(
                 Some(problem) => Check::failure(&subject, problem),
                 None => {
                     let prefix = &definition.prefix;
-                    let command = format!("dmq job queue {prefix}{name} --deliver-to {prefix}{target}");
+                    // The marker of the promotion counts as a record of the empty topic.
+                    let command =
+                        format!("dmq job queue {prefix}{name} --deliver-to {prefix}{target} --force");
                     Check::warning(&subject, format!("it is not copied; run `{command}` after the promotion"))
                 }
             });

@@ -145,6 +145,7 @@ async fn waiting_records_prevent_a_promotion() {
     expect(&new, &format!("{PROMOTE} --topic orders"), 1, &["promote `later`", "promote `dlq.mailer`"]).await;
     expect(&new, PROMOTE, 1, &["would deliver the records of `later` again"]).await;
     command(&old, "topic trim later --before-offset 2 --execute").await;
+    let queue = &format!("{queue} --force");
     expect(&new, PROMOTE, 1, &[queue, "1 unfinished job and 0 schedules"]).await;
     run(&new, &[words(PROMOTE), vec!["--accept", "queue mail"]].concat()).await;
     command(&new, queue).await;
