@@ -10,7 +10,7 @@ pub(crate) struct BackupAges {
 
 impl BackupAges {
     /// Returns how many backups, from the oldest on, are older than `keep_ms`. Ages count from the
-    /// latest backup or from now, whichever is earlier.
+    /// latest backup, or from now if that is earlier.
     pub(crate) fn count_old(&self, keep_ms: u64) -> usize {
         let end_ms = self.created_ms.iter().copied().max().unwrap_or_default().min(self.now_ms);
         let kept = end_ms.saturating_sub(keep_ms)..=end_ms;

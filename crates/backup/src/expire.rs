@@ -105,8 +105,8 @@ impl NewestBackups {
 }
 
 /// Deletes the backups that are older than `keep_ms`, except each cluster's latest complete backup
-/// and any that hold the newest copy of a topic. Ages count from the latest backup or from
-/// `now_ms`, whichever is earlier.
+/// and any that hold the newest copy of a topic. Ages count from the latest backup, or from
+/// `now_ms` if that is earlier.
 ///
 /// # Errors
 /// Returns [`BackupError`], also for an address without backups, and without `force` if more than

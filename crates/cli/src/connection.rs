@@ -163,7 +163,8 @@ impl ConnectionArgs {
             || bootstrap_variable().is_some()
     }
 
-    /// Whether the command line selects a cluster. Environment variables may be set for another one.
+    /// Whether the command line selects a cluster. Environment variables may be set for another
+    /// one.
     pub(crate) fn has_cluster_option(&self) -> bool {
         self.context.is_some() || self.has_metadata_option() || self.has_services_option()
     }

@@ -76,8 +76,9 @@ impl DelayTopics {
         Self::any_read(storage, manifest, ids.map(|id| (id, id)).collect()).await
     }
 
-    /// Returns a conflict for each writable delay topic that has copies of the backup's records, but
-    /// not necessarily up to the same offsets. Its queue could skip records or deliver them again.
+    /// Returns a conflict for each writable delay topic that has copies of the backup's records,
+    /// but not necessarily up to the same offsets. Its queue could skip records or deliver them
+    /// again.
     pub(super) async fn conflicts(
         controllers: &Controllers,
         storage: &ObjectStorage,

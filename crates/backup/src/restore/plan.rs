@@ -127,24 +127,7 @@ impl RestorePlan {
         owners: &TopicOwners,
         brokers: usize,
     ) -> Result<Self, BackupError> {
-        let mut topics: Vec<&TopicBackup> = Vec::new();
-        for name in &options.topics {
-            let missing = || BackupError::Request(format!("the backup has no topic `{name}`"));
-            topics.push(manifest.topic(name).ok_or_else(missing)?);
-        }
-        if options.topics.is_empty() {
-            topics.extend(&manifest.topics);
-            // Restore `__jobs` last: queues need their delay topics and deliver once writable.
-            topics.sort_by_key(|topic| topic.name == JOBS_TOPIC);
-        } else if options.topics.iter().any(|name| name == JOBS_TOPIC) {
-            let reason = "job queues cannot be restored separately; replace --topic with --resume";
-            return Err(BackupError::Request(reason.to_owned()));
-        }
-        if options.new_name.is_some() && topics.len() != 1 {
-            return Err(BackupError::Request(
-                "exactly one topic must be selected to restore it under a new name".to_owned(),
-            ));
-        }
+        let topics = selected_topics(manifest, options)?;
         let mut plan = Self::default();
         for topic in topics {
             let name = options.new_name.clone().unwrap_or_else(|| topic.name.clone());
@@ -242,6 +225,32 @@ impl RestorePlan {
         }
         configs
     }
+}
+
+/// Returns the topics that the options select, in the order of their restoration.
+fn selected_topics<'a>(
+    manifest: &'a Manifest,
+    options: &RestoreOptions,
+) -> Result<Vec<&'a TopicBackup>, BackupError> {
+    let mut topics: Vec<&TopicBackup> = Vec::new();
+    for name in &options.topics {
+        let missing = || BackupError::Request(format!("the backup has no topic `{name}`"));
+        topics.push(manifest.topic(name).ok_or_else(missing)?);
+    }
+    if options.topics.is_empty() {
+        topics.extend(&manifest.topics);
+        // Restore `__jobs` last: queues need their delay topics and deliver once writable.
+        topics.sort_by_key(|topic| topic.name == JOBS_TOPIC);
+    } else if options.topics.iter().any(|name| name == JOBS_TOPIC) {
+        let reason = "job queues cannot be restored separately; replace --topic with --resume";
+        return Err(BackupError::Request(reason.to_owned()));
+    }
+    if options.new_name.is_some() && topics.len() != 1 {
+        return Err(BackupError::Request(
+            "exactly one topic must be selected to restore it under a new name".to_owned(),
+        ));
+    }
+    Ok(topics)
 }
 
 #[cfg(test)]

@@ -177,7 +177,8 @@ fn copy(from: &Path, to: &Path, name: &str) -> Result<(), Failure> {
     certificates::write(&to.join(name), &text, 0o644).map_err(Failure::failed)
 }
 
-/// Returns the certificates in a PEM file, if it exists. It has several while a CA is being replaced.
+/// Returns the certificates in a PEM file, if it exists. It has several while a CA is being
+/// replaced.
 fn authorities(path: &Path) -> Result<BTreeSet<String>, Failure> {
     let text = read(path)?.unwrap_or_default();
     let blocks = text.split("-----BEGIN CERTIFICATE-----").skip(1);

@@ -155,8 +155,8 @@ impl ElectArgs {
     }
 }
 
-/// Refuses moves that reduce the number of replicas. The list replaces all of them, which is easy to
-/// overlook.
+/// Refuses moves that reduce the number of replicas. The list replaces all of them, which is easy
+/// to overlook.
 async fn check_replica_counts(client: &MetadataClient, moves: &[PartitionMove]) -> Result<(), Failure> {
     let mut reductions = Vec::new();
     for name in moves.iter().map(|it| &it.partition.topic).collect::<BTreeSet<_>>() {

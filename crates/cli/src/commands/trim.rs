@@ -96,7 +96,8 @@ impl TrimArgs {
         Err(failure)
     }
 
-    /// Refuses a limit after the last record. It is probably a mistake, and would delete all records.
+    /// Refuses a limit after the last record. It is probably a mistake, and would delete all
+    /// records.
     fn beyond_the_end(&self, reason: &str) -> Failure {
         let partitions: String = self.partitions.iter().map(|id| format!(" --partition {id}")).collect();
         Failure::usage(format!(

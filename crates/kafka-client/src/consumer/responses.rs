@@ -104,8 +104,9 @@ impl Consumer {
             ErrorCode::OFFSET_OUT_OF_RANGE => {
                 return self.stop(target, ConsumeError::OffsetOutOfRange { topic, partition, offset });
             }
-            // The leader hint (KIP-951) is ignored, because it follows the topic id. A topic that is
-            // restored under another name has a new leader epoch, and only a refresh reveals that.
+            // The leader hint (KIP-951) is ignored, because it follows the topic id. A topic that
+            // is restored under another name has a new leader epoch, and only a refresh reveals
+            // that.
             code => return self.retry_later(target, code),
         }
         self.mark_healthy(target);

@@ -31,7 +31,7 @@ pub(super) struct Sender {
     links: BTreeMap<BrokerId, BrokerLink>,
     /// The identity of a transactional producer.
     identity: Option<ProducerIdentity>,
-    /// The identity for the new partitions of each topic, if there are no transactions.
+    /// The identity for the new partitions of each topic, for a producer without transactions.
     ///
     /// Each topic name has its own producer id. A log keeps its producers when it is restored under
     /// another name, and would mistake the batches for that name for duplicates.

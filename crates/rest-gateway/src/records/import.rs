@@ -80,7 +80,8 @@ pub(crate) async fn import(
     };
     let replica = context.partitions.get(&topic, partition);
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
-    // A mirror must continue if protection keeps more than its source. The final start must be exact.
+    // A mirror must continue if protection keeps more than its source. The final start must be
+    // exact.
     if query.finish_at.is_some() {
         let own = Arc::clone(&replica);
         if blocking::run(move || own.allowed_import_start(start)).await.map_err(problem)? < start {

@@ -172,7 +172,8 @@ impl TopicTransition<'_> {
     }
 }
 
-/// The rules of [`TopicConfig::stricter_setting_in`] as numbers. A lower number removes more records.
+/// The rules of [`TopicConfig::stricter_setting_in`] as numbers. A lower number removes more
+/// records.
 fn limits(config: &TopicConfig, cluster: &Configs) -> [i128; 6] {
     let is_paused =
         cluster.get("log.cleanup.paused").is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));

@@ -11,8 +11,8 @@ const DEFINITION_FIELDS: [&str; 4] = ["stopped", "source", "prefix", "topics"];
 /// Returns the current value of a key.
 type ReadKey<'a> = &'a dyn Fn(&str) -> Option<JsonText>;
 
-/// The audited changes in a command. They are recorded when this is dropped, so that a client cannot
-/// avoid the entries by disconnecting.
+/// The audited changes in a command. They are recorded when this is dropped, so that a client
+/// cannot avoid the entries by disconnecting.
 pub(super) struct AuditedChanges<'a> {
     authorizer: &'a Authorizer,
     session: &'a ClientSession,
@@ -79,7 +79,8 @@ fn describe(operations: &[KvOperation], read: ReadKey<'_>) -> Vec<String> {
 }
 
 /// Describes a write that defines a mirror, or changes the direction of a mirrored topic. Returns
-/// `None` for progress reports and other keys. The `mirror` crate defines the keys and their fields.
+/// `None` for progress reports and other keys. The `mirror` crate defines the keys and their
+/// fields.
 fn describe_mirror(key: &str, value: &JsonText, read: ReadKey<'_>) -> Option<String> {
     let parse = |text: &JsonText| serde_json::from_str::<Value>(text.get()).unwrap_or_default();
     match key.strip_prefix(MIRROR_KEYS)?.split_once('/')? {

@@ -200,7 +200,8 @@ impl CleanupHolds {
         table.limit_by_groups(name, Cleanup::Compaction, end)
     }
 
-    /// Returns `None` if a group has begun to hold records below `end` since compaction was planned.
+    /// Returns `None` if a group has begun to hold records below `end` since compaction was
+    /// planned.
     pub(super) fn permit_swap(&self, name: &PartitionName, end: Offset) -> Option<SwapPermit<'_>> {
         // In this order, either the reader sees the swap or the swap sees the hold.
         self.swapping.send_replace(Some(key_of(name)));

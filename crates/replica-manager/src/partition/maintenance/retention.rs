@@ -41,20 +41,15 @@ impl Partition {
                 let range = log.log_start()..log.log_end();
                 let end = tier.deletable_end(&range, leader.high_watermark(), |offset| log.epoch_at(offset));
                 let start = tier.log_start(range.start).min(end);
-                // With tiered storage, clients can still read the records that are deleted here.
-                let end = if tier.is_used() {
-                    end
-                } else {
-                    let expired = total.map(|total| log.expired_end(&total, now.wall.confirmed_ms(), end));
-                    match expired.transpose() {
-                        Ok(end) => self
-                            .services
-                            .cleanup_holds()
-                            .limit_retention(self.name(), end.unwrap_or_default()),
-                        Err(error) => {
-                            drop(state);
-                            return self.advance_log_start(Err(error)).is_ok();
-                        }
+                let expired = total.map(|total| log.expired_end(&total, now.wall.confirmed_ms(), end));
+                let holds = self.services.cleanup_holds();
+                let end = match expired.transpose() {
+                    // Clients can still read the records from object storage.
+                    Ok(_) if tier.is_used() => end,
+                    Ok(expired) => holds.limit_retention(self.name(), expired.unwrap_or_default()),
+                    Err(error) => {
+                        drop(state);
+                        return self.advance_log_start(Err(error)).is_ok();
                     }
                 };
                 match total.as_ref().or(retention.as_ref()) {
