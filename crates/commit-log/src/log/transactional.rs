@@ -86,7 +86,7 @@ impl Log {
     /// Whether the batch at `offset` has the records of `batch`. In case of doubt it does not,
     /// because a duplicate is better than a loss. Only retries across a restoration need this read.
     fn has_records_of(&self, batch: &[u8], header: &BatchHeader, offset: Offset) -> bool {
-        let read = self.plan_read(offset, self.log_end(), 0).and_then(ReadPlan::read);
+        let read = self.plan_read(offset, self.log_end(), 1).and_then(ReadPlan::read);
         let stored = read.ok().and_then(|read| read.pieces.into_iter().next()).unwrap_or_default();
         Batch::split_first(&stored).is_ok_and(|(stored, _)| {
             stored.header().base_offset == offset

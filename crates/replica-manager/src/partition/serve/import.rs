@@ -108,7 +108,7 @@ impl Partition {
             return Ok(start);
         }
         // The source's log can begin inside the first batch, whose earlier records are deleted.
-        let first = log.plan_read(log.log_start(), leader.high_watermark(), 0)?.read()?;
+        let first = log.plan_read(log.log_start(), leader.high_watermark(), 1)?.read()?;
         let first = first.pieces.first().and_then(|batch| BatchHeader::parse(batch).ok());
         let is_first_start =
             first.is_some_and(|it| log.log_start() <= it.base_offset && start <= it.last_offset());
