@@ -6,12 +6,48 @@ use std::{path::Path, time::Duration};
 use backup::cut::Controllers;
 use futures_util::future::LocalBoxFuture;
 use metadata_client::KeptSession;
+use tokio::time::{Instant, sleep};
 
 use crate::{Mirror, MirrorError, store::MirrorStore};
 
 /// The session timeout. Another process takes over after this time if this process or its network
 /// fails.
 const SESSION_TIME: Duration = Duration::from_secs(6);
+
+/// The pause between two attempts to take the lock of a switch back.
+const LOCK_PAUSE: Duration = Duration::from_millis(200);
+
+/// Runs `work` as the only process that copies a mirror back, because two would both write each
+/// record. Waits for the session of a process that was killed.
+///
+/// # Errors
+/// Returns an error if another process keeps the lock, or if this one loses it.
+pub async fn while_copying_back<T>(mirror: &Mirror, work: impl Future<Output = T>) -> Result<T, MirrorError> {
+    let mut session = KeptSession::start(&mirror.controllers.metadata, SESSION_TIME).await?;
+    let (id, role) = (session.id, format!("{}/back", mirror.name));
+    let locked = async {
+        let deadline = Instant::now() + SESSION_TIME * 3 / 2;
+        while !mirror.store.take(&role, "dmq mirror back", id).await? {
+            if Instant::now() >= deadline {
+                let reason = format!("another `dmq mirror back {}` is running", mirror.name);
+                return Err(MirrorError::Request(format!(
+                    "{reason}; stop it first, also if it has --follow"
+                )));
+            }
+            sleep(LOCK_PAUSE).await;
+        }
+        Ok(work.await)
+    };
+    let result = tokio::select! {
+        result = Box::pin(locked) => result,
+        _ = session.keep() => {
+            let reason = "the controllers did not renew the lock of this command; run it again";
+            Err(MirrorError::Request(reason.to_owned()))
+        }
+    };
+    session.end().await;
+    result
+}
 
 /// Returns the mirrors that have no copying process, excluding stopped mirrors and those run by
 /// `dmq mirror run`.

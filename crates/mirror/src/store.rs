@@ -6,6 +6,7 @@
 //! | `_mirrors/definitions/NAME` | [`MirrorDefinition`] |
 //! | `_mirrors/topics/NAME/TOPIC` | [`MirroredTopic`], by the name at the source |
 //! | `_mirrors/runners/NAME` | the copying process; the key expires with its session |
+//! | `_mirrors/runners/NAME/back` | the same for the process that copies back |
 //! | `_mirrors/groups/NAME/CLUSTER/GROUP/TOPIC/RANGE` | committed offsets that the mirror wrote |
 //!
 //! `CLUSTER` is `source` or `target`, `GROUP` a hash, and `RANGE` the partition id / 1,000.

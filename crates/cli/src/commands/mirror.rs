@@ -195,7 +195,8 @@ impl MirrorCommand {
             Self::Promote(args) => Box::pin(args.run(controllers, connection)).await,
             Self::Back { name, topics, follow, accept, source } => {
                 let mirror = source.open(&name, controllers).await?;
-                Box::pin(switch_back(&mirror, &topics, &accept, follow)).await
+                let copy = Box::pin(switch_back(&mirror, &topics, &accept, follow));
+                Box::pin(runner::while_copying_back(&mirror, copy)).await.map_err(failure)?
             }
             Self::Stop { name, delete } => {
                 let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;

@@ -155,6 +155,9 @@ async fn waiting_records_prevent_a_promotion() {
 
     write(&new, "produce later -H dmq-delay-ms=3600000", "waiting").await;
     expect(&new, "mirror back old", 1, &["FAIL  queue later"]).await;
+    command(&new, "kv put _mirrors/runners/old/back other").await;
+    expect(&new, "mirror back old", 1, &["another `dmq mirror back old` is running"]).await;
+    command(&new, "kv delete _mirrors/runners/old/back").await;
     run(&new, &["mirror", "back", "old", "--accept", "queue later"]).await;
     assert_eq!(command(&old, "consume later").await, "");
     assert_eq!(command(&old, "consume orders").await, "due\nnew\n");
