@@ -83,7 +83,7 @@ impl Coordinator {
     /// Ends a transaction. Call this for each marker, whether it is read during loading or written
     /// later.
     pub fn end_transaction(&mut self, producer_id: ProducerId, committed: bool) {
-        if self.offsets.has_displaced(&self.topics, producer_id) {
+        if self.offsets.note_verdict(&self.topics, producer_id, committed) {
             self.timers.set(Timer::DisplacedOffsets, 0);
         }
         for group_id in self.offsets.end_transaction(producer_id, committed) {
@@ -133,8 +133,9 @@ impl Coordinator {
         decision
     }
 
-    /// Checks all offsets against the current topics, as after loading.
+    /// Retains the offsets of ended transactions, and checks all others as after loading.
     pub(super) fn retain_displaced_offsets(&mut self, decision: &mut Decision) {
+        self.offsets.retain_committed(decision, &self.topics);
         for group_id in self.offsets.delete_topics(decision, &Topics::default(), &self.topics) {
             self.remove_if_unused(&group_id);
         }

@@ -64,10 +64,31 @@ impl Offsets {
         })
     }
 
-    /// Whether [`delete_topics`](Self::delete_topics) must run again after this transaction.
-    pub(crate) fn has_displaced(&self, topics: &Topics, producer_id: ProducerId) -> bool {
-        let mut keys = self.transactions.of_producer(producer_id);
-        keys.any(|(group_id, topic, partition)| self.awaits_verdict(topics, group_id, (topic, *partition)))
+    /// Prepares for the end of a transaction. Returns whether it has offsets that
+    /// [await its verdict](Self::awaits_verdict), so that [`Self::retain_committed`] must follow.
+    pub(crate) fn note_verdict(&mut self, topics: &Topics, producer_id: ProducerId, committed: bool) -> bool {
+        let keys = self.transactions.of_producer(producer_id);
+        let keys = keys.filter(|(group_id, topic, id)| self.awaits_verdict(topics, group_id, (topic, *id)));
+        let keys: Vec<_> = keys.cloned().collect();
+        for key in keys.iter().filter(|_| committed) {
+            // A later commit for the new topic can supersede the offset under its plain name.
+            let value = self.transactions.get(producer_id, &key.0, &key.1, key.2).map(|it| it.value.clone());
+            self.transactions.displaced.extend(value.map(|value| (key.clone(), value)));
+        }
+        !keys.is_empty()
+    }
+
+    /// Retains the offsets that transactions have committed for topics that have lost their names.
+    pub(crate) fn retain_committed(&mut self, decision: &mut Decision, topics: &Topics) {
+        for ((group_id, topic, partition), value) in std::mem::take(&mut self.transactions.displaced) {
+            if let Some(id) = value.topic_id
+                && topics.owner_of_offsets(topic.as_str()) != Some(id)
+                && self.has_group(&group_id)
+                && let Some(name) = retained_name(&topic, id)
+            {
+                self.store(decision, &group_id, name, partition, value);
+            }
+        }
     }
 
     /// Retains the offsets of a group whose topics have lost their names.

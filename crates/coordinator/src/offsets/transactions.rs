@@ -19,6 +19,8 @@ pub(super) struct Transactions {
     pending: BTreeMap<GroupId, PendingOffsets>,
     /// The partitions of each producer, because a transaction ends for all groups at once.
     producers: BTreeMap<ProducerId, BTreeSet<PartitionKey>>,
+    /// Offsets that transactions have just committed for deleted topics, until they are retained.
+    pub(super) displaced: Vec<(PartitionKey, OffsetCommitValue)>,
 }
 
 /// The pending offsets of a group. Several transactions can commit an offset for one partition.

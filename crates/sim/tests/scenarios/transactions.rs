@@ -26,7 +26,7 @@ use tokio::time::timeout;
 
 use crate::support::{
     BrokerFixture, WAIT_TIMEOUT,
-    groups::{NO_REBALANCE_DELAY, start_coordinator},
+    groups::{NO_REBALANCE_DELAY, post_to_group, start_coordinator},
     kafka::{Client, produce_request},
     metadata::{PUSH_MS, create_topic, delete_topic, id_of_topic},
 };
@@ -450,7 +450,12 @@ fn a_restored_topic_gets_the_verdict_of_a_transaction_that_it_missed() {
 
 #[test]
 fn offsets_of_a_transaction_return_with_a_topic_whose_name_was_reused() {
-    scenario(async |cluster| {
+    commit_offsets_of_deleted_topic(false);
+    commit_offsets_of_deleted_topic(true);
+}
+
+fn commit_offsets_of_deleted_topic(is_superseded: bool) {
+    scenario(async move |cluster| {
         let broker = start(cluster).await;
         let id = TopicId(id_of_topic(cluster, "orders").await);
         let mut producer = producer(&broker, 2, NO_TIMEOUT).await;
@@ -463,6 +468,10 @@ fn offsets_of_a_transaction_return_with_a_topic_whose_name_was_reused() {
                 delete_topic(cluster, "orders").await;
                 create_topic(cluster, "orders", 2, &[101]).await;
                 sleep_ms(1_000).await;
+            }
+            if offset == 7 && is_superseded {
+                let reset = json!({"to": {"offset": 0}, "topics": [{"topic": "orders"}], "dryRun": false});
+                post_to_group(&broker, "offsets", reset).await;
             }
             producer.commit().await.unwrap();
         }
