@@ -83,11 +83,12 @@ impl Coordinator {
     /// Ends a transaction. Call this for each marker, whether it is read during loading or written
     /// later.
     pub fn end_transaction(&mut self, producer_id: ProducerId, committed: bool) {
-        if self.offsets.note_verdict(&self.topics, producer_id, committed) {
-            self.timers.set(Timer::DisplacedOffsets, 0);
-        }
+        let has_displaced = self.offsets.has_displaced(&self.topics, producer_id);
         for group_id in self.offsets.end_transaction(producer_id, committed) {
             self.remove_if_unused(&group_id);
+        }
+        if has_displaced || self.offsets.has_unretained() {
+            self.timers.set(Timer::DisplacedOffsets, 0);
         }
     }
 
@@ -122,6 +123,7 @@ impl Coordinator {
     pub fn set_topics(&mut self, topics: Arc<Topics>, now: Now) -> Decision {
         let mut decision = Decision::default();
         let before = std::mem::replace(&mut self.topics, topics);
+        self.offsets.retain_committed(&mut decision, &self.topics);
         for group_id in self.offsets.delete_topics(&mut decision, &before, &self.topics) {
             self.remove_if_unused(&group_id);
         }

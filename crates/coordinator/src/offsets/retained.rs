@@ -64,28 +64,34 @@ impl Offsets {
         })
     }
 
-    /// Prepares for the end of a transaction. Returns whether it has offsets that
-    /// [await its verdict](Self::awaits_verdict), so that [`Self::retain_committed`] must follow.
-    pub(crate) fn note_verdict(&mut self, topics: &Topics, producer_id: ProducerId, committed: bool) -> bool {
-        let keys = self.transactions.of_producer(producer_id);
-        let keys = keys.filter(|(group_id, topic, id)| self.awaits_verdict(topics, group_id, (topic, *id)));
-        let keys: Vec<_> = keys.cloned().collect();
-        for key in keys.iter().filter(|_| committed) {
-            // A later commit for the new topic can supersede the offset under its plain name.
-            let value = self.transactions.get(producer_id, &key.0, &key.1, key.2).map(|it| it.value.clone());
-            self.transactions.displaced.extend(value.map(|value| (key.clone(), value)));
-        }
-        !keys.is_empty()
+    /// Whether a transaction has offsets that [await its verdict](Self::awaits_verdict).
+    pub(crate) fn has_displaced(&self, topics: &Topics, producer_id: ProducerId) -> bool {
+        let mut keys = self.transactions.of_producer(producer_id);
+        keys.any(|(group_id, topic, partition)| self.awaits_verdict(topics, group_id, (topic, *partition)))
     }
 
-    /// Retains the offsets that transactions have committed for topics that have lost their names.
+    /// Remembers an offset of a committed transaction that one of another topic has superseded.
+    /// This does not depend on the metadata, so a coordinator that loads the log finds it too.
+    pub(super) fn note_displaced(
+        &mut self,
+        group_id: &GroupId,
+        (topic, partition): (&TopicName, i32),
+        value: OffsetCommitValue,
+    ) {
+        if let Some(name) = value.topic_id.and_then(|id| retained_name(topic, id)) {
+            self.transactions.displaced.insert((group_id.clone(), name, partition), value);
+        }
+    }
+
+    /// Whether [`retain_committed`](Self::retain_committed) has work.
+    pub(crate) fn has_unretained(&self) -> bool {
+        !self.transactions.displaced.is_empty()
+    }
+
+    /// Retains the [superseded](Self::note_displaced) offsets.
     pub(crate) fn retain_committed(&mut self, decision: &mut Decision, topics: &Topics) {
-        for ((group_id, topic, partition), value) in std::mem::take(&mut self.transactions.displaced) {
-            if let Some(id) = value.topic_id
-                && topics.owner_of_offsets(topic.as_str()) != Some(id)
-                && self.has_group(&group_id)
-                && let Some(name) = retained_name(&topic, id)
-            {
+        for ((group_id, name, partition), value) in std::mem::take(&mut self.transactions.displaced) {
+            if value.topic_id.is_some_and(|id| topics.has_records(id)) && self.has_group(&group_id) {
                 self.store(decision, &group_id, name, partition, value);
             }
         }
@@ -142,5 +148,50 @@ impl Offsets {
             partition,
             value: Some(value),
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use common::Offset;
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::{Coordinator, CoordinatorConfig, Now, TopicInfo};
+
+    #[test]
+    fn a_superseded_offset_is_retained_once_after_a_crash() {
+        let [old, new] = [1, 2].map(|id| TopicId(Uuid::from_u128(id)));
+        let orders = TopicName::new("orders").unwrap();
+        let commit = |topic: &TopicName, id, offset| Record::OffsetCommit {
+            group_id: "billing".into(),
+            topic: topic.clone(),
+            partition: 0,
+            value: Some(OffsetCommitValue {
+                offset: Offset(offset),
+                leader_epoch: Default::default(),
+                metadata: Default::default(),
+                commit_timestamp_ms: 0,
+                expire_timestamp_ms: None,
+                topic_id: Some(id),
+            }),
+        };
+        let load = |later: Vec<Record>| {
+            let mut coordinator = Coordinator::new(CoordinatorConfig::default());
+            coordinator.replay_transactional(ProducerId(1), commit(&orders, old, 7));
+            coordinator.replay(commit(&orders, new, 0));
+            coordinator.end_transaction(ProducerId(1), true);
+            later.into_iter().for_each(|record| coordinator.replay(record));
+            let mut topics = Topics::from_iter([(orders.clone(), TopicInfo { id: new, partitions: 1 })]);
+            topics.insert_restorable(orders.clone(), old);
+            coordinator
+                .activate(Arc::new(topics), Now { monotonic_ms: 0, unix_ms: 0, is_confirmed: true })
+                .records
+        };
+        let retained = load(Vec::new());
+        assert_eq!(retained, [commit(&retained_name(&orders, old).unwrap(), old, 7)]);
+        assert_eq!(load(retained), []);
     }
 }

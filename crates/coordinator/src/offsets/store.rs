@@ -62,6 +62,9 @@ impl Offsets {
         partition: i32,
         value: Option<OffsetCommitValue>,
     ) {
+        if self.has_unretained() {
+            self.transactions.displaced.remove(&(group_id.clone(), topic.clone(), partition));
+        }
         match value {
             Some(value) => {
                 let sequence = self.take_sequence();

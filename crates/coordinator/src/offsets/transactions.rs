@@ -19,8 +19,9 @@ pub(super) struct Transactions {
     pending: BTreeMap<GroupId, PendingOffsets>,
     /// The partitions of each producer, because a transaction ends for all groups at once.
     producers: BTreeMap<ProducerId, BTreeSet<PartitionKey>>,
-    /// Offsets that transactions have just committed for deleted topics, until they are retained.
-    pub(super) displaced: Vec<(PartitionKey, OffsetCommitValue)>,
+    /// Offsets that transactions have committed for deleted topics, until they are retained. The
+    /// keys contain the names under which they will be retained.
+    pub(super) displaced: BTreeMap<PartitionKey, OffsetCommitValue>,
 }
 
 /// The pending offsets of a group. Several transactions can commit an offset for one partition.
@@ -162,6 +163,11 @@ impl Offsets {
             let present = self.get(&group_id, &topic, partition);
             if committed && present.is_none_or(|present| present.sequence < entry.sequence) {
                 self.put(group_id.clone(), topic, partition, entry);
+            } else if committed
+                && present
+                    .is_some_and(|it| it.value.topic_id.is_some_and(|id| Some(id) != entry.value.topic_id))
+            {
+                self.note_displaced(&group_id, (&topic, partition), entry.value);
             }
             group_ids.insert(group_id);
         }
