@@ -4,18 +4,19 @@
 //! link to the controller. [`Broker::serve`] runs until shutdown, and then hands over the
 //! partitions that this broker leads.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use cluster_link::{
     controller_link::{ControllerLink, ControllerLinkTask},
     directory_stamps::DirectoryStamps,
     image::{MetadataImage, SharedImage},
+    image_file::{self, StoredImage},
     key_file,
     metrics::LinkMetrics,
     quorum_file,
     state_machine::LinkEnd,
 };
-use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryStamp, Endpoint, IncarnationId};
+use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryStamp, Endpoint, IncarnationId, QuorumId};
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
@@ -114,13 +115,13 @@ impl Broker {
     pub async fn start(settings: Settings, tasks: &Tasks) -> Result<Self, StartError> {
         let data_dirs = open_data_dirs(&settings, tasks).await?;
         let data_dir = data_dirs.first();
-        let quorum_id = quorum_file::load(&data_dirs.available());
-        let quorum_id = quorum_id.map_err(|error| StartError::Refused(error.to_string()))?;
+        let available: Arc<[PathBuf]> = data_dirs.available().into();
+        let quorum_id = quorum_file::load(&available).map_err(|it| StartError::Refused(it.to_string()))?;
         let stamps = DirectoryStamps::add(data_dir.path(), DirectoryStamp(Uuid::new_v4()));
         let listener = runtime::http::bind(&settings.listen_host, settings.listen_port).await?;
         let (port, http) = (advertised_port(&settings, &listener), http_client(&settings));
         let incarnation_id = IncarnationId(Uuid::new_v4());
-        let image: SharedImage = Arc::new(MetadataImage::new(settings.cluster_id.clone()));
+        let image = start_image(&settings, tasks, &available, quorum_id, &http);
         let (link_metrics, gateway_metrics) = (LinkMetrics::default(), GatewayMetrics::default());
         let (config, key) = (settings.link(), key_file::load(data_dir.path()));
         let livez = livez(settings.broker_id, incarnation_id, key.public_key());
@@ -171,7 +172,7 @@ impl Broker {
             config,
             registration,
             stamps,
-            data_dirs: data_dirs.available().into(),
+            data_dirs: available,
             image,
             metrics: link_metrics,
         };
@@ -212,6 +213,22 @@ impl Broker {
             (_, Err(failed)) => Err(StartError::Failed(failed.to_string())),
         }
     }
+}
+
+/// Creates the image, which accepts only metadata that continues the copy on disk.
+fn start_image(
+    settings: &Settings,
+    tasks: &Tasks,
+    data_dirs: &Arc<[PathBuf]>,
+    quorum_id: Option<QuorumId>,
+    http: &HttpClient,
+) -> SharedImage {
+    let stored = quorum_id.and_then(|id| StoredImage::load(data_dirs, id));
+    let position = stored.map(|stored| stored.position()).unwrap_or_default();
+    http.require_position(position);
+    let image = Arc::new(MetadataImage::after(settings.cluster_id.clone(), position));
+    image_file::start(tasks, &image, data_dirs);
+    image
 }
 
 fn log_start(url: &str, incarnation_id: IncarnationId, data_dir: &DataDir) {

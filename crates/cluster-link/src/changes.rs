@@ -15,8 +15,10 @@ use tokio::sync::Notify;
 /// The difference between two versions of the metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// A full image was applied, so anything may have changed. The other fields are empty.
+    /// A full image was applied, so anything may have changed. The changes are not listed.
     pub full: bool,
+    /// The full image is this broker's first one since `dmq metadata recover`.
+    pub recovered: bool,
     /// Topics that were created or changed.
     pub topics: BTreeSet<TopicName>,
     /// Whether topics or partitions were created or deleted.
@@ -38,6 +40,7 @@ impl Changes {
     /// Adds later changes.
     pub fn merge(&mut self, later: Self) {
         self.full |= later.full;
+        self.recovered |= later.recovered;
         self.topology |= later.topology;
         self.configs |= later.configs;
         self.access |= later.access;

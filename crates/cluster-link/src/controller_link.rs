@@ -316,6 +316,7 @@ impl ControllerLinkTask {
             ClusterMetadata::Deltas(_) => PullKind::Delta,
         };
         self.apply(metadata).await?;
+        self.http.require_position(self.image.position());
         self.store_quorum_id().await;
         let version = self.image.version();
         let (led_partitions, is_outdated) = self.image.read(|state| {

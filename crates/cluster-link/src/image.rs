@@ -15,7 +15,7 @@ use common::{
     limits::REPLICATION_FACTOR_MAX,
 };
 use http_api::{AccessImage, ClusterImage, ClusterMetadata, DeltaSet, quotas::QuotaInfo};
-use metadata_core::{DeletedTopic, Event, State};
+use metadata_core::{DeletedTopic, Event, MetadataPosition, State, recovery::is_recovered_between};
 use runtime::lock::abort_if_poisoned;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -70,14 +70,22 @@ pub struct MetadataImage {
 struct Inner {
     /// Never decreases. 0 until the first pull.
     version: MetadataVersion,
+    /// The newest change that this broker has applied, also before it restarted.
+    position: MetadataPosition,
     state: State,
 }
 
 impl MetadataImage {
     /// Creates the image of a broker that has pulled nothing yet.
     pub fn new(cluster_id: ClusterId) -> Self {
+        Self::after(cluster_id, MetadataPosition::default())
+    }
+
+    /// Like [`new`](Self::new), but refuses metadata from before `position`, which an earlier
+    /// process has applied.
+    pub fn after(cluster_id: ClusterId, position: MetadataPosition) -> Self {
         let state = State::new(cluster_id.clone());
-        let inner = RwLock::new(Inner { version: MetadataVersion(0), state });
+        let inner = RwLock::new(Inner { version: MetadataVersion(0), position, state });
         Self {
             cluster_id,
             inner,
@@ -90,6 +98,17 @@ impl MetadataImage {
     /// Returns the metadata version.
     pub fn version(&self) -> MetadataVersion {
         abort_if_poisoned(self.inner.read()).version
+    }
+
+    /// Returns the newest change that this broker has applied, also before it restarted.
+    pub fn position(&self) -> MetadataPosition {
+        abort_if_poisoned(self.inner.read()).position
+    }
+
+    /// Returns the metadata and its position, or `None` before the first pull.
+    pub fn snapshot(&self) -> Option<(State, MetadataPosition)> {
+        let inner = abort_if_poisoned(self.inner.read());
+        (inner.version > MetadataVersion(0)).then(|| (inner.state.clone(), inner.position))
     }
 
     /// Returns a counter that increases with each change. Metadata that is read after this call
@@ -171,18 +190,20 @@ impl MetadataImage {
             });
         }
         let version = image.version;
+        let position = MetadataPosition { version, time_ms: image.changed_at };
         // The new state is built without the lock, so readers wait for the swap only.
         let state = build(image);
         let mut inner = abort_if_poisoned(self.inner.write());
-        if version < inner.version {
-            return Err(ImageError::Older { received: version, own: inner.version });
+        if version < inner.position.version {
+            return Err(ImageError::Older { received: version, own: inner.position.version });
         }
-        let previous = std::mem::replace(&mut *inner, Inner { version, state });
+        let recovered = is_recovered_between(inner.position.version, version);
+        let previous = std::mem::replace(&mut *inner, Inner { version, position, state });
         self.change_count.fetch_add(1, Ordering::Release);
         drop(inner);
         // Drop the old state outside the lock, because that is slow with many partitions.
         drop(previous);
-        Ok(Changes { full: true, ..Changes::default() })
+        Ok(Changes { full: true, recovered, ..Changes::default() })
     }
 
     /// Applies the events between the version of this image and a newer one. Events that are
@@ -201,6 +222,7 @@ impl MetadataImage {
         }
         inner.version = own.max(deltas.version);
         if inner.version > own {
+            inner.position = MetadataPosition { version: inner.version, time_ms: deltas.changed_at };
             self.change_count.fetch_add(1, Ordering::Release);
         }
         Ok(changes)

@@ -5,6 +5,7 @@
 //! - [`image`] is the broker's copy of the cluster metadata. [`changes`] notifies subscribers.
 //! - [`key_file`] and [`directory_stamps`] identify the broker and its disk when it registers.
 //! - [`quorum_file`] binds the data directories to one quorum.
+//! - [`image_file`] keeps the metadata on disk, for a recovery of the quorum.
 //! - [`broker_config`] provides this broker's settings, under their Kafka names.
 //! - [`producer_ids`] allocates ids for idempotent producers.
 //! - [`wall_clock`] compares the wall clock with the clocks of the controllers.
@@ -15,6 +16,7 @@ pub mod changes;
 pub mod controller_link;
 pub mod directory_stamps;
 pub mod image;
+pub mod image_file;
 pub mod key_file;
 pub mod metrics;
 pub mod producer_ids;

@@ -25,6 +25,9 @@ pub struct ClusterImage {
     pub quorum_id: Option<QuorumId>,
     /// Version of this image, which is also the response's ETag.
     pub version: MetadataVersion,
+    /// Time of the change with this version, in Unix milliseconds. Absent if the change has expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<u64>,
     /// Always `true`: this is a full image. The response to `?since=` is a full image if the
     /// changes have expired.
     pub full: bool,
@@ -113,6 +116,9 @@ pub struct DeltaSet {
     pub from_version: MetadataVersion,
     /// The version after all changes.
     pub version: MetadataVersion,
+    /// Time of the change with this version, in Unix milliseconds. Absent if the change has expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<u64>,
     /// The changes in order. Empty if nothing has changed.
     pub deltas: Vec<Delta>,
 }

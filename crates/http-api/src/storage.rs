@@ -156,8 +156,10 @@ pub struct StoredLogList {
     pub broker_id: BrokerId,
     /// Id of the quorum to which the logs belong. `null` if the broker has never joined one.
     pub quorum_id: Option<QuorumId>,
-    /// Version of the broker's metadata. 0 if it has received none since it started.
+    /// Version of the broker's metadata, in memory or on disk. 0 if it has none.
     pub metadata_version: MetadataVersion,
+    /// Time of the change with this version, in Unix milliseconds. `null` if it is unknown.
+    pub metadata_changed_at: Option<u64>,
     /// Highest metadata version that a controller has reported since the broker started.
     pub known_version: MetadataVersion,
     /// Highest controller term seen since the broker started.

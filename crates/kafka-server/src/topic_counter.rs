@@ -131,7 +131,9 @@ mod tests {
             Delta { version, event: Arc::new(event) }
         });
         let deltas: Vec<_> = deltas.collect();
-        image.apply(ClusterMetadata::Deltas(DeltaSet { from_version, version, deltas })).unwrap();
+        image
+            .apply(ClusterMetadata::Deltas(DeltaSet { from_version, version, changed_at: None, deltas }))
+            .unwrap();
     }
 
     fn topic(number: usize) -> Topic {

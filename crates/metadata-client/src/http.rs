@@ -1,7 +1,7 @@
 //! [`HttpClient`]: sends a single HTTP request, with a timeout and a maximum response size.
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, RwLock},
     time::Duration,
 };
 
@@ -21,8 +21,10 @@ use hyper_util::{
     client::legacy::{self, Client},
     rt::{TokioExecutor, TokioTimer},
 };
+use metadata_core::MetadataPosition;
 use runtime::{
     clock,
+    lock::abort_if_poisoned,
     spans::{self, TRACEPARENT},
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -227,6 +229,7 @@ pub struct HttpClient {
     inner: ConnectionPool,
     options: HttpOptions,
     quorum_id: Arc<OnceLock<String>>,
+    metadata_position: Arc<RwLock<Option<String>>>,
 }
 
 impl HttpClient {
@@ -237,13 +240,19 @@ impl HttpClient {
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .build(connector);
-        Self { inner, options, quorum_id: Arc::default() }
+        Self { inner, options, quorum_id: Arc::default(), metadata_position: Arc::default() }
     }
 
     /// Sends the id of a quorum with all further requests of this client and its clones, so that
     /// the nodes of other quorums reject them. Only the first call has an effect.
     pub fn bind_to_quorum(&self, quorum_id: QuorumId) {
         self.quorum_id.get_or_init(|| quorum_id.to_string());
+    }
+
+    /// Sends `position` with all further requests of this client and its clones, so that a quorum
+    /// that has lost this change rejects them.
+    pub fn require_position(&self, position: MetadataPosition) {
+        *abort_if_poisoned(self.metadata_position.write()) = Some(position.to_string());
     }
 
     /// Returns the limits of this client.
@@ -293,9 +302,11 @@ impl HttpClient {
         let mut prepared = Request::new(in_memory(body.clone().unwrap_or_default()));
         *prepared.method_mut() = method;
         *prepared.uri_mut() = parse_url(&url)?;
+        let position = abort_if_poisoned(self.metadata_position.read()).clone();
         let defaults = [
             (HeaderName::from_static(headers::CLUSTER_ID), self.options.cluster_id.as_ref().map(|id| &id.0)),
             (HeaderName::from_static(headers::QUORUM_ID), self.quorum_id.get()),
+            (HeaderName::from_static(headers::METADATA_POSITION), position.as_ref()),
             (USER_AGENT, self.options.agent.as_ref()),
         ];
         for (name, value) in defaults {

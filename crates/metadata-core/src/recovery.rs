@@ -33,6 +33,12 @@ const NEVER_MS: u64 = 253_370_764_800_000;
 /// The margin added to a partition's highest known epochs.
 const EPOCH_STEP: i32 = 100_000;
 
+/// Whether the metadata was recovered between two of its versions.
+pub fn is_recovered_between(earlier: MetadataVersion, later: MetadataVersion) -> bool {
+    // The recovery may have started from a version below `earlier`.
+    later.0.saturating_sub(earlier.0) > VERSION_STEP / 2
+}
+
 /// A log on a broker's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

@@ -95,6 +95,13 @@ pub struct MirroredTopic {
     /// The topic id in this cluster at the promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted_id: Option<Uuid>,
+    /// Whether the topic may have records from before `promoted_at` that the source lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unknown_origin: bool,
+    /// Whether this state was recovered from a database that may lack the progress of a switch
+    /// back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovered: bool,
     /// The end offset of each source partition when the switch back began. Empty until then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned_at: Vec<Offset>,

@@ -249,19 +249,23 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Compares a read-only topic with the source once, unless this mirror has created it.
+    /// Compares a read-only topic with the source, unless this mirror has created it and it has
+    /// never been writable.
     async fn check_origin(
         &self,
         topics: &mut Topics,
         topic: &str,
         existing: Option<&TopicInfo>,
     ) -> Result<(), String> {
-        let state = topics.get_mut(topic).filter(|state| !state.value.is_copy);
-        let Some((state, existing)) = state.zip(existing.filter(|it| is_read_only(&it.configs))) else {
+        let Some((state, existing)) = topics.get_mut(topic).zip(existing) else { return Ok(()) };
+        let is_read_only = is_read_only(&existing.configs);
+        if state.value.is_copy == is_read_only {
             return Ok(());
-        };
-        Box::pin(origin::check(self.mirror, topic, existing)).await?;
-        state.value.is_copy = true;
+        }
+        if is_read_only {
+            Box::pin(origin::check(self.mirror, topic, existing)).await?;
+        }
+        state.value.is_copy = is_read_only;
         self.store(topics, topic).await.map_err(|error| error.to_string())
     }
 

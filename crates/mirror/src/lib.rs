@@ -13,6 +13,7 @@
 //! | `dead_letters` | finds the dead letters of a group, and the redriven ones among them |
 //! | `checks` | the conditions of a promotion and of a switch back |
 //! | [`runner`] | selects the process that copies |
+//! | [`recovery`] | suspends the mirrors in a recovered key-value store |
 //! | [`permissions`] | compares and copies ACLs and quotas |
 //! | [`plan`], [`status`], [`promote`], [`switch_back`] | the operations of `dmq mirror` |
 //!
@@ -36,6 +37,7 @@ pub mod plan;
 mod principals;
 pub mod promote;
 mod record_scan;
+pub mod recovery;
 mod returned_records;
 pub mod runner;
 mod source_writer;

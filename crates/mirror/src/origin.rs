@@ -5,9 +5,9 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use common::Offset;
+use common::{LeaderEpoch, Offset, PartitionId};
 use http_api::TopicInfo;
-use kafka_client::{Cluster, OffsetSpec, TopicPartition};
+use kafka_client::{Cluster, OffsetSpec, TopicPartition, cluster::TopicMetadata};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
@@ -18,6 +18,18 @@ use crate::{
 /// The number of offsets that are compared at the end of each partition.
 const COMPARED_OFFSETS: i64 = 100;
 
+/// The error for a partition that [has its own records](has_own_records).
+pub(crate) const OWN_RECORDS: &str = "its last records were written in this cluster; keep them with `dmq mirror \
+     promote --force`, or delete the topic here to copy it again";
+
+/// Whether a record with the leader epoch `last` cannot have come from the source. Local epochs are
+/// far above those of the source, so this works even if the source has deleted all its records.
+pub(crate) fn has_own_records(source: &TopicMetadata, id: PartitionId, last: Option<LeaderEpoch>) -> bool {
+    let partition = usize::try_from(id.0).ok().and_then(|index| source.partitions.get(index));
+    let epoch = partition.and_then(|partition| partition.leader).map(|leader| leader.epoch);
+    epoch.zip(last).is_some_and(|(epoch, last)| epoch.0 >= 0 && last > epoch)
+}
+
 /// Compares the last records of `existing` with those of `topic` at the source. Returns the reason
 /// why the mirror must not use it.
 pub(crate) async fn check(mirror: &Mirror, topic: &str, existing: &TopicInfo) -> Result<(), String> {
@@ -27,7 +39,8 @@ pub(crate) async fn check(mirror: &Mirror, topic: &str, existing: &TopicInfo) ->
         if !is_copy.map_err(|error| format!("cannot compare topic `{name}` with the source: {error}"))? {
             return Err(format!(
                 "topic `{name}` exists in this cluster, and the source lacks the last records of its \
-                 partition {id}; use --prefix, or save these records and delete the topic"
+                 partition {id}; use --prefix, keep them with `dmq mirror promote --force`, or save them and \
+                 delete the topic"
             ));
         }
     }

@@ -15,7 +15,11 @@ use record_batch::Batch;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use crate::{definition::MirroredTopic, store::MirrorStore};
+use crate::{
+    definition::MirroredTopic,
+    origin::{OWN_RECORDS, has_own_records},
+    store::MirrorStore,
+};
 
 /// How far the local leader epochs are raised above the source's, so that a
 /// few elections at the source cause no change here.
@@ -92,8 +96,13 @@ pub(crate) async fn locate(
     let mut target = ImportTarget::new(&clients.controllers, &plan.topic, partition.partition);
     let log = target.log_end().await?;
     let end = log.log_end;
-    if source.look_up(&partition.topic).await?.id != plan.source_id {
+    let found = source.look_up(&partition.topic).await?;
+    if found.id != plan.source_id {
         return Err(CopyError::Permanent(crate::definition::REPLACED_TOPIC.to_owned()));
+    }
+    if has_own_records(&found, partition.partition, log.leader_epoch) {
+        // A broker of the source can also have outdated metadata.
+        return Err(CopyError::Temporary(OWN_RECORDS.to_owned()));
     }
     let start = offset(source, &partition, OffsetSpec::Earliest).await?;
     if end > Offset(0) {

@@ -38,6 +38,7 @@ use crate::{
     definition::{MirroredTopic, Phase, matches_pattern},
     groups::{GroupCopier, positions},
     offsets::{MirrorOffsets, read},
+    origin::has_own_records,
     partition_copy::raise_epochs,
     store::Side,
 };
@@ -357,40 +358,53 @@ impl<'a> Promotion<'a> {
         let metadata = &controllers.metadata;
         let here = metadata.call(&api::topic(name)).await?;
         let is_importing = is_read_only(&here.configs);
-        let keeps_records = TopicConfig::new(&here.configs).deletion_protection
-            || self.topics.get(topic).is_some_and(|state| state.keeps_records.is_some());
+        let found = known.and_then(|known| known.topics.get(topic));
         let partitions = stream::iter(&here.partitions).map(async |partition| {
             let mut target = ImportTarget::new(controllers, name, partition.id);
             // If the source has lost the topic, `offsets` does not contain it.
-            let log_end = if is_importing { Some(target.log_end().await?.log_end) } else { None };
+            let log = if is_importing { Some(target.log_end().await?) } else { None };
             let here = TopicPartition::new(name, partition.id);
             let there = TopicPartition::new(topic, partition.id);
-            let start = offsets.starts.get(&there).copied().flatten().filter(|_| !keeps_records);
             let ends = [offsets.source_ends.get(&there), offsets.target_ends.get(&here)];
-            let ends = ends.into_iter().flatten().copied().flatten().chain(log_end);
-            Ok::<_, MirrorError>((target, start, ends.max().unwrap_or_default()))
+            let ends =
+                ends.into_iter().flatten().copied().flatten().chain(log.as_ref().map(|log| log.log_end));
+            Ok::<_, MirrorError>(ImportEnd {
+                target,
+                start: offsets.starts.get(&there).copied().flatten(),
+                end: ends.max().unwrap_or_default(),
+                has_own_records: log.is_none_or(|log| {
+                    found.is_some_and(|found| has_own_records(found, partition.id, log.leader_epoch))
+                }),
+            })
         });
-        let partitions: Vec<(ImportTarget, Option<Offset>, Offset)> =
-            partitions.buffered(CONCURRENT_REQUESTS).try_collect().await?;
-        let ends: Vec<Offset> = partitions.iter().map(|(_, _, end)| *end).collect();
+        let mut partitions: Vec<ImportEnd> = partitions.buffered(CONCURRENT_REQUESTS).try_collect().await?;
         let store_ends = |state: &mut MirroredTopic| {
             // Keep the ends that an interrupted promotion stored before it wrote to the topic.
             if state.promoted_at.is_empty() && state.phase != Phase::Copying {
-                state.promoted_at.clone_from(&ends);
+                state.promoted_at = partitions.iter().map(|it| it.end).collect();
                 state.promoted_id = Some(here.topic_id.0);
+                state.has_unknown_origin = !state.is_copy || partitions.iter().any(|it| it.has_own_records);
             }
         };
-        if store.update_topic(mirror, topic, store_ends).await?.phase == Phase::Copying {
+        let state = store.update_topic(mirror, topic, store_ends).await?;
+        if state.phase == Phase::Copying {
             let reason = format!("another process has canceled the promotion of topic `{topic}`");
             return Err(MirrorError::Request(format!("{reason}; run the command again")));
         }
+        let keeps_records = TopicConfig::new(&here.configs).deletion_protection
+            || state.keeps_records.is_some()
+            || state.has_unknown_origin;
+        for (index, partition) in partitions.iter_mut().enumerate() {
+            // The source's retention applies only to records that came from the source.
+            let copied_end = state.promoted_at.get(index).copied().filter(|_| !keeps_records);
+            partition.start = partition.start.min(copied_end);
+        }
         if is_importing {
-            let found = known.and_then(|known| known.topics.get(topic));
             let leaders = found.into_iter().flat_map(|found| &found.partitions).filter_map(|it| it.leader);
             if let Some(epoch) = leaders.map(|leader| leader.epoch).max() {
                 raise_epochs(metadata, name, epoch).await?;
             }
-            let imports = stream::iter(partitions).map(|(target, start, end)| end_import(target, start, end));
+            let imports = stream::iter(partitions).map(end_import);
             imports.buffer_unordered(CONCURRENT_REQUESTS).try_collect::<Vec<()>>().await?;
             let configs = [(READ_ONLY.to_owned(), None)].into();
             let change = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
@@ -402,8 +416,18 @@ impl<'a> Promotion<'a> {
     }
 }
 
+/// The final offsets of a copied partition.
+struct ImportEnd {
+    target: ImportTarget,
+    /// The offset below which records are deleted.
+    start: Option<Offset>,
+    end: Offset,
+    /// Whether clients may have written to the partition in this cluster.
+    has_own_records: bool,
+}
+
 /// Ends the import of a partition. The next record gets a higher offset than `end`.
-async fn end_import(mut target: ImportTarget, start: Option<Offset>, end: Offset) -> Result<(), MirrorError> {
+async fn end_import(ImportEnd { mut target, start, end, .. }: ImportEnd) -> Result<(), MirrorError> {
     let mut log_end = target.log_end().await?.log_end;
     loop {
         let query = ImportQuery { end: log_end, finish_at: Some(end), start };

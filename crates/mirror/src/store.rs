@@ -34,8 +34,8 @@ use crate::{
     definition::{MirrorDefinition, MirroredTopic},
 };
 
-const DEFINITIONS: &str = "_mirrors/definitions/";
-const TOPICS: &str = "_mirrors/topics/";
+pub(crate) const DEFINITIONS: &str = "_mirrors/definitions/";
+pub(crate) const TOPICS: &str = "_mirrors/topics/";
 const RUNNERS: &str = "_mirrors/runners/";
 const GROUPS: &str = "_mirrors/groups/";
 

@@ -128,29 +128,7 @@ impl<'a> SwitchBack<'a> {
         patterns: &[String],
         accepted: &'a [String],
     ) -> Result<Self, MirrorError> {
-        let mut promoted = BTreeMap::new();
-        for (topic, state) in mirror.store.topics(&mirror.name).await? {
-            let is_selected = patterns.iter().any(|pattern| matches_pattern(pattern, &topic));
-            if state.value.phase == Phase::Promoted && (patterns.is_empty() || is_selected) {
-                promoted.insert(topic, state.value);
-            }
-        }
-        if let Some(pattern) =
-            patterns.iter().find(|it| !promoted.keys().any(|topic| matches_pattern(it, topic)))
-        {
-            let reason = format!("mirror `{}` has no matching promoted topic for `{pattern}`", mirror.name);
-            return Err(MirrorError::Request(format!("{reason}; see `dmq mirror status`")));
-        }
-        if promoted.is_empty() {
-            let reason = format!("mirror `{}` has no matching promoted topic", mirror.name);
-            return Err(MirrorError::Request(reason));
-        }
-        let known = mirror.source.cluster.refresh_all().await?;
-        // The offsets of the promotion have no meaning in a new topic with the same name.
-        if let Some((topic, _)) = promoted.iter().find(|(topic, state)| state.is_replaced(topic, &known)) {
-            let reason = format!("topic `{topic}` was deleted and created again at the source");
-            return Err(MirrorError::Request(format!("{reason}; select the other topics with --topic")));
-        }
+        let mut promoted = select_topics(mirror, patterns).await?;
         let names = promoted.values().map(|state| state.name.clone()).collect();
         let mut topics = ReturnedTopics::new(mirror, names, patterns.is_empty());
         let mut failures = Box::pin(topics.find_delay_topics()).await;
@@ -158,9 +136,15 @@ impl<'a> SwitchBack<'a> {
         failures.extend(check_ids(mirror, &promoted).await?);
         require("nothing was copied", failures, accepted)?;
         let mut partitions = BTreeMap::new();
+        let mut failures = Vec::new();
         for (topic, state) in &promoted {
-            partitions.extend(find_partitions(mirror, topic, state).await?);
+            let found = find_partitions(mirror, topic, state).await?;
+            if state.is_recovered {
+                failures.extend(found.iter().filter_map(|(here, partition)| partition.check_recovered(here)));
+            }
+            partitions.extend(found);
         }
+        require("nothing was copied", failures, accepted)?;
         let isolation_level = IsolationLevel::ReadCommitted;
         let options = ConsumerOptions { isolation_level, ..ConsumerOptions::default() };
         let mut consumer = Consumer::new(mirror.target.cluster.clone(), options);
@@ -237,6 +221,7 @@ impl<'a> SwitchBack<'a> {
             if is_idle || Instant::now() >= next_groups {
                 require("copying has stopped", check_ids(self.mirror, &self.promoted).await?, self.accepted)?;
                 self.store_progress().await?;
+                self.check_partitions().await?;
                 self.copy_groups().await?;
                 next_groups = Instant::now() + GROUPS_INTERVAL;
                 report(self.returned.clone());
@@ -250,6 +235,18 @@ impl<'a> SwitchBack<'a> {
                 }
             }
         }
+    }
+
+    /// Fails if a topic has new partitions, whose records this process does not read.
+    async fn check_partitions(&self) -> Result<(), MirrorError> {
+        for MirroredTopic { name, .. } in self.promoted.values() {
+            let known = self.mirror.target.cluster.topic(name).await?;
+            if known.partition_ids().any(|id| !self.partitions.contains_key(&TopicPartition::new(name, id))) {
+                let advice = "add them at the source too, and run the command again";
+                return Err(MirrorError::Request(format!("topic `{name}` has new partitions; {advice}")));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the reasons why the source differs, although all readable records are copied.
@@ -324,7 +321,10 @@ impl<'a> SwitchBack<'a> {
         for (topic, progress) in topics {
             if self.stored.get(&topic) != Some(&progress) {
                 let Mirror { name, store, .. } = self.mirror;
-                let change = |state: &mut MirroredTopic| state.returned_to.clone_from(&progress);
+                let change = |state: &mut MirroredTopic| {
+                    state.returned_to.clone_from(&progress);
+                    state.is_recovered = false;
+                };
                 store.update_topic(name, &topic, change).await?;
                 self.stored.insert(topic, progress);
             }
@@ -359,6 +359,43 @@ impl<'a> SwitchBack<'a> {
             end.is_some() && position >= *end
         })
     }
+}
+
+/// Returns the promoted topics that match `patterns`, keyed by their names at the source.
+async fn select_topics(
+    mirror: &Mirror,
+    patterns: &[String],
+) -> Result<BTreeMap<String, MirroredTopic>, MirrorError> {
+    let mut promoted = BTreeMap::new();
+    for (topic, state) in mirror.store.topics(&mirror.name).await? {
+        let is_selected = patterns.iter().any(|pattern| matches_pattern(pattern, &topic));
+        if state.value.phase == Phase::Promoted && (patterns.is_empty() || is_selected) {
+            promoted.insert(topic, state.value);
+        }
+    }
+    if let Some(pattern) = patterns.iter().find(|it| !promoted.keys().any(|topic| matches_pattern(it, topic)))
+    {
+        let reason = format!("mirror `{}` has no matching promoted topic for `{pattern}`", mirror.name);
+        return Err(MirrorError::Request(format!("{reason}; see `dmq mirror status`")));
+    }
+    if promoted.is_empty() {
+        let reason = format!("mirror `{}` has no matching promoted topic", mirror.name);
+        return Err(MirrorError::Request(reason));
+    }
+    let known = mirror.source.cluster.refresh_all().await?;
+    // The offsets of the promotion have no meaning in a new topic with the same name.
+    if let Some((topic, _)) = promoted.iter().find(|(topic, state)| state.is_replaced(topic, &known)) {
+        let reason = format!("topic `{topic}` was deleted and created again at the source");
+        return Err(MirrorError::Request(format!("{reason}; select the other topics with --topic")));
+    }
+    if let Some(MirroredTopic { name, .. }) = promoted.values().find(|state| state.has_unknown_origin) {
+        return Err(MirrorError::Request(format!(
+            "it is unknown which records of topic `{name}` the source lacks, because the topic was writable \
+             before its promotion or the metadata was recovered; export them with `dmq consume {name} --from \
+             TIME -o json`, and select the other topics with --topic"
+        )));
+    }
+    Ok(promoted)
 }
 
 /// Returns an error that begins with `outcome`, unless all failures are accepted.
@@ -423,7 +460,8 @@ async fn find_partitions(
     let log_starts = mirror.target.cluster.offsets(specs).await?;
     let change = |state: &mut MirroredTopic| {
         if state.returned_at.is_empty() {
-            state.returned_at.clone_from(&ends);
+            // After a recovery, the later records of the source may be ours, so they are compared.
+            state.returned_at = if state.is_recovered { state.promoted_at.clone() } else { ends.clone() };
         }
         for (here, log_start) in &log_starts {
             if let Some(deleted) = log_start.and_then(|start| deleted_records(state, here.partition, start)) {
@@ -473,6 +511,16 @@ fn deleted_records(
 }
 
 impl ReturnedPartition {
+    /// Fails if the source has records that a forgotten switch back may have written.
+    fn check_recovered(&self, here: &TopicPartition) -> Option<Check> {
+        let detail = format!(
+            "the metadata was recovered, and partition {} of the source has unknown records from offset {} on; \
+             if `dmq mirror back` has written them, they would be repeated",
+            here.partition, self.foreign.start
+        );
+        (!self.foreign.is_empty()).then(|| Check::failure(&format!("recovery {}", here.topic), detail))
+    }
+
     /// Fails if the source has keys whose tombstones expired here before they were copied back.
     async fn check_keys(
         &self,

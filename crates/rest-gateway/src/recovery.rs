@@ -1,15 +1,15 @@
 //! `GET /api/v1/storage/logs` and `GET /api/v1/storage/snapshot`: the data that this broker can
 //! contribute to a metadata recovery. They work without metadata nodes.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{io, path::PathBuf, sync::Arc};
 
 use axum::{
     Json,
-    body::Bytes,
     extract::State,
     http::header,
     response::{IntoResponse as _, Response},
 };
+use cluster_link::image_file::StoredImage;
 use http_api::{ErrorCode, Problem, paths, storage::StoredLogList};
 use replica_manager::directories::{StoredLogs, stored_logs};
 use runtime::{blocking, http::ProblemResponse};
@@ -33,16 +33,16 @@ pub(super) async fn logs(
     State(context): State<Arc<Context>>,
 ) -> Result<Json<StoredLogList>, ProblemResponse> {
     let partitions = context.partitions.clone();
-    let log_dirs = partitions.services().log_dirs().all().into_iter();
-    let roots: Vec<PathBuf> = log_dirs.filter(|dir| dir.error.is_none()).map(|dir| dir.path).collect();
+    let roots = data_dirs(&context);
     let found = blocking::run(move || stored_logs(&roots, &partitions)).await;
     let StoredLogs { logs, unreadable } =
         found.map_err(|error| ProblemResponse::because(ErrorCode::StorageUnavailable, error.to_string()))?;
-    let link = context.link.status();
+    let (link, position) = (context.link.status(), context.image.position());
     Ok(Json(StoredLogList {
         broker_id: context.broker_id,
         quorum_id: context.link.quorum_id(),
-        metadata_version: context.image.version(),
+        metadata_version: position.version,
+        metadata_changed_at: position.time_ms,
         known_version: link.known_version,
         controller_term: link.term,
         controller_id: link.controller.map(|controller| controller.id),
@@ -53,20 +53,33 @@ pub(super) async fn logs(
 
 /// Get this broker's copy of the metadata
 ///
-/// Returns the same records as a Raft snapshot, including the keys derived from passwords.
+/// Returns the same records as a Raft snapshot, including the keys derived from passwords. If
+/// the broker has not received any metadata since it started, it returns the copy on its disk.
 #[utoipa::path(
     get,
     path = paths::STORAGE_SNAPSHOT,
     tag = "storage",
     operation_id = "storedSnapshot",
-    responses((status = 200, description = "The records", body = Vec<serde_json::Value>)),
+    responses(
+        (status = 200, description = "The records", body = Vec<serde_json::Value>),
+        (status = 503, description = "The broker has no readable copy", body = Problem, content_type = "application/problem+json"),
+    ),
 )]
-pub(super) async fn snapshot(State(context): State<Arc<Context>>) -> Response {
-    let state = context.image.read(Clone::clone);
-    let json = blocking::run(move || {
-        let records: Vec<_> = state.records().collect();
-        Bytes::from(serde_json::to_vec(&records).expect("records can be serialized as JSON"))
-    })
-    .await;
-    ([(header::CONTENT_TYPE, "application/json")], json).into_response()
+pub(super) async fn snapshot(State(context): State<Arc<Context>>) -> Result<Response, ProblemResponse> {
+    let json = blocking::run(move || match context.image.snapshot() {
+        Some((state, _)) => Ok(serde_json::to_vec(&state.records().collect::<Vec<_>>())?),
+        None => {
+            let stored = context.link.quorum_id().and_then(|id| StoredImage::load(&data_dirs(&context), id));
+            stored.ok_or_else(|| io::Error::other("this broker has no copy of the metadata"))?.to_json()
+        }
+    });
+    let json = json
+        .await
+        .map_err(|error| ProblemResponse::because(ErrorCode::StorageUnavailable, error.to_string()))?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+}
+
+fn data_dirs(context: &Context) -> Vec<PathBuf> {
+    let log_dirs = context.partitions.services().log_dirs().all().into_iter();
+    log_dirs.filter(|dir| dir.error.is_none()).map(|dir| dir.path).collect()
 }

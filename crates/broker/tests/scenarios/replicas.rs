@@ -264,3 +264,20 @@ async fn a_reassignment_during_downtime_is_applied_after_the_next_registration()
     let broker = start(&quorum, &dir).await;
     eventually("only the assigned replica remains", async || broker.dirs() == ["orders-1"]).await;
 }
+
+#[tokio::test]
+async fn a_broker_that_missed_a_recovery_keeps_its_unassigned_replicas() {
+    let (quorum, dir) = quorum_and_dir().await;
+    let broker = start(&quorum, &dir).await;
+    quorum.register_broker(102);
+    quorum.create_topic("orders", 1, &[101]);
+    eventually("the directory exists", async || broker.dirs().len() == 1).await;
+    quorum.remove_leader();
+    broker.stop().await.unwrap();
+    quorum.state().index += 1 << 40;
+    quorum.reassign("orders", &[102]);
+    quorum.elect(1);
+    let broker = start(&quorum, &dir).await;
+    eventually("the replica is kept", async || broker.dirs().iter().any(|name| name.ends_with("-stray")))
+        .await;
+}

@@ -5,6 +5,7 @@
 //! recovery therefore pauses the cleanup, and known gaps require `--allow-missing`.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     str::FromStr,
@@ -17,7 +18,7 @@ use futures_util::future::join_all;
 use http_api::storage::StoredLogList;
 use itertools::Itertools as _;
 use metadata_client::{HttpClient, api};
-use metadata_core::{BrokerLogs, Record, RecoveredMetadata, State, kv::KeyValueStore};
+use metadata_core::{BrokerLogs, MetadataPosition, Record, RecoveredMetadata, State, kv::KeyValueStore};
 use settings::broker_config::LOG_CLEANUP_PAUSED;
 
 use super::{
@@ -83,6 +84,16 @@ impl FromStr for StoppedNode {
     }
 }
 
+/// A database with a key-value store.
+#[derive(Debug, Clone, Copy)]
+struct KeysOrigin {
+    node: NodeId,
+    version: MetadataVersion,
+    /// Whether it lacks a change that a broker has applied. Its version can still be higher, if
+    /// the database was restored from a backup and then used.
+    is_outdated: bool,
+}
+
 /// Everything that is known about the previous quorum.
 #[derive(Default)]
 struct Survivors {
@@ -90,16 +101,18 @@ struct Survivors {
     copies: Vec<(String, State)>,
     /// The newest key-value store. Only metadata nodes have it.
     keys: KeyValueStore,
-    /// The node that provides `keys`, and the metadata version in its database.
-    keys_origin: Option<(NodeId, MetadataVersion)>,
+    /// The database that provides `keys`.
+    keys_origin: Option<KeysOrigin>,
     /// The brokers in `services.json`.
     configured: BTreeSet<BrokerId>,
     /// The URLs that were queried.
     asked: BTreeSet<String>,
     /// The brokers that responded.
     brokers: BTreeMap<BrokerId, BrokerLogs>,
-    /// The metadata version and URL of the broker with the newest copy.
-    newest_broker: Option<(MetadataVersion, String)>,
+    /// The positions and URLs of the brokers that have a copy, newest first.
+    broker_copies: Vec<(MetadataPosition, String)>,
+    /// Copies that lack a change which a broker has applied. They are used only as a last resort.
+    outdated_copies: Vec<(String, State)>,
     /// The highest known version.
     version: MetadataVersion,
     /// The highest known term.
@@ -125,14 +138,15 @@ impl RecoverArgs {
             survivors.copy_from_broker(&http).await;
         }
         survivors.copies.sort_by_key(|(_, state)| state.version());
-        let Some((origin, state)) = survivors.copies.pop() else {
+        survivors.outdated_copies.sort_by_key(|(_, state)| state.version());
+        let Some((origin, state)) = survivors.copies.pop().or_else(|| survivors.outdated_copies.pop()) else {
             let advice = "start the brokers again, or specify a --database or a --backup";
             return Err(Failure::failed(format!("there is no copy of the metadata: {advice}")));
         };
         let topics = count(state.topic_count(), "topic");
         say!("using the metadata of {origin}: version {}, {topics}", state.version());
         match survivors.keys_origin {
-            Some((node, version)) => say!(
+            Some(KeysOrigin { node, version, .. }) => say!(
                 "using the keys of metadata node {node}: version {version}, revision {}; later changes of \
                  keys are undone",
                 survivors.keys.revision().0
@@ -154,6 +168,11 @@ impl RecoverArgs {
         let mut recovered = recovered.map_err(Failure::failed)?;
         self.report(&recovered, &survivors.gaps(&recovered))?;
         recovered.pause_cleanup();
+        for name in mirror::recovery::suspend_mirrors(&mut survivors.keys, &recovered.state) {
+            say!(
+                "mirror `{name}` is stopped, because its state may be outdated; continue with `dmq mirror start {name}`"
+            );
+        }
         warn_of_outdated_copy(&recovered.state);
         if self.dry_run {
             return Ok(());
@@ -171,13 +190,22 @@ impl RecoverArgs {
         let config = runtime::services_json::load(&services).map_err(Failure::usage)?;
         let configured = config.brokers.iter().map(|broker| broker.id).collect();
         let mut survivors = Survivors { configured, ..Survivors::default() };
+        let http = connection.http();
+        survivors.ask(&http, config.brokers.into_iter().map(|broker| broker.url).collect()).await;
         for StoppedNode { id, database } in &self.databases {
             let stored = metadata_node::read_database(services.clone(), *id, database.clone()).await;
             let stored = stored.map_err(|error| database_failure(*id, &error))?;
             survivors.term = survivors.term.max(stored.term);
             survivors.last_node = survivors.last_node.max(stored.last_node).max(Some(*id));
-            survivors.add_keys(*id, stored.state.version(), stored.keys);
-            survivors.copies.push((format!("metadata node {id}"), stored.state));
+            survivors.ask_others(&http, &stored.state).await;
+            let is_outdated =
+                survivors.broker_copies.iter().any(|(position, _)| stored.changes.lacks(*position));
+            survivors.add_keys(
+                KeysOrigin { node: *id, version: stored.state.version(), is_outdated },
+                stored.keys,
+            );
+            let copies = if is_outdated { &mut survivors.outdated_copies } else { &mut survivors.copies };
+            copies.push((format!("metadata node {id}"), stored.state));
         }
         if let Some(url) = &self.backup {
             let (origin, records) = StorageArgs::last_metadata(url.clone(), self.key_file.clone()).await?;
@@ -185,8 +213,6 @@ impl RecoverArgs {
                 .map_err(|error| Failure::failed(format!("the metadata of {origin} is invalid: {error}")))?;
             survivors.copies.push((origin, state));
         }
-        let http = connection.http();
-        survivors.ask(&http, config.brokers.into_iter().map(|broker| broker.url).collect()).await;
         survivors.copy_from_broker(&http).await;
         Ok(survivors)
     }
@@ -229,22 +255,21 @@ impl Survivors {
                 "broker {broker} does not respond; it has {replicas} in this copy, and may have more"
             ));
         }
-        if let Some((node, version)) = self.keys_origin.filter(|(_, version)| *version < self.version) {
+        if let Some(origin) = self.keys_origin.filter(|it| it.is_outdated || it.version < self.version) {
             gaps.push(format!(
-                "the keys of metadata node {node} are outdated: it has version {version}, but the cluster \
-                 reached {}",
-                self.version
+                "the keys of metadata node {} are outdated: its database lacks the change with version {}",
+                origin.node, self.version
             ));
         }
         gaps
     }
 
-    /// Uses the keys of a database with this metadata version, unless another one is newer.
-    fn add_keys(&mut self, node: NodeId, version: MetadataVersion, keys: KeyValueStore) {
-        let best = self.keys_origin.map(|(_, version)| (self.keys.revision(), version));
-        if best < Some((keys.revision(), version)) {
+    /// Uses the keys of a database, unless another one is newer.
+    fn add_keys(&mut self, origin: KeysOrigin, keys: KeyValueStore) {
+        let best = self.keys_origin.map(|best| (!best.is_outdated, self.keys.revision(), best.version));
+        if best < Some((!origin.is_outdated, keys.revision(), origin.version)) {
             self.keys = keys;
-            self.keys_origin = Some((node, version));
+            self.keys_origin = Some(origin);
         }
     }
 
@@ -252,7 +277,11 @@ impl Survivors {
     /// copies matter too, because they provide the keys.
     fn check_quorum(&self, origin: &str, chosen: &State) -> Result<(), Failure> {
         let brokers = self.quorums.iter().map(|(id, broker)| (format!("broker {broker}"), *id));
-        let copies = self.copies.iter().filter_map(|(name, state)| Some((name.clone(), state.quorum_id()?)));
+        let copies = self
+            .copies
+            .iter()
+            .chain(&self.outdated_copies)
+            .filter_map(|(name, state)| Some((name.clone(), state.quorum_id()?)));
         let Some((other, id)) = brokers.chain(copies).find(|(_, id)| chosen.quorum_id() != Some(*id)) else {
             return Ok(());
         };
@@ -296,9 +325,10 @@ impl Survivors {
             let (host, port) = (address.host().to_owned(), address.port());
             self.brokers.insert(broker_id, BrokerLogs { broker_id, host, port, logs });
         }
-        let is_newer = self.newest_broker.as_ref().is_none_or(|(newest, _)| *newest < metadata_version);
-        if metadata_version > MetadataVersion(0) && is_newer {
-            self.newest_broker = Some((metadata_version, url));
+        if metadata_version > MetadataVersion(0) {
+            let position = MetadataPosition { version: metadata_version, time_ms: found.metadata_changed_at };
+            self.broker_copies.push((position, url));
+            self.broker_copies.sort_by_key(|(position, _)| Reverse(position.version));
         }
     }
 
@@ -311,24 +341,24 @@ impl Survivors {
     /// Fetches the metadata from the most up-to-date broker, unless another copy is at least as
     /// new.
     async fn copy_from_broker(&mut self, http: &HttpClient) {
-        let Some((version, url)) = &self.newest_broker else { return };
-        if self.copies.iter().any(|(_, state)| state.version() >= *version) {
-            return;
-        }
-        let records = match api::stored_snapshot().timeout(BROKER_TIMEOUT).send(http, url).await {
-            Ok(records) => records,
-            Err(error) => {
-                say!("cannot read the metadata of the broker at {url}: {error}");
+        for (position, url) in &self.broker_copies {
+            if self.copies.iter().any(|(_, state)| state.version() >= position.version) {
                 return;
             }
-        };
-        let records: Result<Vec<Record>, _> =
-            records.iter().map(|record| Record::from_json(record.get().as_bytes())).collect();
-        match records.map_err(|error| error.to_string()).and_then(State::from_copy) {
-            Ok(state) => self.copies.push((format!("the broker at {url}"), state)),
-            Err(error) => say!("the metadata of the broker at {url} is invalid: {error}"),
+            match read_broker_copy(http, url).await {
+                Ok(state) => self.copies.push((format!("the broker at {url}"), state)),
+                Err(error) => say!("cannot read the metadata of the broker at {url}: {error}"),
+            }
         }
     }
+}
+
+async fn read_broker_copy(http: &HttpClient, url: &str) -> Result<State, String> {
+    let records = api::stored_snapshot().timeout(BROKER_TIMEOUT).send(http, url).await;
+    let records = records.map_err(|error| error.to_string())?;
+    let records: Result<Vec<Record>, _> =
+        records.iter().map(|record| Record::from_json(record.get().as_bytes())).collect();
+    State::from_copy(records.map_err(|error| error.to_string())?)
 }
 
 fn warn_of_outdated_copy(state: &State) {
@@ -401,12 +431,16 @@ mod tests {
     fn keys_from_an_outdated_database_are_a_gap() {
         let (mut survivors, recovered) = recovery_with(&[101]);
         survivors.version = MetadataVersion(9);
-        survivors.add_keys(NodeId(3), MetadataVersion(5), KeyValueStore::default());
-        let gap = "the keys of metadata node 3 are outdated: it has version 5, but the cluster reached 9";
-        assert_eq!(survivors.gaps(&recovered), [gap]);
-        survivors.add_keys(NodeId(2), MetadataVersion(9), KeyValueStore::default());
-        survivors.add_keys(NodeId(1), MetadataVersion(7), KeyValueStore::default());
-        assert_eq!(survivors.gaps(&recovered), [""; 0]);
+        let mut add = |node, version, is_outdated| {
+            let origin = KeysOrigin { node: NodeId(node), version: MetadataVersion(version), is_outdated };
+            survivors.add_keys(origin, KeyValueStore::default());
+            survivors.gaps(&recovered)
+        };
+        let gap = "the keys of metadata node 3 are outdated: its database lacks the change with version 9";
+        assert_eq!(add(3, 12, true), [gap]);
+        assert_eq!(add(3, 5, false), [gap]);
+        assert_eq!(add(2, 9, false), [""; 0]);
+        assert_eq!(add(1, 7, false), [""; 0]);
     }
 
     #[test]

@@ -134,13 +134,14 @@ impl Controller {
     fn deltas(&self, from_version: MetadataVersion) -> DeltaSet {
         let events = self.log.since(from_version).unwrap();
         let deltas = events.into_iter().map(|(version, event)| Delta { version, event }).collect();
-        DeltaSet { from_version, version: self.state.version(), deltas }
+        DeltaSet { from_version, version: self.state.version(), changed_at: None, deltas }
     }
 
     fn image(&self) -> ClusterImage {
         ClusterImage {
             cluster_id: cluster(),
             quorum_id: None,
+            changed_at: None,
             version: self.state.version(),
             full: true,
             controller_leader_id: None,
@@ -221,7 +222,12 @@ fn older_deltas_are_skipped_and_gaps_are_errors() {
     controller.assert_equals(&image);
     assert_eq!(image.change_count(), 1);
 
-    let gap = DeltaSet { from_version: MetadataVersion(6), version: MetadataVersion(7), deltas: Vec::new() };
+    let gap = DeltaSet {
+        from_version: MetadataVersion(6),
+        version: MetadataVersion(7),
+        changed_at: None,
+        deltas: Vec::new(),
+    };
     assert!(matches!(image.advance(&gap), Err(ImageError::Gap { .. })));
     let mut backwards = all.clone();
     backwards.deltas.reverse();

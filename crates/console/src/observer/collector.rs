@@ -329,6 +329,7 @@ pub(super) fn empty_image() -> ClusterImage {
     ClusterImage {
         cluster_id: ClusterId(String::new()),
         quorum_id: None,
+        changed_at: None,
         version: Default::default(),
         full: true,
         controller_leader_id: None,

@@ -76,6 +76,15 @@ impl KeyValueStore {
         self.skipped_revisions = self.revision.0 - revision.0;
     }
 
+    /// Changes the value of an existing key without a command. Use it only on a store that is then
+    /// [rebased](Self::raise_revision), because clients are not notified.
+    pub fn replace_value(&mut self, key: &Key, value: JsonText) {
+        if let Some(entry) = self.get(key.as_str()) {
+            let entry = KeyEntry { value, ..KeyEntry::clone(entry) };
+            self.set(key, Some(Arc::new(entry)));
+        }
+    }
+
     /// Returns the entry of a key.
     pub fn get(&self, key: &str) -> Option<&Arc<KeyEntry>> {
         self.entries.get(key)

@@ -75,7 +75,8 @@ pub(super) async fn get(
         let deltas: Vec<_> = changes.into_iter().map(delta).collect();
         // Use the last delta's version, because the state may have advanced in the meantime.
         let version = deltas.last().map_or(since, |delta| delta.version);
-        let answer = Json(DeltaSet { from_version: since, version, deltas });
+        let changed_at = api.consensus.read_changes(|changes| changes.time_of(version));
+        let answer = Json(DeltaSet { from_version: since, version, changed_at, deltas });
         return Ok(([(header::ETAG, etag(version))], answer).into_response());
     }
     let (json, version) = match if_none_match(&headers, api.consensus.read(metadata_core::State::version)) {

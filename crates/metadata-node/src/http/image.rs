@@ -31,6 +31,8 @@ struct ImageRef<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     quorum_id: Option<QuorumId>,
     version: MetadataVersion,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    changed_at: Option<u64>,
     full: bool,
     controller_leader_id: Option<NodeId>,
     controller_info: Option<ControllerInfo>,
@@ -81,12 +83,13 @@ pub(super) async fn current(api: &Arc<Api>, is_broker: bool) -> ApiResult<(Bytes
         return Ok((image.json.clone(), key.version));
     }
     let members = key.members.clone();
+    let changed_at = api.consensus.read_changes(|changes| changes.time_of(key.version));
     // The next image is usually about as large as the last one.
     let size_hint = newest.as_ref().map_or(0, |image| image.json.len());
     let json = serialize(state, move |state| {
         let access = AccessImage::from(state.access());
         let access = if with_secrets { access } else { access.without_secrets() };
-        image_json(state, access, controller, members, size_hint)
+        image_json(state, changed_at, access, controller, members, size_hint)
     })
     .await;
     let version = key.version;
@@ -97,7 +100,7 @@ pub(super) async fn current(api: &Arc<Api>, is_broker: bool) -> ApiResult<(Bytes
 /// Returns the image of a past state. It omits the controller and the quorum members.
 pub(super) async fn past(state: State) -> Bytes {
     let write = |state: &State| {
-        image_json(state, AccessImage::from(state.access()).without_secrets(), None, Vec::new(), 0)
+        image_json(state, None, AccessImage::from(state.access()).without_secrets(), None, Vec::new(), 0)
     };
     serialize(state, write).await
 }
@@ -125,6 +128,7 @@ fn to_json(value: &impl Serialize, size_hint: usize) -> Bytes {
 
 fn image_json(
     state: &State,
+    changed_at: Option<u64>,
     access: AccessImage,
     controller: Option<ControllerInfo>,
     members: Vec<RaftMember>,
@@ -134,6 +138,7 @@ fn image_json(
         cluster_id: state.cluster_id(),
         quorum_id: state.quorum_id(),
         version: state.version(),
+        changed_at,
         full: true,
         controller_leader_id: controller.as_ref().map(|info| info.controller_id),
         controller_info: controller,

@@ -40,6 +40,7 @@ mod isr;
 mod kv;
 mod large_bodies;
 mod leader_epochs;
+mod lineage;
 mod logs;
 mod members;
 mod params;

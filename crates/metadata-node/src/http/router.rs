@@ -10,9 +10,9 @@ use std::{
 
 use axum::{
     Extension, Router,
-    extract::{Request, State},
+    extract::Request,
     http::Uri,
-    middleware::{Next, from_fn_with_state},
+    middleware::from_fn_with_state,
     response::{IntoResponse, Response},
 };
 use common::ClusterId;
@@ -32,7 +32,7 @@ use super::{
     broker_configs, brokers, cluster, controller, deleted_topics, diff, elections, features, group_configs,
     health, heartbeat, history, internal_topics, isr, kv,
     large_bodies::{self, LargeBodies},
-    leader_epochs, logs, members,
+    leader_epochs, lineage, logs, members,
     problem_response::ProblemResponse,
     producer_ids, quotas, raft, raft_rpc, reassignments, snapshot, suspicions, tiers, topics, users,
     would_refuse,
@@ -98,7 +98,7 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
     let authorized = from_fn_with_state(Arc::clone(&api.authorizer), authorize);
     // Adding each layer separately would make axum allocate more per request.
     let layers = (
-        from_fn_with_state(Arc::clone(&api), check_quorum),
+        from_fn_with_state(Arc::clone(&api), lineage::check),
         authorized.clone(),
         from_fn_with_state(large, large_bodies::limit),
         Extension(JsonBytesMax(BODY_BYTES_MAX)),
@@ -111,25 +111,6 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
             path_not_found(&uri, &unknown_path_hint(uri.path(), ProcessRole::MetadataNode))
         })
         .method_not_allowed_fallback(method_not_allowed)
-}
-
-/// Refuses the requests of a broker whose data belongs to another quorum. The error is temporary: a
-/// new member learns the id from its leader, and the broker has to keep running, because it may
-/// have the last copy of the metadata.
-async fn check_quorum(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
-    let Some(meant_for) = request.headers().get(headers::QUORUM_ID) else { return next.run(request).await };
-    let meant_for = String::from_utf8_lossy(meant_for.as_bytes());
-    let reason = match api.consensus.read(metadata_core::State::quorum_id) {
-        Some(own) if meant_for.parse().ok() == Some(own) => return next.run(request).await,
-        Some(_) => "belongs to another quorum",
-        None if api.consensus.is_recovered() => "has an empty or new database",
-        None => "has not applied its log yet",
-    };
-    let detail = format!(
-        "the broker's data belongs to quorum {meant_for}, but this node {reason}; if this persists, start \
-         the metadata nodes with their previous databases, or use `dmq metadata recover`"
-    );
-    ProblemResponse::from_code(ErrorCode::NotReady, detail).into_response()
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use http_api::{
     raft::{MemberContact, RaftEvent, RaftTerm},
 };
 use metadata_core::{
-    Event, State,
+    ChangeLog, Event, State,
     kv::{KeyHistory, KeyValueStore},
 };
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -137,6 +137,11 @@ impl Consensus {
             return None;
         }
         self.inner.applied.read_changes(|changes| changes.since(version))
+    }
+
+    /// Reads the recent changes under a short read lock.
+    pub(crate) fn read_changes<R>(&self, f: impl FnOnce(&ChangeLog) -> R) -> R {
+        self.inner.applied.read_changes(f)
     }
 
     /// How long a proposal or a linearizable read waits before it times out.

@@ -13,7 +13,7 @@ use std::{
 };
 
 use common::{ClusterId, NodeId, Revision};
-use metadata_core::{State, command::KEY_VALUE_LEVEL, kv::KeyValueStore};
+use metadata_core::{ChangeLog, State, command::KEY_VALUE_LEVEL, kv::KeyValueStore};
 
 use super::{
     machine::{AppliedState, install_state, replay},
@@ -34,10 +34,12 @@ const INDEX_STEP: u64 = 1 << 40;
 const ID_MAX: u64 = 65_536;
 
 /// The contents of the database of a stopped node.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct StoredMetadata {
     /// The metadata.
     pub state: State,
+    /// The recent changes of the metadata.
+    pub changes: ChangeLog,
     /// The key-value store.
     pub keys: KeyValueStore,
     /// The highest term.
@@ -81,9 +83,15 @@ pub(crate) async fn read(
     };
     // The writer ends when the store is closed or dropped.
     let (written, applied) = tokio::join!(writer.run(), read);
-    let AppliedState { state, kv, used_ids, .. } = applied?;
+    let (AppliedState { state, kv, used_ids, .. }, changes) = applied?;
     written?;
-    Ok(StoredMetadata { state, keys: kv, term: opened.highest_term(), last_node: used_ids.last().copied() })
+    Ok(StoredMetadata {
+        state,
+        changes,
+        keys: kv,
+        term: opened.highest_term(),
+        last_node: used_ids.last().copied(),
+    })
 }
 
 /// Creates the database for a new quorum's first node. `url` is the node's REST API address, and

@@ -25,6 +25,9 @@ pub(crate) fn of_state(topic: &str, state: &MirroredTopic) -> Vec<Check> {
         let partition = failure.partition.map(|id| format!("partition {id}: ")).unwrap_or_default();
         checks.push(Check::failure(&subject, format!("{partition}{}", failure.reason)));
     }
+    if !state.is_copy && state.promoted_at.is_empty() && checks.is_empty() {
+        checks.push(Check::failure(&subject, format!("it has not been compared with the source; {WAIT}")));
+    }
     if !state.unverified.is_empty() {
         let partitions = count(state.unverified.len(), "partition");
         let detail = format!("the search for missed tombstones in {partitions} has not ended; {WAIT}");

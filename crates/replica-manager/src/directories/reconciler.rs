@@ -432,7 +432,7 @@ impl DirectoryReconciler {
         }
         // A full image can come from a recovery that did not know of this broker's replicas. They
         // may then have the only copy of their records.
-        let is_doubtful = changes.full && self.is_cleanup_paused();
+        let is_doubtful = changes.recovered || (changes.full && self.is_cleanup_paused());
         let reason = if is_doubtful { RenameReason::Stray } else { RenameReason::Deleted };
         for (topic_id, partition) in self.moved_away(changes) {
             let name = self.image.read(|state| state.topic_by_id(topic_id).map(|it| it.topic_name.clone()));
@@ -441,6 +441,7 @@ impl DirectoryReconciler {
             if let Err(error) = self.dirs.retire_replica(&topic, topic_id, partition, reason) {
                 *last_error = Some(error.to_string());
                 self.pending.full |= is_doubtful;
+                self.pending.recovered |= changes.recovered;
                 self.pending.removed.insert((topic_id, partition, self.options.broker_id));
             }
         }

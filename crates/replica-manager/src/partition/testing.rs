@@ -66,7 +66,7 @@ pub fn partition(
     let event = Arc::new(Event::FeatureLevelChanged { level: FEATURE_LEVEL_MAX });
     let version = MetadataVersion(1);
     let deltas = vec![Delta { version, event }];
-    let deltas = DeltaSet { from_version: MetadataVersion(0), version, deltas };
+    let deltas = DeltaSet { from_version: MetadataVersion(0), version, changed_at: None, deltas };
     image.apply(ClusterMetadata::Deltas(deltas)).expect("an event");
     let started = BrokerConfig::parse(started.iter().copied()).expect("settings of brokers");
     let config = LiveConfig::new(ME, started, image);

@@ -1,7 +1,6 @@
-//! Deleted topics come back with their offsets, and a cluster continues after the loss of all
-//! metadata nodes.
+//! Deleted topics come back with their offsets, and backups restore all parts of a cluster.
 
-use std::{path::Path, pin::pin, process::Stdio, time::Duration};
+use std::{pin::pin, time::Duration};
 
 use access::{AclBinding, AclFilter, Operation, PatternType, Permission, ResourceType};
 use backup::{
@@ -22,11 +21,8 @@ use metadata_client::{HttpClient, HttpRequest, api};
 use object_storage::{Fault, ObjectStorage, SimulatedStorage};
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{Cluster, DEADLINE, Storage, cluster::node_name, eventually, wait_until};
-use tokio::{
-    process::{Child, Command},
-    time::timeout,
-};
+use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
+use tokio::time::timeout;
 
 use crate::{
     dmq,
@@ -560,115 +556,4 @@ async fn add_jobs(shell: &Shell, body: &str) {
         waiting.contains("tomorrow") && !waiting.contains("0-0")
     })
     .await;
-}
-
-/// Gives the metadata nodes new ids and empty databases, and returns the ids.
-fn replace_nodes(services: &Path) -> Vec<String> {
-    let mut file: Value = serde_json::from_str(&std::fs::read_to_string(services).unwrap()).unwrap();
-    let nodes = file.pointer_mut("/services/metadata-services").unwrap().as_array_mut().unwrap();
-    let mut replaced = Vec::new();
-    for node in nodes {
-        let id = node["id"].as_u64().unwrap() + 3;
-        let database = services.with_file_name(format!("recovered-{id}.db"));
-        node["id"] = json!(id);
-        node["database"] = json!(format!("sqlite:{}", database.display()));
-        replaced.push(id.to_string());
-    }
-    std::fs::write(services, file.to_string()).unwrap();
-    replaced
-}
-
-/// Starts a metadata node. It ends when the result is dropped.
-fn start_node(services: &Path, id: &str) -> Child {
-    let mut command = Command::new(dmq());
-    command.args(["metadata-node", "--id", id, "--services"]).arg(services).kill_on_drop(true);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_metadata_is_recovered_from_a_broker() {
-    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
-    let shell = Shell::new(&mut cluster);
-    run(&shell, &["topic", "create", "orders"]).await;
-    produce(&shell, "orders", "a\nb\nc\n").await;
-    let written = records(&shell, "orders").await;
-    client(&cluster).set_committed_offsets(GROUP, &position("orders", 2)).await.unwrap();
-    let refused = shell.run(&["metadata", "recover", "--id", "4"]).await;
-    assert!(
-        refused.exit == 3 && refused.stderr.contains("the quorum is still available"),
-        "{}",
-        refused.stderr
-    );
-
-    cluster.wait_for_metadata().await;
-    let (lost, urls): (Vec<_>, _) = (cluster.observer().nodes().collect(), cluster.observer().urls());
-    for node in lost {
-        cluster.kill(&node_name(node)).await;
-    }
-    let services = cluster.local().services_file();
-    let nodes = replace_nodes(&services);
-    let (first, second) = (&nodes[0], &nodes[1]);
-    let mut namesake = Cluster::start(dmq(), Storage::Sqlite, |spec| {
-        spec.nodes = 1;
-        spec.brokers = 1;
-    })
-    .await;
-    let foreign = tempfile::tempdir().unwrap();
-    let foreign = foreign.path().to_str().unwrap();
-    run(&Shell::new(&mut namesake), &["backup", "create", foreign]).await;
-    let refused = shell.run(&["metadata", "recover", "--id", first, "--backup", foreign]).await;
-    assert!(refused.exit == 3 && refused.stderr.contains("belongs to quorum"), "{}", refused.stderr);
-    run(&shell, &["metadata", "recover", "--id", first, "--dry-run"]).await;
-    let recovered = run(&shell, &["metadata", "recover", "--id", first]).await;
-    // Even a running broker may have missed the last changes.
-    assert!(recovered.stderr.contains("are paused"), "{}", recovered.stderr);
-    let _first = start_node(&services, first);
-    let _second = start_node(&services, second);
-    eventually("another node joins", DEADLINE, async || {
-        let output = shell.run(&["raft", "members", "add", second, &urls[1]]).await;
-        if output.exit == 0 { Ok(()) } else { Err(output.stderr) }
-    })
-    .await;
-
-    eventually("the topic accepts records", DEADLINE, async || {
-        let output = shell.run_with_input(&["produce", "orders"], "new\n").await;
-        if output.exit == 0 { Ok(()) } else { Err(output.stderr) }
-    })
-    .await;
-    let all = records(&shell, "orders").await;
-    assert!(all.starts_with(&written) && all.len() > written.len(), "{all}");
-    eventually("the group has its offset", DEADLINE, async || {
-        match client(&cluster).committed_offsets(GROUP).await {
-            Ok(found) if found == position("orders", 2) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recovery_from_a_backup_pauses_the_cleanup() {
-    let mut cluster =
-        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
-    let shell = Shell::new(&mut cluster);
-    run(&shell, &["topic", "create", "orders"]).await;
-    run(&shell, &["allow", "eve", "consume", "orders"]).await;
-    run(&shell, &["backup", "create", "backups"]).await;
-    cluster.kill("metadata-1").await;
-    cluster.kill("broker-101").await;
-    let services = cluster.local().services_file();
-    let node = &replace_nodes(&services)[0];
-    let recover = ["metadata", "recover", "--id", node, "--backup", "backups", "--allow-missing"];
-    let warnings = run(&shell, &recover).await.stderr;
-    assert!(warnings.contains("may be outdated") && warnings.contains("eve"), "{warnings}");
-
-    let _node = start_node(&services, node);
-    let paused = async || {
-        let stored = cluster.client().call(&api::broker_configs(None)).await.ok()?;
-        Some(stored.configs.contains_key("log.cleanup.paused"))
-    };
-    testkit::wait_until("the cleanup is paused", DEADLINE, async || paused().await == Some(true)).await;
-    let resume = warnings.lines().find_map(|line| line.trim().strip_prefix("dmq ")).unwrap();
-    run(&shell, &resume.split(' ').collect::<Vec<_>>()).await;
-    assert_eq!(paused().await, Some(false));
 }

@@ -92,6 +92,7 @@ mod promotions;
 mod quorum;
 mod quotas;
 mod records;
+mod recovery;
 mod replication;
 mod rest;
 mod restores;

@@ -43,7 +43,7 @@ pub(crate) struct QuorumState {
     pub(crate) metadata: State,
     deltas: ChangeLog,
     history: Vec<HistoryEntry>,
-    index: u64,
+    pub(crate) index: u64,
     term: u64,
     leader: Option<u64>,
     urls: BTreeMap<u64, String>,

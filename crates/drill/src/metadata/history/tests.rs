@@ -34,6 +34,7 @@ fn image(topics: Vec<TopicInfo>) -> ClusterImage {
         feature_level: 1,
         cluster_id: ClusterId("c".into()),
         quorum_id: None,
+        changed_at: None,
         version: MetadataVersion(1),
         full: true,
         controller_leader_id: None,

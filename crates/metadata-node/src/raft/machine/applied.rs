@@ -97,7 +97,7 @@ impl StateHandle {
         let revision = applied.kv.revision();
         let feature_level = AtomicU16::new(applied.state.feature_level());
         let history = RecentHistory {
-            metadata: ChangeLog::new(version, CHANGE_LOG_EVENTS_MAX, CHANGE_LOG_BYTES_MAX),
+            metadata: new_change_log(version),
             keys: KeyHistory::new(revision, KEY_CHANGES_MAX, KEY_CHANGES_BYTES_MAX),
         };
         Self {
@@ -175,6 +175,10 @@ impl StateHandle {
     pub(crate) fn watch_term(&self) -> watch::Receiver<u64> {
         self.term.subscribe()
     }
+}
+
+pub(super) fn new_change_log(version: MetadataVersion) -> ChangeLog {
+    ChangeLog::new(version, CHANGE_LOG_EVENTS_MAX, CHANGE_LOG_BYTES_MAX)
 }
 
 fn progress(applied: &AppliedState) -> ApplyProgress {

@@ -11,14 +11,14 @@ use std::{
 
 use common::{ClusterId, MetadataVersion, Revision};
 use futures_util::{Stream, StreamExt};
-use metadata_core::{Change, CommandResult, Proposal, State, kv::KeyChange};
+use metadata_core::{Change, ChangeLog, CommandResult, Proposal, State, kv::KeyChange};
 use openraft::{
     OptionalSend,
     storage::{EntryResponder, RaftStateMachine},
 };
 
 use super::{
-    applied::{AppliedState, StateHandle},
+    applied::{AppliedState, StateHandle, new_change_log},
     codec,
     log_size::is_snapshot_worthwhile,
     snapshot::{SnapshotBuilder, SnapshotData, decode_off_thread},
@@ -186,22 +186,23 @@ fn payload_bytes(payload: &EntryPayload) -> u64 {
 }
 
 /// Rebuilds the state from a stopped node's database by applying all of its entries, committed or
-/// not.
-pub(crate) async fn replay(store: &Store, cluster_id: ClusterId) -> io::Result<AppliedState> {
+/// not. Also returns the recent changes.
+pub(crate) async fn replay(store: &Store, cluster_id: ClusterId) -> io::Result<(AppliedState, ChangeLog)> {
     let mut applied = match store.snapshot().await? {
         None => AppliedState::empty(State::new(cluster_id)),
         Some((_, data)) => decode_off_thread(data, cluster_id).await?,
     };
+    let mut changes = new_change_log(applied.state.version());
     let mut next = applied.last_applied.map_or(0, |last| last.index + 1);
     loop {
         let rows = store.log(next, BATCH_MAX).await?;
         if rows.is_empty() {
-            return Ok(applied);
+            return Ok((applied, changes));
         }
         for row in rows {
             let entry = from_row(row)?;
             next = entry.log_id.index + 1;
-            apply_entry(&mut applied, entry.log_id, entry.payload)?;
+            changes.push(&apply_entry(&mut applied, entry.log_id, entry.payload)?.changes);
         }
     }
 }
