@@ -55,6 +55,7 @@ struct InheritedValues {
     effective: Configs,
     /// The values that take precedence over cluster-wide settings.
     per_broker: Configs,
+    is_cleanup_paused: bool,
 }
 
 impl BrokerDefaults {
@@ -80,10 +81,15 @@ impl BrokerDefaults {
         Ok(defaults)
     }
 
+    /// Whether `log.cleanup.paused` suspends retention and compaction.
+    pub fn is_cleanup_paused(&self) -> bool {
+        self.brokers.iter().any(|broker| broker.is_cleanup_paused)
+    }
+
     /// Creates the defaults of brokers that were started with these topic settings.
     #[cfg(test)]
     pub(crate) fn started_with(brokers: impl IntoIterator<Item = Configs>) -> Self {
-        let values = |effective| InheritedValues { effective, per_broker: Configs::new() };
+        let values = |effective| InheritedValues { effective, ..InheritedValues::default() };
         Self { brokers: brokers.into_iter().map(values).collect(), unavailable: Vec::new() }
     }
 
@@ -136,10 +142,13 @@ pub fn is_protective(name: &str, value: &str) -> bool {
 async fn describe(cluster: &Cluster, broker: BrokerId) -> Result<InheritedValues, ClusterError> {
     let settings = broker_config::settings().iter();
     let needed = settings.filter(|it| it.topic_setting.is_some_and(|name| RECORD_SETTINGS.contains(&name)));
+    let paused = broker_config::LOG_CLEANUP_PAUSED;
     let resource = DescribeConfigsResource {
         resource_type: BROKER_RESOURCE,
         resource_name: broker.to_string(),
-        configuration_keys: Some(needed.map(|it| it.setting.name.to_owned()).collect()),
+        configuration_keys: Some(
+            needed.map(|it| it.setting.name).chain([paused.name()]).map(str::to_owned).collect(),
+        ),
     };
     let request = DescribeConfigsRequest {
         resources: vec![resource],
@@ -163,6 +172,7 @@ async fn describe(cluster: &Cluster, broker: BrokerId) -> Result<InheritedValues
         effective.insert(config.name, value);
     }
     Ok(InheritedValues {
+        is_cleanup_paused: paused.read(effective.get(paused.name()).map(String::as_str)),
         effective: broker_config::topic_defaults(&[&effective]),
         per_broker: broker_config::topic_defaults(&[&per_broker]),
     })
@@ -243,7 +253,8 @@ mod tests {
     #[test]
     fn settings_of_one_broker_take_precedence_over_cluster_wide_ones() {
         let (short, unlimited) = (configs(&[("retention.ms", "1")]), configs(&[("retention.ms", "-1")]));
-        let broker = InheritedValues { effective: short.clone(), per_broker: short };
+        let broker =
+            InheritedValues { effective: short.clone(), per_broker: short, is_cleanup_paused: false };
         let mut defaults = BrokerDefaults { brokers: vec![broker], unavailable: Vec::new() };
         defaults.apply_cluster_wide(&unlimited);
         let mut topic = Configs::new();

@@ -46,13 +46,31 @@ pub struct ExpiredBackups {
     pub running: Option<String>,
 }
 
+/// The content of a backup. Each scope includes the ones before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum BackupScope {
+    Records,
+    Metadata,
+    Passwords,
+}
+
+impl BackupScope {
+    fn of(manifest: &Manifest) -> Self {
+        match &manifest.metadata {
+            None => Self::Records,
+            Some(file) if file.encrypted => Self::Passwords,
+            Some(_) => Self::Metadata,
+        }
+    }
+}
+
 /// Tracks which backups must not expire. Backups must be checked from newest to oldest.
 #[derive(Debug, Default)]
 struct NewestBackups {
     /// The id and the topic ids of each cluster. The other fields refer to a cluster by its index.
     clusters: Vec<(Option<String>, BTreeSet<Uuid>)>,
-    /// The clusters for which a complete backup of all topics has been seen.
-    complete: BTreeSet<usize>,
+    /// The most that a complete backup of all topics of each cluster contains.
+    complete: BTreeMap<usize, BackupScope>,
     /// The topics in each cluster's newest whole-cluster backup.
     current: BTreeMap<usize, BTreeSet<String>>,
     /// Whether the newest backup of each topic has all of its records.
@@ -84,7 +102,11 @@ impl NewestBackups {
     fn contain(&mut self, manifest: &Manifest) -> bool {
         let cluster = self.find_cluster(manifest);
         let is_whole = manifest.covers_cluster();
-        let mut is_needed = is_whole && manifest.is_complete() && self.complete.insert(cluster);
+        let scope = BackupScope::of(manifest);
+        let mut is_needed = is_whole && manifest.is_complete() && self.complete.get(&cluster) < Some(&scope);
+        if is_needed {
+            self.complete.insert(cluster, scope);
+        }
         let current = self.current.get(&cluster);
         for topic in &manifest.topics {
             let is_deleted = current.is_some_and(|current| !current.contains(&topic.name));
@@ -311,5 +333,20 @@ mod tests {
         store(&storage, 2, false, &["a"]).await;
         store(&storage, 3, false, &["a?"]).await;
         assert_eq!(left(&storage).await, [2, 3]);
+    }
+
+    #[tokio::test]
+    async fn a_backup_without_metadata_or_passwords_does_not_replace_one_with_them() {
+        let storage = ObjectStorage::from(SimulatedStorage::new());
+        store(&storage, 1, false, &["a"]).await;
+        let mut manifest =
+            Manifest::read(&storage, manifest::ids(&storage).await.unwrap().first().unwrap()).await.unwrap();
+        let mut newest = NewestBackups::default();
+        let needed = [None, None, Some(false), Some(true), Some(true), Some(false)].map(|encrypted| {
+            manifest.metadata =
+                encrypted.map(|encrypted| manifest::StoredFile { encrypted, ..manifest.groups.clone() });
+            newest.contain(&manifest)
+        });
+        assert_eq!(needed, [true, false, true, true, false, false]);
     }
 }

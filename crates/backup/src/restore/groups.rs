@@ -85,7 +85,7 @@ async fn commit(
 
 /// Returns the restored records that a line marks as finished, under the new name of their topic.
 fn finished_records(plan: &RestorePlan, line: &GroupOffset) -> Option<FinishedRecords> {
-    let topic = plan.topics.iter().find(|planned| planned.original_name == line.topic)?;
+    let topic = plan.incomplete_topic(&line.topic)?;
     let end = topic.partitions.iter().find(|backup| backup.partition == line.partition)?.end;
     let restored = line.finished.iter().filter(|[first, _]| *first < end);
     let ranges = restored.map(|&[first, last]| [first, last.min(Offset(end.0.saturating_sub(1)))]);
@@ -123,7 +123,7 @@ pub async fn finish(
 fn positions(plan: &RestorePlan, offsets: Vec<GroupOffset>) -> BTreeMap<(String, bool), CommittedOffsets> {
     let mut groups: BTreeMap<(String, bool), CommittedOffsets> = BTreeMap::new();
     for GroupOffset { group, topic, partition, offset, metadata, share, .. } in offsets {
-        let planned = plan.topics.iter().find(|planned| planned.original_name == topic);
+        let planned = plan.incomplete_topic(&topic);
         let found = planned.and_then(|planned| {
             let backup = planned.partitions.iter().find(|backup| backup.partition == partition)?;
             Some((TopicPartition::new(planned.name.clone(), partition), backup))
@@ -159,6 +159,7 @@ mod tests {
             configs: BTreeMap::new(),
             bytes: 0,
             exists: false,
+            is_complete: false,
             partitions: vec![partition],
         };
         let plan = RestorePlan { topics: vec![topic], ..RestorePlan::default() };

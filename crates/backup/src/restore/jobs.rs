@@ -76,7 +76,7 @@ impl DelayTopics {
         Self::any_read(storage, manifest, ids.map(|id| (id, id)).collect()).await
     }
 
-    /// Returns a conflict for each writable delay topic that has copies of the backup's records,
+    /// Returns a conflict for each existing delay topic that has copies of the backup's records,
     /// but not necessarily up to the same offsets. Its queue could skip records or deliver them
     /// again.
     pub(super) async fn conflicts(
@@ -88,7 +88,8 @@ impl DelayTopics {
     ) -> Result<Vec<String>, BackupError> {
         let origins = marks::read_origins(controllers).await?;
         let mut conflicts = Vec::new();
-        for found in existing.iter().filter(|found| !is_read_only(&found.configs)) {
+        let is_resumed = |found| owners.restoration(found).is_some() && is_read_only(&found.configs);
+        for found in existing.iter().filter(|found| !is_resumed(found)) {
             let name = found.topic_name.as_str();
             let Some(topic) = manifest.topic(name).filter(|topic| topic.id != found.topic_id.0) else {
                 continue;

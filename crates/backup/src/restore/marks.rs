@@ -33,6 +33,9 @@ pub(super) struct RestoreMark {
     pub(super) original_name: String,
     /// The id of the new topic. `None` while it is being created.
     pub(super) topic_id: Option<TopicId>,
+    /// Whether the records and the committed offsets are restored.
+    #[serde(default)]
+    pub(super) is_complete: bool,
 }
 
 /// The origin of a topic whose records are completely restored. This mark is never removed.
@@ -104,9 +107,23 @@ pub(super) async fn write(
     topic: &PlannedTopic,
     topic_id: Option<TopicId>,
 ) -> Result<(), BackupError> {
-    let mark =
-        RestoreMark { backup: backup.to_owned(), original_name: topic.original_name.clone(), topic_id };
+    let mark = RestoreMark {
+        backup: backup.to_owned(),
+        original_name: topic.original_name.clone(),
+        topic_id,
+        is_complete: false,
+    };
     put(controllers, &format!("{RESTORE_KEYS}{}", topic.name), &mark).await
+}
+
+/// Marks topics that stay read-only, so that a later restore only makes them writable.
+pub(super) async fn complete(controllers: &Controllers, topics: &[PlannedTopic]) -> Result<(), BackupError> {
+    let mut marks = TopicOwners::read(controllers).await?.marks;
+    for (name, mark) in topics.iter().filter_map(|topic| marks.remove_entry(&topic.name)) {
+        put(controllers, &format!("{RESTORE_KEYS}{name}"), &RestoreMark { is_complete: true, ..mark })
+            .await?;
+    }
+    Ok(())
 }
 
 /// Removes the mark of a topic.

@@ -123,7 +123,9 @@ pub fn restore<'a>(
         };
         for topic in &plan.topics {
             report(&topic.name);
-            if !topic.exists && created_early != Some(&topic.name) {
+            if topic.exists {
+                topic::override_configs(controllers, topic, &options.configs).await?;
+            } else if created_early != Some(&topic.name) {
                 topic::create(controllers, &manifest.id, topic).await?;
             }
             topic::import(controllers, storage, manifest, topic).await?;
@@ -132,7 +134,14 @@ pub fn restore<'a>(
         }
         marks::write_origins(controllers, manifest, &plan.topics).await?;
         groups::restore(&target.cluster, controllers, storage, manifest, plan, &mut restored).await?;
-        if !options.read_only {
+        if options.read_only && options.topics.is_empty() {
+            marks::complete(controllers, &plan.topics).await?;
+        } else if options.read_only {
+            // Without the marks, no later restore exposes these archives to retention.
+            for topic in &plan.topics {
+                marks::remove(controllers, topic).await?;
+            }
+        } else {
             // All topics stay read-only until this point, so that `resume` can recognize the ones
             // whose records or committed offsets are still incomplete.
             for topic in &plan.topics {

@@ -52,11 +52,18 @@ pub struct PlannedTopic {
     pub bytes: u64,
     /// Whether the topic already exists and its restore is resumed.
     pub exists: bool,
+    /// Whether an earlier restore has completed the topic and left it read-only.
+    pub is_complete: bool,
     /// The partitions in the backup.
     pub partitions: Vec<PartitionBackup>,
 }
 
 impl RestorePlan {
+    /// Returns the topic with this name in the backup, unless its groups may have moved on.
+    pub(super) fn incomplete_topic(&self, original_name: &str) -> Option<&PlannedTopic> {
+        self.topics.iter().find(|topic| topic.original_name == original_name && !topic.is_complete)
+    }
+
     /// Computes the plan without changing anything.
     ///
     /// # Errors
@@ -172,6 +179,9 @@ impl RestorePlan {
                 configs,
                 bytes: objects.map(|object| object.bytes).fold(0, u64::saturating_add),
                 exists: found.is_some(),
+                is_complete: found
+                    .and_then(|found| owners.restoration(found))
+                    .is_some_and(|mark| mark.is_complete),
                 partitions: topic.partitions.clone(),
             });
         }
@@ -308,8 +318,12 @@ mod tests {
     /// Marks topic `a`. Existing topics have the id 0.
     fn owners(backup: &str, original_name: &str, id: u128) -> TopicOwners {
         let topic_id = Some(common::TopicId(Uuid::from_u128(id)));
-        let mark =
-            RestoreMark { backup: backup.to_owned(), original_name: original_name.to_owned(), topic_id };
+        let mark = RestoreMark {
+            backup: backup.to_owned(),
+            original_name: original_name.to_owned(),
+            topic_id,
+            is_complete: false,
+        };
         TopicOwners { marks: [("a".to_owned(), mark)].into(), ..TopicOwners::default() }
     }
 

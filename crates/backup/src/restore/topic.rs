@@ -10,7 +10,7 @@ use http_api::{
 };
 use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
-use settings::topic_config::READ_ONLY;
+use settings::{Configs, topic_config::READ_ONLY};
 
 use super::{jobs::DelayTopics, marks, plan::PlannedTopic, reader::BatchReader};
 use crate::{
@@ -44,22 +44,40 @@ pub(super) async fn import(
     controllers.metadata.call(&api::raise_leader_epochs(&request)).await?;
     let delay_topics =
         if topic.name == JOBS_TOPIC { Some(DelayTopics::find(controllers, manifest).await?) } else { None };
-    let imports = stream::iter(&topic.partitions).map(async |partition| {
-        let target = ImportTarget::new(controllers, &topic.name, partition.partition);
-        PartitionImport {
-            storage,
-            topic: &topic.name,
-            partition,
-            target,
-            delay_topics: delay_topics.as_ref(),
-        }
-        .run()
-        .await
-    });
+    let imports =
+        stream::iter(topic.partitions.iter().filter(|_| !topic.is_complete)).map(async |partition| {
+            let target = ImportTarget::new(controllers, &topic.name, partition.partition);
+            PartitionImport {
+                storage,
+                topic: &topic.name,
+                partition,
+                target,
+                delay_topics: delay_topics.as_ref(),
+            }
+            .run()
+            .await
+        });
     imports.buffer_unordered(CONCURRENT_IMPORTS).try_collect::<Vec<()>>().await?;
     if let Some(value) = topic.configs.get(PROTECTION) {
         let configs = [(PROTECTION.to_owned(), Some(value.clone()))].into();
         let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
+        controllers.metadata.call(&api::alter_topic(&topic.name, &request)).await?;
+    }
+    Ok(())
+}
+
+/// Applies settings that may be new in a resumed restore, such as a longer retention.
+pub(super) async fn override_configs(
+    controllers: &Controllers,
+    topic: &PlannedTopic,
+    overrides: &Configs,
+) -> Result<(), BackupError> {
+    let is_overridden =
+        |name: &String| overrides.contains_key(name) && name != PROTECTION && name != READ_ONLY;
+    let configs = topic.configs.iter().filter(|(name, _)| is_overridden(name) && topic.name != JOBS_TOPIC);
+    let configs = configs.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
+    let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
+    if !request.configs.is_empty() {
         controllers.metadata.call(&api::alter_topic(&topic.name, &request)).await?;
     }
     Ok(())

@@ -8,14 +8,14 @@ use backup::{
     manifest::Manifest,
     restore::{RestoreOptions, plan::RestorePlan, restore},
 };
-use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
+use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
 use object_storage::SimulatedStorage;
 use runtime::clock::unix_ms;
 use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario, sleep_ms};
 
 use crate::{
-    support::{BrokerFixture, metadata::create_topic},
+    support::{BrokerFixture, groups::post_to_group, metadata::create_topic},
     waiting_records::configure,
 };
 
@@ -166,5 +166,32 @@ fn a_queue_is_not_restored_for_a_delay_topic_from_another_backup() {
         let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
         let plan = Box::pin(RestorePlan::new(&target, &storage, &other, &options)).await.unwrap();
         assert!(plan.conflicts.concat().contains("delay topic `later` was restored from backup"), "{plan:?}");
+    });
+}
+
+#[test]
+fn a_resumed_restore_applies_new_settings_and_keeps_finished_work() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        create_topic(cluster, "archive", 1, &[101]).await;
+        write(&broker, 0..3).await;
+        wait_for_deliveries(&broker, 3).await;
+        let commit = async |broker: &BrokerFixture, offset: u64| {
+            let reset = json!({"to": {"offset": offset}, "topics": [{"topic": "due"}], "dryRun": false});
+            post_to_group(broker, "offsets", reset).await;
+        };
+        commit(&broker, 1).await;
+        let recovery = Recovery::begin(cluster).await;
+        let read_only = || RestoreOptions { read_only: true, resume: true, ..RestoreOptions::default() };
+        recovery.restore(RestoreOptions { topics: vec!["archive".to_owned()], ..read_only() }).await;
+        recovery.restore(read_only()).await;
+        commit(&recovery.broker, 3).await;
+
+        let configs = [("retention.ms".to_owned(), "-1".to_owned())].into();
+        recovery.restore(RestoreOptions { read_only: false, configs, ..read_only() }).await;
+        assert_eq!(cluster.call(api::topic("due")).await.configs["retention.ms"], "-1");
+        assert_eq!(cluster.call(api::topic("archive")).await.configs["read.only"], "true");
+        let group: Value = recovery.broker.get("/api/v1/groups/g").await.json().unwrap();
+        assert_eq!(group["offsets"][0]["offset"], 3, "{group}");
     });
 }
