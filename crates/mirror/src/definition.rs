@@ -81,9 +81,9 @@ pub struct MirroredTopic {
     pub name: String,
     /// The topic id at the source. Nil if its brokers do not report it.
     pub source_id: Uuid,
-    /// Whether the mirror has created the topic in this cluster, or compared it with the source.
-    #[serde(default)]
-    pub is_copy: bool,
+    /// The id of the local topic that the mirror has created, or compared with the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_id: Option<Uuid>,
     /// The current phase.
     pub phase: Phase,
     /// When a compacted topic was last fully caught up with the source, in Unix milliseconds.
@@ -92,6 +92,9 @@ pub struct MirroredTopic {
     /// promotion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted_at: Vec<Offset>,
+    /// For the partitions that lagged at a forced promotion, the first offset that was not copied.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub uncopied_from: BTreeMap<PartitionId, Offset>,
     /// The topic id in this cluster at the promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted_id: Option<Uuid>,
@@ -109,6 +112,10 @@ pub struct MirroredTopic {
     /// corresponding position at the source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned_to: Vec<(Offset, Offset)>,
+    /// For the partitions to which other clients wrote at the source during the switch back, the
+    /// local offset of the first record that follows theirs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub undisturbed_from: BTreeMap<PartitionId, Offset>,
     /// Records that this cluster had deleted before they were copied back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_returned: Vec<MissingRecords>,

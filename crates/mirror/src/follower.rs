@@ -223,10 +223,8 @@ impl<'a> Follower<'a> {
                     defaults.protect(&mut desired.configs, &BTreeMap::new());
                     existing.into_iter().for_each(|existing| desired.keep_protection(existing));
                     self.update_state(topics, found, &desired, existing, &offsets).await?;
-                    let origin = self.check_origin(topics, &topic, existing).await;
-                    let state = topics.get(&topic).map(|state| &state.value);
-                    match origin {
-                        Ok(()) => self.follow_topic(found, state, &desired, existing, &offsets).await,
+                    match self.check_origin(topics, &topic, existing).await {
+                        Ok(()) => self.follow_topic(topics, found, &desired, existing, &offsets).await,
                         Err(reason) => Err(reason),
                     }
                 }
@@ -258,14 +256,14 @@ impl<'a> Follower<'a> {
         existing: Option<&TopicInfo>,
     ) -> Result<(), String> {
         let Some((state, existing)) = topics.get_mut(topic).zip(existing) else { return Ok(()) };
-        let is_read_only = is_read_only(&existing.configs);
-        if state.value.is_copy == is_read_only {
+        let copy_id = is_read_only(&existing.configs).then_some(existing.topic_id.0);
+        if state.value.copy_id == copy_id {
             return Ok(());
         }
-        if is_read_only {
+        if copy_id.is_some() {
             Box::pin(origin::check(self.mirror, topic, existing)).await?;
         }
-        state.value.is_copy = is_read_only;
+        state.value.copy_id = copy_id;
         self.store(topics, topic).await.map_err(|error| error.to_string())
     }
 
@@ -308,7 +306,7 @@ impl<'a> Follower<'a> {
                 || offsets.has_records(topic, name, &offsets.source_ends)
         };
         if existing.is_none() {
-            state.value = MirroredTopic { is_copy: true, ..self.mirror.new_topic(found) };
+            state.value = self.mirror.new_topic(found);
         } else if now_ms > state.value.caught_up_ms.saturating_add(CAUGHT_UP_INTERVAL_MS)
             && is_caught_up(&state.value)
         {
@@ -324,15 +322,17 @@ impl<'a> Follower<'a> {
     /// reason why it is not copied.
     async fn follow_topic(
         &self,
+        topics: &mut Topics,
         found: &TopicMetadata,
-        state: Option<&MirroredTopic>,
         desired: &DesiredTopic,
         existing: Option<&TopicInfo>,
         offsets: &MirrorOffsets,
     ) -> Result<CopyPlan, String> {
         let metadata = &self.mirror.controllers.metadata;
-        let Some(state) = state else { return Ok(CopyPlan::new()) };
-        let name = &state.name;
+        let Some(Stored { value: state, .. }) = topics.get_mut(&*found.name) else {
+            return Ok(CopyPlan::new());
+        };
+        let (name, source_id) = (&state.name.clone(), state.source_id);
         let mut leader_epoch = LeaderEpoch(0);
         if let Some(existing) = existing {
             // A recreated topic's settings and groups must not be applied to the old records.
@@ -346,7 +346,9 @@ impl<'a> Follower<'a> {
             }
         } else {
             let created = metadata.call(&api::create_topic(&desired.creation(name))).await;
-            created.map_err(|error| format!("topic `{name}` cannot be created: {error}"))?;
+            let created = created.map_err(|error| format!("topic `{name}` cannot be created: {error}"))?;
+            state.copy_id = Some(created.topic_id.0);
+            self.store(topics, &found.name).await.map_err(|error| error.to_string())?;
             let epochs = found.partitions.iter().filter_map(|partition| partition.leader);
             let epoch = epochs.map(|leader| leader.epoch).max().unwrap_or_default();
             let raised = raise_epochs(metadata, name, epoch).await;
@@ -358,7 +360,7 @@ impl<'a> Follower<'a> {
             let known = here.iter().find(|partition| partition.id == id);
             let plan = PartitionPlan {
                 topic: name.clone(),
-                source_id: state.source_id,
+                source_id,
                 log_start: offsets
                     .starts
                     .get(&partition)
@@ -400,9 +402,7 @@ fn check_topic(state: &MirroredTopic, desired: &DesiredTopic, existing: &TopicIn
     if existing.num_partitions > desired.partitions {
         return Err(format!("topic `{name}` has more partitions in this cluster than at the source"));
     }
-    let config = TopicConfig::new(&desired.configs);
-    let keeps_records = config.deletion_protection || desired.keeps_records.is_some();
-    if config.cleanup_policy.compact && keeps_records && !state.missing.is_empty() {
+    if desired.keeps_old_keys() && !state.missing.is_empty() {
         let reason = "the source has deleted uncopied records, which may include tombstones of older keys";
         return Err(format!("{reason}; delete the topic here to copy it again"));
     }

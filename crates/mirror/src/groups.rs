@@ -136,6 +136,7 @@ impl<'a> OffsetCopier<'a> {
         };
         groups.retain(|_, offsets| !offsets.is_empty());
         self.copied.retain(|group, offsets| groups.get(group) == Some(&*offsets));
+        self.forget_deleted_groups().await?;
         groups.retain(|group, _| !self.copied.contains_key(group));
         let (copier, before) = (&*self, &known);
         let copies = stream::iter(groups).map(async |(group, offsets)| {
@@ -173,6 +174,16 @@ impl<'a> OffsetCopier<'a> {
         // A failed copy may have changed the stored offsets.
         self.known = unsupported.is_empty().then_some(known);
         Ok(CopiedGroups { copied: self.copied.len(), skipped, unsupported })
+    }
+
+    /// Operators delete a group in the receiving cluster to have its offsets copied again.
+    async fn forget_deleted_groups(&mut self) -> Result<(), MirrorError> {
+        if !self.copied.is_empty() {
+            let listed = self.receiver().0.groups().await?;
+            let listed: BTreeSet<_> = listed.iter().map(|group| group.group_id.as_str()).collect();
+            self.copied.retain(|group, _| listed.contains(group.as_str()));
+        }
+        Ok(())
     }
 
     async fn copy_group(

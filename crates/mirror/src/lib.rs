@@ -29,6 +29,7 @@ mod error;
 mod follower;
 mod groups;
 mod mirror;
+mod offset_map;
 mod offsets;
 mod origin;
 mod partition_copy;

@@ -1,6 +1,9 @@
 //! The first and last offsets of mirrored partitions in both clusters.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use common::Offset;
 use kafka_client::{Cluster, ClusterError, IsolationLevel, OffsetSpec, TopicPartition, cluster::Metadata};
@@ -19,6 +22,8 @@ pub(crate) struct MirrorOffsets {
     pub(crate) source_ends: LogEnds,
     /// The high watermarks in this cluster, keyed by local topic name.
     pub(crate) target_ends: LogEnds,
+    /// The source partitions that now begin after the last record of their copy.
+    pub(crate) overtaken: BTreeSet<TopicPartition>,
 }
 
 impl MirrorOffsets {
@@ -56,7 +61,7 @@ impl MirrorOffsets {
         target_ends.extend(missing.into_iter().map(|partition| (partition, Some(Offset(0)))));
         let starts = read(source, there.clone(), OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await;
         let source_ends = read(source, there, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
-        Self { starts, source_ends, target_ends }
+        Self { starts, source_ends, target_ends, ..Self::default() }
     }
 
     /// Reads only the offsets of this cluster.
@@ -82,6 +87,9 @@ impl MirrorOffsets {
             let Some(name) = names.get(&partition.topic) else { continue };
             let here = TopicPartition::new(name.clone(), partition.partition);
             if let (Some(Some(end)), Some(start)) = (self.target_ends.get_mut(&here), *start) {
+                if (Offset(1)..start).contains(end) {
+                    self.overtaken.insert(partition.clone());
+                }
                 *end = start.max(*end);
             }
         }
@@ -159,6 +167,7 @@ mod tests {
             starts: [(partition("a", 0), Some(Offset(4))), (partition("a", 1), Some(Offset(9)))].into(),
             source_ends: [(partition("a", 0), Some(Offset(9))), (partition("a", 1), Some(Offset(9)))].into(),
             target_ends: [(partition("b", 0), Some(Offset(7))), (partition("b", 1), Some(Offset(0)))].into(),
+            ..MirrorOffsets::default()
         };
         assert_eq!(offsets.lag(&partition("a", 0), "b"), Some(2));
         assert_eq!(offsets.lag(&partition("a", 1), "b"), Some(0), "the source has no records");

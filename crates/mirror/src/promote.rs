@@ -360,30 +360,29 @@ impl<'a> Promotion<'a> {
         let is_importing = is_read_only(&here.configs);
         let found = known.and_then(|known| known.topics.get(topic));
         let partitions = stream::iter(&here.partitions).map(async |partition| {
-            let mut target = ImportTarget::new(controllers, name, partition.id);
-            // If the source has lost the topic, `offsets` does not contain it.
-            let log = if is_importing { Some(target.log_end().await?) } else { None };
-            let here = TopicPartition::new(name, partition.id);
-            let there = TopicPartition::new(topic, partition.id);
-            let ends = [offsets.source_ends.get(&there), offsets.target_ends.get(&here)];
-            let ends =
-                ends.into_iter().flatten().copied().flatten().chain(log.as_ref().map(|log| log.log_end));
-            Ok::<_, MirrorError>(ImportEnd {
-                target,
-                start: offsets.starts.get(&there).copied().flatten(),
-                end: ends.max().unwrap_or_default(),
-                has_own_records: log.is_none_or(|log| {
-                    found.is_some_and(|found| has_own_records(found, partition.id, log.leader_epoch))
-                }),
-            })
+            let target = ImportTarget::new(controllers, name, partition.id);
+            let [here, there] = [name, topic].map(|topic| TopicPartition::new(topic, partition.id));
+            let mut end = ImportEnd::new(target, &here, &there, offsets);
+            if is_importing {
+                // If the source has lost the topic, `offsets` does not contain it.
+                let log = end.target.log_end().await?;
+                end.copied = end.copied.max(log.log_end);
+                end.end = end.end.max(log.log_end);
+                end.has_own_records =
+                    found.is_some_and(|it| has_own_records(it, partition.id, log.leader_epoch));
+            }
+            Ok::<_, MirrorError>(end)
         });
         let mut partitions: Vec<ImportEnd> = partitions.buffered(CONCURRENT_REQUESTS).try_collect().await?;
         let store_ends = |state: &mut MirroredTopic| {
             // Keep the ends that an interrupted promotion stored before it wrote to the topic.
             if state.promoted_at.is_empty() && state.phase != Phase::Copying {
                 state.promoted_at = partitions.iter().map(|it| it.end).collect();
+                let lagging = (0..).map(PartitionId).zip(&partitions).filter(|(_, it)| it.copied < it.end);
+                state.uncopied_from = lagging.map(|(id, it)| (id, it.copied)).collect();
                 state.promoted_id = Some(here.topic_id.0);
-                state.has_unknown_origin = !state.is_copy || partitions.iter().any(|it| it.has_own_records);
+                state.has_unknown_origin =
+                    state.copy_id != state.promoted_id || partitions.iter().any(|it| it.has_own_records);
             }
         };
         let state = store.update_topic(mirror, topic, store_ends).await?;
@@ -421,9 +420,30 @@ struct ImportEnd {
     target: ImportTarget,
     /// The offset below which records are deleted.
     start: Option<Offset>,
+    /// The end of the copy. With a forced promotion, the source can have later records.
+    copied: Offset,
     end: Offset,
     /// Whether clients may have written to the partition in this cluster.
     has_own_records: bool,
+}
+
+impl ImportEnd {
+    fn new(
+        target: ImportTarget,
+        here: &TopicPartition,
+        there: &TopicPartition,
+        offsets: &MirrorOffsets,
+    ) -> Self {
+        let copied = offsets.target_ends.get(here).copied().flatten().unwrap_or_default();
+        let end = offsets.source_ends.get(there).copied().flatten().unwrap_or_default().max(copied);
+        Self {
+            target,
+            start: offsets.starts.get(there).copied().flatten(),
+            copied,
+            end,
+            has_own_records: true,
+        }
+    }
 }
 
 /// Ends the import of a partition. The next record gets a higher offset than `end`.

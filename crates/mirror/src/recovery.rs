@@ -3,6 +3,7 @@
 //! The database may predate the end of a mirror, a promotion or a switch back. A mirror that
 //! trusted it would delete the records that clients have written here, or copy them back twice.
 
+use common::TopicId;
 use metadata_core::{
     State,
     kv::{JsonText, KeyValueStore},
@@ -19,12 +20,11 @@ use crate::{
 /// continue. `metadata` can be newer than `keys`. Returns the names of the mirrors.
 pub fn suspend_mirrors(keys: &mut KeyValueStore, metadata: &State) -> Vec<String> {
     update_all(keys, TOPICS, |state: &mut MirroredTopic| {
-        let is_writable = metadata.topic(&state.name).is_some_and(|topic| !is_read_only(&topic.configs));
-        if is_writable && state.is_copy {
+        let copy = state.copy_id.take().and_then(|id| metadata.topic_by_id(TopicId(id)));
+        if copy.is_some_and(|topic| !is_read_only(&topic.configs)) {
             state.phase = Phase::Promoted;
             state.has_unknown_origin |= state.promoted_at.is_empty();
         }
-        state.is_copy = false;
         state.is_recovered = !state.promoted_at.is_empty();
     });
     update_all(keys, DEFINITIONS, |definition: &mut MirrorDefinition| definition.stopped = true)

@@ -34,6 +34,7 @@ use crate::{
     definition::{MirroredTopic, MissingRecords, Phase, matches_pattern},
     deleted_keys,
     groups::GroupCopier,
+    offset_map::OffsetMap,
     offsets::read,
     record_scan::{offset, unreadable},
     returned_records::last_equal_positions,
@@ -63,24 +64,14 @@ pub struct ReturnedRecords {
     pub unsupported_groups: BTreeSet<String>,
 }
 
-/// Maps the local offsets of records received since the promotion to their offsets at the source.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct OffsetMap {
-    /// The first local and source offsets of each range in which the two advance in lockstep.
-    ranges: Vec<(Offset, Offset)>,
-    /// The offset of the next record at the source.
-    next: Offset,
-    /// The progress of an earlier process: corresponding positions here and at the source. Since
-    /// then, compaction and retention may have removed earlier records here.
-    known: (Offset, Offset),
-}
-
 /// A partition that is copied back.
 struct ReturnedPartition {
     /// The partition at the source.
     source: TopicPartition,
     /// The first offset that only this cluster has.
     start: Offset,
+    /// The end of the records that the mirror has copied from the source.
+    copied_end: Offset,
     /// The source offset that corresponds to `start`.
     source_start: Offset,
     /// The local log start offset.
@@ -94,8 +85,6 @@ struct ReturnedPartition {
     foreign: Range<Offset>,
     /// The offsets in this cluster that were deleted before they were copied back.
     deleted: Vec<Range<Offset>>,
-    /// Whether compaction has removed records that were written after the promotion.
-    has_gaps: bool,
 }
 
 /// Copies promoted topics back to the source.
@@ -178,7 +167,7 @@ impl<'a> SwitchBack<'a> {
     /// after the promotion or because the records were never copied. Groups skip these offsets.
     pub fn source_only(&self) -> Vec<(TopicPartition, Range<Offset>)> {
         let ranges = self.partitions.values().flat_map(|it| {
-            [it.start..it.source_start, it.foreign.clone()].map(|range| (it.source.clone(), range))
+            [it.copied_end..it.source_start, it.foreign.clone()].map(|range| (it.source.clone(), range))
         });
         ranges.filter(|(_, range)| !range.is_empty()).collect()
     }
@@ -265,7 +254,7 @@ impl<'a> SwitchBack<'a> {
                 failures.push(Check::failure(&format!("transactions {}", here.topic), detail));
             }
             let subject = format!("keys {}", here.topic);
-            if partition.has_gaps && !self.accepted.contains(&subject) {
+            if partition.map.has_gaps && !self.accepted.contains(&subject) {
                 failures
                     .extend(or_failure(&subject, partition.check_keys(self.mirror, here, &subject).await));
             }
@@ -277,7 +266,7 @@ impl<'a> SwitchBack<'a> {
     async fn write(&mut self, records: &FetchedRecords) -> Result<(), MirrorError> {
         let here = TopicPartition::new(&*records.topic, records.partition);
         let Some(partition) = self.partitions.get_mut(&here) else { return Ok(()) };
-        partition.has_gaps |= match Batch::split_first(records.batches()) {
+        partition.map.has_gaps |= match Batch::split_first(records.batches()) {
             // The batch that ends the import never had a record.
             Ok((first, rest)) if first.header().next_offset() <= partition.start + 1 => {
                 Batch::has_gaps(partition.start + 1, rest)
@@ -323,6 +312,13 @@ impl<'a> SwitchBack<'a> {
                 let Mirror { name, store, .. } = self.mirror;
                 let change = |state: &mut MirroredTopic| {
                     state.returned_to.clone_from(&progress);
+                    let disturbed = self
+                        .partitions
+                        .values()
+                        .filter(|it| !it.foreign.is_empty() && it.source.topic == topic);
+                    state
+                        .undisturbed_from
+                        .extend(disturbed.map(|it| (it.source.partition, it.map.undisturbed_from)));
                     state.is_recovered = false;
                 };
                 store.update_topic(name, &topic, change).await?;
@@ -476,15 +472,16 @@ async fn find_partitions(
         let here = TopicPartition::new(state.name.clone(), source.partition);
         let progress = state.returned_to.get(index).copied().unwrap_or((start, source_start));
         let deleted = state.not_returned.iter().filter(|range| range.partition == here.partition);
+        let undisturbed_from = state.undisturbed_from.get(&here.partition).copied().unwrap_or(start);
         let returned = ReturnedPartition {
             source,
             start,
             source_start,
             log_start: log_starts.get(&here).copied().flatten().unwrap_or_default(),
             progress,
-            map: OffsetMap::new((start, source_start), progress),
+            map: OffsetMap::new((start, source_start), progress, undisturbed_from),
             known_end: *end,
-            has_gaps: false,
+            copied_end: state.uncopied_from.get(&here.partition).copied().unwrap_or(start),
             foreign: *end..*end,
             deleted: deleted.map(|range| range.start..range.end).collect(),
         };
@@ -534,7 +531,7 @@ impl ReturnedPartition {
             if log_start > self.start { self.source_start + (log_start - self.start - 1) } else { log_start };
         let is_compared = |offset: &Offset| {
             *offset >= first
-                && !(self.start..self.source_start).contains(offset)
+                && !(self.copied_end..self.source_start).contains(offset)
                 && !self.foreign.contains(offset)
         };
         let found =
@@ -561,6 +558,9 @@ impl ReturnedPartition {
             self.foreign.start = there;
             self.progress = (next, self.known_end);
             self.map.known = self.progress;
+            if !self.foreign.is_empty() {
+                self.map.undisturbed_from = next;
+            }
         }
         Ok(())
     }
@@ -568,69 +568,16 @@ impl ReturnedPartition {
     /// Records that everything before a position in this cluster has been copied back.
     fn advance(&mut self, here: Offset) {
         // Below the known progress, the count may be too low because records may have been removed.
-        if here > self.progress.0 {
+        if here >= self.progress.0 {
             self.map.reach(here);
             self.progress = (here, self.map.next);
         }
     }
 }
 
-impl OffsetMap {
-    /// `start` pairs the first local-only offset with its offset at the source.
-    fn new(start: (Offset, Offset), known: (Offset, Offset)) -> Self {
-        Self { ranges: vec![start], next: start.1, known }
-    }
-
-    /// Corrects the count once `here` reaches the known progress.
-    fn reach(&mut self, here: Offset) {
-        let (known, there) = self.known;
-        if here >= known && self.next < there {
-            self.ranges.push(self.known);
-            self.next = there;
-        }
-    }
-
-    /// Adds the next visible record of this cluster. Returns its offset at the source.
-    fn push(&mut self, here: Offset) -> Offset {
-        self.reach(here);
-        let there = self.next;
-        let is_continued = self.ranges.last().is_some_and(|(first, at)| here - *first == there - *at);
-        if !is_continued {
-            self.ranges.push((here, there));
-        }
-        self.next = there + 1;
-        there
-    }
-
-    /// Translates a local position to a source position, clamped to the records mapped so far.
-    fn translate(&self, here: Offset) -> Offset {
-        let index = self.ranges.partition_point(|(first, _)| *first <= here);
-        let Some((first, at)) = index.checked_sub(1).and_then(|index| self.ranges.get(index)) else {
-            return here;
-        };
-        let end = self.ranges.get(index).map_or(self.next, |(_, at)| *at);
-        (*at + (here - *first)).min(end)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn map(start: (i64, i64), known: (i64, i64)) -> OffsetMap {
-        let pair = |(here, there)| (Offset(here), Offset(there));
-        OffsetMap::new(pair(start), pair(known))
-    }
-
-    #[test]
-    fn positions_are_translated_by_counting_records() {
-        let mut map = map((10, 10), (10, 10));
-        // Offset 10 ended the import, and 13 is the marker of a transaction.
-        let offsets = [11, 12, 14, 15].map(|here| map.push(Offset(here)).0);
-        assert_eq!(offsets, [10, 11, 12, 13]);
-        let translated = [5, 10, 11, 12, 13, 14, 15, 16, 99].map(|here| map.translate(Offset(here)).0);
-        assert_eq!(translated, [5, 10, 10, 11, 12, 12, 13, 14, 14]);
-    }
 
     #[test]
     fn only_deleted_records_after_the_progress_are_missing() {
@@ -647,24 +594,5 @@ mod tests {
         assert_eq!(check(Some(10), 15), [(11, 15)]);
         assert_eq!(check(Some(20), 20), [(11, 15)]);
         assert_eq!(check(Some(20), 25), [(11, 15), (20, 25)]);
-    }
-
-    #[test]
-    fn records_follow_those_that_only_the_source_has() {
-        let mut map = map((10, 15), (10, 15));
-        let offsets = [11, 12].map(|here| map.push(Offset(here)).0);
-        assert_eq!(offsets, [15, 16]);
-        let translated = [9, 10, 11, 12, 13].map(|here| map.translate(Offset(here)).0);
-        assert_eq!(translated, [9, 15, 15, 16, 17]);
-    }
-
-    #[test]
-    fn compaction_does_not_change_the_offsets_of_later_records() {
-        // An earlier process has returned the offsets 10 to 19. Only 12 and 15 are left.
-        let mut map = map((10, 10), (20, 20));
-        let offsets = [12, 15, 20, 21].map(|here| map.push(Offset(here)).0);
-        assert_eq!(offsets, [10, 11, 20, 21]);
-        let translated = [12, 15, 16, 20, 21, 22].map(|here| map.translate(Offset(here)).0);
-        assert_eq!(translated, [10, 11, 12, 20, 21, 22], "groups can read records again, but skip none");
     }
 }

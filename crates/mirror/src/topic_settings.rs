@@ -62,8 +62,11 @@ impl DesiredTopic {
                 desired.unsupported.push(format!("{name}={value}"));
             }
         }
-        // Our default must not replace a rule that this version does not understand.
-        if REMOVAL_SETTINGS.iter().any(|name| configs.get(*name) != desired.configs.get(*name)) {
+        // Our default must not replace a rule that this version does not understand. A read-only
+        // topic has no retention, and its copy becomes writable.
+        if topic_config::is_read_only(configs)
+            || REMOVAL_SETTINGS.iter().any(|name| configs.get(*name) != desired.configs.get(*name))
+        {
             desired
                 .configs
                 .extend(["retention.bytes", "retention.ms"].map(|name| (name.to_owned(), "-1".to_owned())));
@@ -109,6 +112,12 @@ impl DesiredTopic {
         } else if !self.is_source_protected {
             self.keeps_records = Some(format!("only the copy has `{PROTECTION}`; {advice}"));
         }
+    }
+
+    /// Whether the copy is compacted and keeps keys from before the source's first offset.
+    pub(crate) fn keeps_old_keys(&self) -> bool {
+        let config = TopicConfig::new(&self.configs);
+        config.cleanup_policy.compact && (config.deletion_protection || self.keeps_records.is_some())
     }
 
     /// Returns the request that creates the topic as read-only.
@@ -243,5 +252,11 @@ mod tests {
         let writable = desired_with(&[], &[("read.only", "false"), ("retention.ms", "7")]);
         assert_eq!(writable.change(&existing), None, "the copy stays read-only");
         assert_eq!(writable.unsupported, ["read.only=false"]);
+    }
+
+    #[test]
+    fn the_copy_of_an_archive_has_no_retention() {
+        let archive = desired_with(&[("read.only", "true"), ("retention.ms", "5")], &[]);
+        assert_eq!((&*archive.configs["retention.ms"], archive.keeps_records), ("-1", None));
     }
 }

@@ -58,7 +58,23 @@ pub(super) async fn check_offsets(selection: &Selection<'_>) -> Result<Vec<Check
     let copied = GroupCopier::new(selection.mirror, Side::Target).dry_run().copy(&translate).await?;
     let detail =
         "it has used this cluster and keeps its offsets here; if that was a test, delete the group here";
-    Ok(copied.skipped.iter().map(|group| Check::warning(&format!("group {group}"), detail)).collect())
+    let used = copied.skipped.into_iter().map(|group| (group, detail));
+    let detail =
+        "it has offsets here, but does not exist at the source; if you deleted it there, delete it here too";
+    let groups = used.chain(groups_only_here(selection).await?.into_iter().map(|group| (group, detail)));
+    Ok(groups.map(|(group, detail)| Check::warning(&format!("group {group}"), detail)).collect())
+}
+
+/// Returns the groups that have offsets in the copies, and that the source does not list.
+async fn groups_only_here(selection: &Selection<'_>) -> Result<Vec<String>, MirrorError> {
+    let Mirror { source, target, .. } = selection.mirror;
+    let mut groups = target.groups().await?;
+    groups.extend(target.share_groups().await?);
+    for listed in source.cluster.groups().await? {
+        groups.remove(&listed.group_id);
+    }
+    groups.retain(|_, offsets| offsets.keys().any(|it| selection.offsets.target_ends.contains_key(it)));
+    Ok(groups.into_keys().collect())
 }
 
 async fn check_group(

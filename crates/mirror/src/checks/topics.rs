@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use backup::replicas::ReplicaPolicy;
+use backup::{defaults::BrokerDefaults, replicas::ReplicaPolicy};
 use explain::text::count;
+use http_api::TopicInfo;
 use kafka_client::ErrorCode;
 use metadata_client::api;
-use settings::TopicConfig;
+use settings::{TopicConfig, topic_config::is_read_only};
 
 use super::{Check, CurrentTopics, Selection};
 use crate::{
@@ -24,9 +25,6 @@ pub(crate) fn of_state(topic: &str, state: &MirroredTopic) -> Vec<Check> {
     for failure in state.all_failures() {
         let partition = failure.partition.map(|id| format!("partition {id}: ")).unwrap_or_default();
         checks.push(Check::failure(&subject, format!("{partition}{}", failure.reason)));
-    }
-    if !state.is_copy && state.promoted_at.is_empty() && checks.is_empty() {
-        checks.push(Check::failure(&subject, format!("it has not been compared with the source; {WAIT}")));
     }
     if !state.unverified.is_empty() {
         let partitions = count(state.unverified.len(), "partition");
@@ -91,12 +89,26 @@ pub(super) async fn check_settings(
     let brokers = controllers.metadata.call(&api::brokers()).await?.len();
     let replicas = ReplicaPolicy::read(&target.cluster, brokers).await?;
     let mut checks = Vec::new();
+    // Other products have no such pause, and need not allow this request.
+    if BrokerDefaults::read(&source.cluster, &current.known).await.is_ok_and(|it| it.is_cleanup_paused()) {
+        let detail = "the source has `log.cleanup.paused`, so its settings may remove records here that it \
+                      keeps; check them and resume its cleanup, or add --accept retention";
+        checks.push(Check::failure("retention", detail));
+    }
     for (topic, name) in selection.names {
         let there = current.known.topics.get(topic.as_str()).zip(configs.get(topic));
         // The check of the lag reports missing topics.
         let Some(((found, configs), here)) = there.zip(existing.get(name.as_str())) else { continue };
         let mut desired = DesiredTopic::new(definition, found, configs, brokers);
         desired.keep_protection(here);
+        if let Some(state) = current.states.get(topic) {
+            checks.extend(check_copy(selection, topic, &state.value, here, &desired));
+        }
+        if is_read_only(configs) && desired.stricter_override.is_none() {
+            let detail =
+                "it is read-only at the source, so its copy has no retention; set one after the promotion";
+            checks.push(Check::warning(&format!("topic {topic}"), detail));
+        }
         if let Some(setting) =
             TopicConfig::new(&desired.configs).stricter_setting_in(&TopicConfig::new(&here.configs))
         {
@@ -116,4 +128,26 @@ pub(super) async fn check_settings(
         checks.extend(warning.map(|warning| Check::warning("replicas", warning)));
     }
     Ok(checks)
+}
+
+/// Finds the problems that the copying process has not seen, because it is stopped or slow.
+fn check_copy(
+    selection: &Selection<'_>,
+    topic: &str,
+    state: &MirroredTopic,
+    here: &TopicInfo,
+    desired: &DesiredTopic,
+) -> Option<Check> {
+    let subject = format!("topic {topic}");
+    if state.copy_id != Some(here.topic_id.0) && state.promoted_at.is_empty() && state.failures.is_empty() {
+        return Some(Check::failure(&subject, format!("it has not been compared with the source; {WAIT}")));
+    }
+    let id = selection.offsets.overtaken.iter().find(|it| it.topic == topic)?.partition;
+    let detail = format!("the source has deleted uncopied records of partition {id}");
+    Some(if desired.keeps_old_keys() {
+        let advice = "delete the topic here to copy it again";
+        Check::failure(&subject, format!("{detail}, which may include tombstones of older keys; {advice}"))
+    } else {
+        Check::warning(&subject, detail)
+    })
 }

@@ -10,7 +10,7 @@ use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
 
 use crate::{
     dmq,
-    lost_cluster::{SHARE_GROUP, share_position},
+    lost_cluster::{GROUP, SHARE_GROUP, position, share_position},
     mirrors::addresses,
     producing::client,
     rest::Rest,
@@ -283,4 +283,73 @@ async fn no_record_overtakes_one_that_the_source_refuses() {
     command(&old, "topic config mails --reset max.message.bytes").await;
     expect(&new, "mirror back old", 0, &[]).await;
     assert!(command(&old, "consume mails").await == format!("old\n{all}"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changes_while_the_mirror_is_stopped_lose_and_revive_nothing() {
+    let ((old, source), (_new, target)) = (start().await, start().await);
+    for topic in ["replaced", "keys", "lagging"] {
+        command(&source, &format!("topic create {topic} -p 1")).await;
+        produce(&source, topic, "first\n").await;
+    }
+    let backups = source.directory().join("backups").display().to_string();
+    command(&source, &format!("backup create {backups}")).await;
+    command(&target, &format!("mirror start old --from {}", addresses(&old))).await;
+    for topic in ["replaced", "keys", "lagging"] {
+        expect(&target, &format!("consume {topic}"), 0, &["first"]).await;
+    }
+    command(&target, "mirror stop old").await;
+    wait_until("no broker copies", DEADLINE, async || {
+        !command(&target, "kv list _mirrors/runners/").await.contains("runners/old")
+    })
+    .await;
+    for topic in ["replaced", "keys", "lagging"] {
+        produce(&source, topic, "second\nthird\n").await;
+    }
+    for topic in ["replaced", "keys"] {
+        command(&source, &format!("topic trim {topic} --before-offset 3 --execute")).await;
+    }
+
+    command(&target, "topic delete replaced").await;
+    command(&target, &format!("backup restore {backups} --topic replaced --read-only")).await;
+    command(&target, &format!("{PROMOTE} --topic replaced --force")).await;
+    assert_eq!(command(&target, "consume replaced").await, "first\n");
+
+    for shell in [&source, &target] {
+        command(shell, "topic config keys -c cleanup.policy=compact,delete -c deletion.protection=true")
+            .await;
+    }
+    expect(&target, &format!("{PROMOTE} --topic keys"), 1, &["may include tombstones"]).await;
+
+    command(&source, "cluster config -c log.cleanup.paused=true").await;
+    expect(&target, &format!("{PROMOTE} --topic lagging"), 1, &["log.cleanup.paused"]).await;
+    command(&target, &format!("{PROMOTE} --topic lagging --force")).await;
+    expect(&target, "mirror back old --topic lagging", 0, &["offsets 1 to 3 exist only at the source"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn groups_keep_their_positions_when_offsets_are_copied_again() {
+    let ((old, source), (new, target)) = (start().await, start().await);
+    let (there, here) = (client(&old), client(&new));
+    command(&source, "topic create orders -p 1").await;
+    produce(&source, "orders", "a\nb\n").await;
+    for group in [GROUP, "gone"] {
+        there.set_committed_offsets(group, &position("orders", 2)).await.unwrap();
+    }
+    command(&target, &format!("mirror start old --from {}", addresses(&old))).await;
+    let is_copied = async |group| here.committed_offsets(group).await.unwrap() == position("orders", 2);
+    wait_until("the groups are copied", DEADLINE, async || is_copied(GROUP).await && is_copied("gone").await)
+        .await;
+    command(&source, "group delete gone").await;
+    command(&target, &format!("group delete {GROUP}")).await;
+    wait_until("the group is copied again", DEADLINE, async || is_copied(GROUP).await).await;
+    expect(&target, PROMOTE, 0, &["group gone"]).await;
+
+    // Offset 2 has ended the import.
+    produce(&target, "orders", "c\nd\ne\nf\n").await;
+    here.set_committed_offsets(GROUP, &position("orders", 6)).await.unwrap();
+    command(&target, "mirror back old").await;
+    command(&target, "topic trim orders --before-offset 6 --execute").await;
+    command(&target, "mirror back old").await;
+    assert_eq!(there.committed_offsets(GROUP).await.unwrap(), position("orders", 5));
 }
