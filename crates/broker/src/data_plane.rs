@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use cluster_link::{
-    broker_config::LiveConfig, controller_link::ControllerLink, image::SharedImage, producer_ids::ProducerIds,
+    broker_config::LiveConfig, controller_link::ControllerLink, image::SharedImage, peer_time::PeerClocks,
+    producer_ids::ProducerIds,
 };
 use common::IncarnationId;
 use coordinator_runtime::{
@@ -62,7 +63,7 @@ impl DataPlane {
         let metadata = MetadataClient::new(http.clone(), nodes, MetadataClientOptions::default());
         let config = LiveConfig::new(settings.broker_id, settings.config.clone(), Arc::clone(image));
         let partitions = Partitions::new(settings.partitions(), config, Arc::clone(&settings.log_disk));
-        start_wall_clock(settings, tasks, http, data_dirs, &partitions);
+        start_wall_clock(settings, tasks, http, image, data_dirs, &partitions);
         start_tier(settings, tasks, image, &partitions, link, &metadata)?;
         let directories = DirectoryMonitor::default();
         publish(data_dirs, partitions.services().log_dirs());
@@ -191,12 +192,21 @@ fn start_wall_clock(
     settings: &Settings,
     tasks: &Tasks,
     http: &HttpClient,
+    image: &SharedImage,
     data_dirs: &DataDirs,
     partitions: &Partitions,
 ) {
     let services = partitions.services();
     let config = services.config().clone();
-    services.wall_clock().start(tasks, http, &settings.metadata_nodes, config, data_dirs.first().path());
+    let peers = PeerClocks { broker_id: settings.broker_id, image: Arc::clone(image) };
+    services.wall_clock().start(
+        tasks,
+        http,
+        &settings.metadata_nodes,
+        config,
+        peers,
+        data_dirs.first().path(),
+    );
 }
 
 /// Starts serving job queues.

@@ -9,6 +9,7 @@
 //! - [`broker_config`] provides this broker's settings, under their Kafka names.
 //! - [`producer_ids`] allocates ids for idempotent producers.
 //! - [`wall_clock`] compares the wall clock with the clocks of the controllers.
+//! - [`peer_time`] gives a new broker the time that the others trust.
 //! - [`metrics`] defines the link's metrics.
 
 pub mod broker_config;
@@ -19,6 +20,7 @@ pub mod image;
 pub mod image_file;
 pub mod key_file;
 pub mod metrics;
+pub mod peer_time;
 pub mod producer_ids;
 pub mod quorum_file;
 pub mod state_machine;

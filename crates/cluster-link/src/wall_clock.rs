@@ -31,6 +31,7 @@ use settings::broker_config::CLOCK_JUMP_PAUSE_MS;
 
 use crate::{
     broker_config::LiveConfig,
+    peer_time::{PeerClocks, PeerTime},
     trusted_time::{TimeFile, TrustedTime},
 };
 
@@ -82,7 +83,8 @@ impl From<WallTime> for LeaderTime {
 /// The result of comparing the wall clock with the controllers' clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockState {
-    /// A majority of the controllers has not yet responded since the process started.
+    /// A majority of the controllers has not yet responded since the process started, or a new
+    /// broker has not reached the other brokers.
     Unknown,
     /// The controllers' clocks disagree with each other.
     Disputed,
@@ -175,14 +177,18 @@ impl WallClock {
         WallTime { ms: agreed.ms, ..self.check_for_jump(agreed) }
     }
 
+    /// Returns the last accepted time, continued on the monotonic clock, in ms since 1970.
+    pub fn trusted_ms(&self) -> Option<i64> {
+        time_at(&self.shared.trusted_offset_ms, self.monotonic_ms())
+    }
+
     fn agreed_time(&self) -> WallTime {
         let controllers_ms = time_at(&self.shared.offset_ms, self.monotonic_ms());
         likely_time(clock::timestamp_ms(), controllers_ms, self.shared.agreeing.load(Ordering::Relaxed))
     }
 
     fn check_for_jump(&self, agreed: WallTime) -> WallTime {
-        let trusted_ms = time_at(&self.shared.trusted_offset_ms, self.monotonic_ms());
-        let checked = likely_time(agreed.ms, trusted_ms, 1);
+        let checked = likely_time(agreed.ms, self.trusted_ms(), 1);
         WallTime { is_confirmed: agreed.is_confirmed && checked.is_confirmed, ..checked }
     }
 
@@ -244,12 +250,13 @@ impl WallClock {
         http: &HttpClient,
         nodes: &[String],
         config: LiveConfig,
+        peers: PeerClocks,
         data_dir: &Path,
     ) {
         let file = TimeFile::new(data_dir);
         let (clock, http, nodes) = (self.clone(), http.clone(), nodes.to_vec());
         tasks.spawn(TaskKind::Background, "wall-clock", move |stop| async move {
-            clock.run(&stop, &http, &nodes, &config, file).await;
+            clock.run(&stop, &http, &nodes, &config, &peers, file).await;
         });
     }
 
@@ -259,12 +266,14 @@ impl WallClock {
         http: &HttpClient,
         nodes: &[String],
         config: &LiveConfig,
+        peers: &PeerClocks,
         mut file: TimeFile,
     ) {
         let stored_offset_ms = file.read().await.map(|stored_ms| stored_ms - self.monotonic_ms());
         // Clients can write before the controllers have responded.
         self.shared.trusted_offset_ms.store(stored_offset_ms.unwrap_or(UNKNOWN), Ordering::Relaxed);
-        let mut trusted = TrustedTime::new(stored_offset_ms);
+        let mut trusted = stored_offset_ms.map(|offset_ms| TrustedTime::new(Some(offset_ms)));
+        let started = tokio::time::Instant::now();
         let mut was_confirmed = None;
         // Before the first responses, the clock is not confirmed. This is normal and not logged.
         let mut has_responses = false;
@@ -276,8 +285,19 @@ impl WallClock {
                 let Some(offsets_ms) = stop.or(self.ask(http, nodes)).await else { return };
                 has_responses |= self.update(&offsets_ms, nodes.len());
             }
-            self.update_trust(&mut trusted, config.get(CLOCK_JUMP_PAUSE_MS));
-            if has_responses {
+            let pause = config.get(CLOCK_JUMP_PAUSE_MS);
+            if trusted.is_none() {
+                trusted = match stop.or(peers.ask(http)).await {
+                    Some(PeerTime::Known(ms)) => Some(TrustedTime::new(Some(ms - self.monotonic_ms()))),
+                    Some(PeerTime::Unavailable) if started.elapsed() < pause => None,
+                    Some(PeerTime::Absent | PeerTime::Unavailable) => Some(TrustedTime::new(None)),
+                    None => return,
+                };
+            }
+            if let Some(trusted) = &mut trusted {
+                self.update_trust(trusted, pause);
+            }
+            if has_responses && self.state() != ClockState::Unknown {
                 self.report(&mut was_confirmed);
             }
             if let Some(now_ms) = self.now().confirmed_ms() {

@@ -66,6 +66,9 @@ pub struct StorageStatus {
     pub controller: Option<FollowedController>,
     /// Version of the broker's metadata image.
     pub metadata_version: MetadataVersion,
+    /// The last wall time that the broker accepted, continued on its monotonic clock, in Unix
+    /// milliseconds. `null` if it has never accepted one.
+    pub trusted_time: Option<i64>,
     /// Result of recent heartbeats.
     pub heartbeat: HeartbeatStatus,
     /// Replicas that are assigned to the broker.

@@ -71,6 +71,11 @@ pub fn readyz() -> Call<Readiness> {
     Call::read(format!("{}?verbose=true", paths::READYZ))
 }
 
+/// Returns the state of a broker and its replicas.
+pub fn storage_status() -> Call<http_api::StorageStatus> {
+    Call::read(paths::STORAGE_STATUS)
+}
+
 /// Returns the metadata of the whole cluster.
 pub fn cluster() -> Call<ClusterImage> {
     Call::read(paths::CLUSTER)

@@ -38,6 +38,7 @@ pub(super) async fn status(State(context): State<Arc<Context>>) -> Json<StorageS
             term: controller.term.max(link.term),
         }),
         metadata_version: link.metadata_version.unwrap_or_default(),
+        trusted_time: context.partitions.services().wall_clock().trusted_ms(),
         heartbeat: HeartbeatStatus {
             last_success: link
                 .last_success

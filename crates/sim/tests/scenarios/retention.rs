@@ -254,3 +254,19 @@ fn writes_during_a_jump_back_survive_the_correction() {
         assert_eq!(group["offsets"][0]["offset"], 2, "{group}");
     });
 }
+
+#[test]
+fn a_new_broker_does_not_trust_a_time_that_the_others_doubt() {
+    scenario(async |cluster| {
+        let old = BrokerFixture::start(cluster, &FREQUENT_CHECKS).await;
+        fill(&old, "orders", &[]).await;
+        sleep_ms(ROUNDS_MS).await;
+        move_clocks(cluster, 8).await;
+        cluster.start_brokers(&[102], &FREQUENT_CHECKS).await;
+        cluster.move_clock(102, 8 * 86_400_000).await;
+        reassign(cluster, "orders", &[102]).await;
+        sleep_ms(2 * ROUNDS_MS).await;
+        let new = BrokerFixture::of(cluster, 102);
+        assert!(has_all_records(&new, "orders").await && reports(&new, "clock-jump").await);
+    });
+}
