@@ -25,7 +25,7 @@ pub struct ClusterImage {
     pub quorum_id: Option<QuorumId>,
     /// Version of this image, which is also the response's ETag.
     pub version: MetadataVersion,
-    /// Time of the change with this version, in Unix milliseconds. Absent if the change has expired.
+    /// Time of the change with this version, in Unix milliseconds. Absent if it has expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<u64>,
     /// Always `true`: this is a full image. The response to `?since=` is a full image if the
@@ -116,7 +116,7 @@ pub struct DeltaSet {
     pub from_version: MetadataVersion,
     /// The version after all changes.
     pub version: MetadataVersion,
-    /// Time of the change with this version, in Unix milliseconds. Absent if the change has expired.
+    /// Time of the change with this version, in Unix milliseconds. Absent if it has expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<u64>,
     /// The changes in order. Empty if nothing has changed.

@@ -317,6 +317,7 @@ async fn metadata_is_returned_as_image_as_deltas_or_as_unchanged() {
             "activeMetadataNodes",
             "brokerConfigs",
             "brokers",
+            "changedAt",
             "clusterId",
             "controllerInfo",
             "controllerLeaderId",
