@@ -12,8 +12,8 @@ use coordinator::{
     JobId,
     jobs::{
         BodyChunk, ChunkState, CronExpression, FinishedJob, JobBody, JobContent, JobFailure, JobKey,
-        JobLease, JobPhase, JobProgress, JobRecord, JobResult, QueueSettings, Recurrence, Schedule,
-        SourcePartition, StoredBody, StoredJob, StoredQueue,
+        JobLease, JobPhase, JobProgress, JobRecord, JobResult, PartitionCounts, QueueSettings, Recurrence,
+        Schedule, SourcePartition, StoredBody, StoredJob, StoredQueue,
     },
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -67,6 +67,8 @@ struct ContentValue {
     expires_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     max_attempts: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    order_key: Option<u64>,
     /// Absent if the body follows the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stored: Option<StoredBodyValue>,
@@ -87,6 +89,8 @@ struct FinishedValue {
     number: u64,
     result: ResultValue,
     finished_ms: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    digest: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lease: Option<Uuid>,
 }
@@ -115,6 +119,9 @@ struct ProgressValue {
     failed_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     error: Option<Arc<str>>,
+    /// The numbers of partitions of the delay topic and of its target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    partitions: Option<(usize, usize)>,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -315,6 +322,7 @@ fn decode_job(stored: JobValue, body: &[u8]) -> StoredJob {
             run_at_ms: content.run_at_ms,
             expires_ms: content.expires_ms,
             max_attempts: content.max_attempts,
+            order_key: content.order_key,
         }),
         JobValue::Finished(finished) => StoredJob::Finished(FinishedJob {
             number: finished.number,
@@ -324,6 +332,7 @@ fn decode_job(stored: JobValue, body: &[u8]) -> StoredJob {
                 ResultValue::Expired => JobResult::Expired,
             },
             finished_ms: finished.finished_ms,
+            digest: finished.digest,
             lease: finished.lease.map(JobLease),
         }),
     }
@@ -394,6 +403,7 @@ impl From<JobContent> for ContentValue {
             run_at_ms: content.run_at_ms,
             expires_ms: content.expires_ms,
             max_attempts: content.max_attempts,
+            order_key: content.order_key,
             stored,
         }
     }
@@ -407,7 +417,13 @@ impl From<FinishedJob> for FinishedValue {
             JobResult::Expired => ResultValue::Expired,
         };
         let lease = finished.lease.map(|lease| lease.0);
-        Self { number: finished.number, result, finished_ms: finished.finished_ms, lease }
+        Self {
+            number: finished.number,
+            result,
+            finished_ms: finished.finished_ms,
+            digest: finished.digest,
+            lease,
+        }
     }
 }
 
@@ -428,6 +444,7 @@ impl From<JobProgress> for ProgressValue {
             lease_ms,
             failed_ms,
             error,
+            partitions: progress.partitions.map(|it| (it.delay_topic, it.target)),
         }
     }
 }
@@ -449,6 +466,7 @@ impl From<ProgressValue> for JobProgress {
             attempt: value.attempt,
             lease: value.lease.map(JobLease),
             failure,
+            partitions: value.partitions.map(|(delay_topic, target)| PartitionCounts { delay_topic, target }),
         }
     }
 }
@@ -494,6 +512,7 @@ mod tests {
             enqueued_ms: 1,
             run_at_ms: 2,
             expires_ms: Some(5),
+            order_key: Some(u64::MAX),
             max_attempts: None,
         };
         let stored = StoredBody { upload, size_bytes: 9, digest: u64::MAX, offsets: Arc::from([Offset(4)]) };
@@ -501,9 +520,17 @@ mod tests {
             number: 3,
             result: JobResult::Cancelled,
             finished_ms: 8,
+            digest: Some(7),
             lease: Some(JobLease(upload)),
         };
-        let progress = |phase, failure| JobProgress { phase, run_at_ms: 6, attempt: 2, lease: None, failure };
+        let progress = |phase, failure| JobProgress {
+            phase,
+            run_at_ms: 6,
+            attempt: 2,
+            lease: None,
+            failure,
+            partitions: Some(PartitionCounts { delay_topic: 1, target: 2 }),
+        };
         let failure = JobFailure { at_ms: 4, error: "no disk space".into() };
         let schedule = |recurrence| Schedule {
             number: 4,

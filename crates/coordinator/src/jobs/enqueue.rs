@@ -26,6 +26,8 @@ pub struct NewJob {
     pub expires_ms: Option<i64>,
     /// Overrides the queue's setting.
     pub max_attempts: Option<u32>,
+    /// See [`JobContent::order_key`].
+    pub order_key: Option<u64>,
 }
 
 /// The time of the first attempt.
@@ -146,7 +148,9 @@ impl Queue {
                 // The queue already has a copy of the body, or no longer needs it.
                 remove_chunks(context, &new.body);
             }
-            let is_same = current.is_none_or(|current| current.has_content_of(&new.body));
+            let digest = self.finished.get(&new.id).and_then(|finished| finished.digest);
+            let is_same = current.is_none_or(|current| current.has_content_of(&new.body))
+                && digest.is_none_or(|digest| digest == new.body.digest());
             return if is_same { Ok(known) } else { Err(JobsError::JobExists) };
         }
         if !context.budget.has_room(job_memory_bytes(&new.id, &new.body), memory_bytes_max) {
@@ -163,6 +167,7 @@ impl Queue {
             run_at_ms,
             expires_ms: new.expires_ms,
             max_attempts: new.max_attempts,
+            order_key: new.order_key,
         };
         context.record(JobRecord::Job(self.key(&new.id), Some(StoredJob::Active(content.clone()))));
         let state = self.insert(context, &new.id, Job::new(content));

@@ -18,7 +18,7 @@ pub enum JobsError {
     #[error("only ready or scheduled jobs can be changed")]
     NotWaiting,
     /// A different job with this id already exists.
-    #[error("a job with this id but a different body already exists")]
+    #[error("a job with this id but a different body already exists or has just ended; use another id")]
     JobExists,
     /// The lease no longer holds any of the jobs.
     #[error("the lease has expired, and its jobs are available to other workers")]

@@ -72,6 +72,9 @@ impl JobPlace {
     }
 }
 
+/// The order key, the due time and the sequence number of a delayed record.
+pub(super) type KeyOrder = (u64, i64, u64);
+
 /// The time at which a job needs attention, in ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum JobTimer {
@@ -85,8 +88,14 @@ impl Job {
     /// Creates a job that has not been attempted yet.
     pub(super) fn new(content: JobContent) -> Self {
         let run_at_ms = content.run_at_ms;
-        let progress =
-            JobProgress { phase: JobPhase::Waiting, run_at_ms, attempt: 0, lease: None, failure: None };
+        let progress = JobProgress {
+            phase: JobPhase::Waiting,
+            run_at_ms,
+            attempt: 0,
+            lease: None,
+            failure: None,
+            partitions: None,
+        };
         Self { content, progress, has_progress_record: false }
     }
 
@@ -124,6 +133,11 @@ impl Job {
             }
         };
         JobPlace { state, rank, minor, number: self.content.number }
+    }
+
+    /// Returns the order key of a delayed record, and its position among the records with that key.
+    pub(super) fn key_order(&self) -> Option<KeyOrder> {
+        Some((self.content.order_key?, self.content.run_at_ms, self.content.number))
     }
 
     /// Returns when the job next changes state without a request.

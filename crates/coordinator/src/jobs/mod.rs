@@ -43,7 +43,7 @@ pub use manage::RedrivenJobs;
 pub use queue::JobCounts;
 pub use records::{
     BodyChunk, ChunkState, FinishedJob, JobBody, JobContent, JobFailure, JobKey, JobLease, JobPhase,
-    JobProgress, JobRecord, JobResult, SourcePartition, StoredBody, StoredJob, StoredQueue,
+    JobProgress, JobRecord, JobResult, PartitionCounts, SourcePartition, StoredBody, StoredJob, StoredQueue,
 };
 pub use requests::{
     AckJobs, BeginUpload, Call, CancelJob, ChangeJob, DeleteQueue, DeleteSchedule, DescribeJob,

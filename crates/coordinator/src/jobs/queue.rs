@@ -11,10 +11,10 @@ use std::{
 use common::{Offset, TopicName};
 
 use super::{
-    ChunkState, FinishedJob, JobBody, JobKey, JobLease, JobRecord, JobResult, QueueSettings, Schedule,
-    SourcePartition, StoredJob, StoredQueue,
+    ChunkState, FinishedJob, JobBody, JobKey, JobLease, JobPhase, JobRecord, JobResult, QueueSettings,
+    Schedule, SourcePartition, StoredJob, StoredQueue,
     context::QueueContext,
-    job::{Job, JobPlace, JobState, JobTimer},
+    job::{Job, JobPlace, JobState, JobTimer, KeyOrder},
     rates::JobRates,
     waiting::WaitingWorkers,
 };
@@ -88,6 +88,8 @@ pub(super) struct Queue {
     pub(super) ready_since: BTreeSet<(i64, u64)>,
     /// The jobs of each lease, including finished jobs and those whose lease has expired.
     pub(super) leases: BTreeMap<JobLease, BTreeSet<JobId>>,
+    /// The delayed records that wait for another attempt, with its time in ms since 1970.
+    pub(super) retries: BTreeMap<KeyOrder, i64>,
     pub(super) counts: JobCounts,
     /// Workers waiting for jobs, in order of arrival.
     pub(super) waiting: WaitingWorkers,
@@ -108,6 +110,7 @@ impl Queue {
             order: BTreeMap::new(),
             ready_since: BTreeSet::new(),
             leases: BTreeMap::new(),
+            retries: BTreeMap::new(),
             counts: JobCounts::default(),
             waiting: WaitingWorkers::default(),
             schedules: BTreeMap::new(),
@@ -182,6 +185,9 @@ impl Queue {
         if let Some(lease) = job.progress.lease {
             self.leases.entry(lease).or_default().insert(id.clone());
         }
+        if job.progress.phase == JobPhase::Waiting && job.progress.attempt > 0 {
+            self.retries.extend(job.key_order().map(|order| (order, job.progress.run_at_ms)));
+        }
         context.memory.replace(0, job.memory_bytes(id));
         Box::new(IndexedJob { job, place, timer })
     }
@@ -200,6 +206,9 @@ impl Queue {
         }
         if let Some(lease) = job.progress.lease {
             self.leave_lease(lease, id);
+        }
+        if let Some(order) = job.key_order() {
+            self.retries.remove(&order);
         }
         context.memory.replace(job.memory_bytes(id), 0);
         self.order.remove(&place);
@@ -237,6 +246,7 @@ impl Queue {
             number: job.content.number,
             result,
             finished_ms: context.now.unix_ms,
+            digest: Some(job.content.body.digest()),
             lease: job.progress.lease,
         };
         context.record(JobRecord::Job(self.key(id), Some(StoredJob::Finished(finished))));

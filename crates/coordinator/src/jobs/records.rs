@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use common::{Offset, TopicId, TopicName};
+use common::{Fnv1a, Offset, TopicId, TopicName};
 use uuid::Uuid;
 
 use super::{QueueSettings, Schedule};
@@ -85,6 +85,8 @@ pub struct JobContent {
     pub expires_ms: Option<i64>,
     /// Overrides the queue's setting.
     pub max_attempts: Option<u32>,
+    /// The hash of a delayed record's key. Jobs with equal hashes do not overtake each other.
+    pub order_key: Option<u64>,
 }
 
 /// The body of a job.
@@ -110,6 +112,14 @@ impl JobBody {
         match self {
             Self::Inline(bytes) => bytes.len(),
             Self::Stored(_) => 0,
+        }
+    }
+
+    /// Returns a hash that is the same in all versions.
+    pub(super) fn digest(&self) -> u64 {
+        match self {
+            Self::Inline(bytes) => Fnv1a::default().bytes(bytes).value(),
+            Self::Stored(stored) => stored.digest,
         }
     }
 
@@ -182,6 +192,18 @@ pub struct JobProgress {
     pub lease: Option<JobLease>,
     /// The last failure.
     pub failure: Option<JobFailure>,
+    /// The numbers of partitions at the first attempt to deliver a delayed record.
+    pub partitions: Option<PartitionCounts>,
+}
+
+/// The numbers from which a delayed record's partition follows. Each attempt must use the same
+/// ones, because only that partition recognizes a duplicate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PartitionCounts {
+    /// The number of partitions of the delay topic.
+    pub delay_topic: usize,
+    /// The number of partitions of its target.
+    pub target: usize,
 }
 
 /// The phase of a job that has not ended.
@@ -219,6 +241,9 @@ pub struct FinishedJob {
     pub result: JobResult,
     /// When the job ended, in ms since 1970.
     pub finished_ms: i64,
+    /// The hash of the body, which distinguishes a retry from another job with the same id. Absent
+    /// in older backups.
+    pub digest: Option<u64>,
     /// The last lease. Its worker can repeat the acknowledgement.
     pub lease: Option<JobLease>,
 }

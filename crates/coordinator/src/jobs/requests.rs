@@ -6,7 +6,8 @@ use uuid::Uuid;
 
 use super::{
     AckedJobs, JobDescription, JobLease, JobPage, JobPlace, JobStart, JobState, JobStatus, JobsError, NewJob,
-    OtherJobs, QueueChanges, QueueDescription, Recurrence, RedrivenJobs, Schedule, SourceRange, TakenJob,
+    OtherJobs, PartitionCounts, QueueChanges, QueueDescription, Recurrence, RedrivenJobs, Schedule,
+    SourceRange, TakenJob,
 };
 use crate::{JobId, calls::calls};
 
@@ -68,6 +69,8 @@ pub struct TakeJobs {
     pub waits: bool,
     /// Whether the jobs are taken for delivery to the queue's target topic.
     pub is_delivery: bool,
+    /// For a delivery, the current numbers of partitions. `None` if the target does not exist.
+    pub partitions: Option<PartitionCounts>,
 }
 
 /// Ends a waiting [`TakeJobs`] request. Its reply is empty, unless jobs have already been leased to

@@ -120,6 +120,7 @@ impl Jobs {
             enqueued_ms: now_ms,
             run_at_ms: due_ms,
             expires_ms: None,
+            order_key: None,
             max_attempts: schedule.max_attempts,
         };
         self.context.timers.schedules.insert((schedule.next_ms, schedule.number), key.clone());

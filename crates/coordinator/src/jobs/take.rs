@@ -4,8 +4,8 @@
 use std::{ops::Bound, sync::Arc};
 
 use super::{
-    JobBody, JobLease, JobPhase, JobResult, JobState, Jobs, JobsError, Reply, ReturnJobs, StopWaiting,
-    TakeJobs,
+    JobBody, JobLease, JobPhase, JobResult, JobState, Jobs, JobsError, PartitionCounts, Reply, ReturnJobs,
+    StopWaiting, TakeJobs,
     context::QueueContext,
     job::{JobPlace, PAGE_BYTES},
     queue::Queue,
@@ -34,6 +34,15 @@ pub struct TakenJob {
     pub error: Option<Arc<str>>,
     /// When the lease expires, in ms since 1970.
     pub lease_ends_ms: i64,
+    /// The time of the first attempt in ms since 1970, and the sequence number.
+    pub due: (i64, u64),
+    /// See [`JobContent::order_key`](super::JobContent::order_key).
+    pub order_key: Option<u64>,
+    /// If an earlier job with the same order key waits for another attempt, the time of that
+    /// attempt in ms since 1970.
+    pub blocked_until_ms: Option<i64>,
+    /// The numbers of partitions at the first attempt of a delivery.
+    pub partitions: Option<PartitionCounts>,
 }
 
 impl Jobs {
@@ -122,7 +131,7 @@ impl Queue {
     fn grant(&mut self, context: &mut QueueContext, request: &TakeJobs) -> Vec<TakenJob> {
         let (mut jobs, mut bytes) = (Vec::new(), 0);
         if self.settings.is_paused {
-            return jobs;
+            return Vec::new();
         }
         let mut start = Bound::Unbounded;
         while jobs.len() < request.jobs_max && bytes < PAGE_BYTES {
@@ -140,19 +149,21 @@ impl Queue {
                 job.progress.phase = JobPhase::Taken { ends_ms, length_ms: request.lease_ms };
                 job.progress.attempt = job.progress.attempt.saturating_add(1);
                 job.progress.lease = Some(request.lease);
+                job.progress.partitions = job.progress.partitions.or(request.partitions);
             });
-            if let Some(job) = self.taken(&id) {
+            if let Some(body) = self.jobs.get(&id).map(|it| &it.job.content.body) {
                 // Deliveries also read the stored bodies of all their jobs.
                 let size = if request.is_delivery {
-                    usize::try_from(job.body.size_bytes()).unwrap_or(usize::MAX)
+                    usize::try_from(body.size_bytes()).unwrap_or(usize::MAX)
                 } else {
-                    job.body.inline_bytes()
+                    body.inline_bytes()
                 };
                 bytes = size.saturating_add(bytes);
-                jobs.push(job);
+                jobs.push(id);
             }
         }
-        jobs
+        // Only the jobs that are still waiting now can block others.
+        jobs.iter().filter_map(|id| self.taken(id)).collect()
     }
 
     fn first_ready(&self, start: Bound<JobPlace>) -> Option<(JobPlace, JobId)> {
@@ -173,6 +184,8 @@ impl Queue {
     fn taken(&self, id: &JobId) -> Option<TakenJob> {
         let job = &self.jobs.get(id)?.job;
         let JobPhase::Taken { ends_ms, .. } = job.progress.phase else { return None };
+        let earlier =
+            job.key_order().and_then(|own| self.retries.range((own.0, i64::MIN, 0)..own).next_back());
         Some(TakenJob {
             id: id.clone(),
             body: job.content.body.clone(),
@@ -182,6 +195,10 @@ impl Queue {
             enqueued_ms: job.content.enqueued_ms,
             error: job.progress.failure.as_ref().map(|failure| Arc::clone(&failure.error)),
             lease_ends_ms: ends_ms,
+            due: (job.content.run_at_ms, job.content.number),
+            order_key: job.content.order_key,
+            blocked_until_ms: earlier.map(|(_, retry_ms)| *retry_ms),
+            partitions: job.progress.partitions,
         })
     }
 

@@ -1,6 +1,7 @@
 //! One test for each rule of queues, and random [`histories`].
 
 mod clocks;
+mod deliveries;
 mod histories;
 mod leases;
 mod loading;
@@ -48,6 +49,7 @@ fn new_job(id: &str) -> NewJob {
         start: JobStart::After(0),
         expires_ms: None,
         max_attempts: None,
+        order_key: None,
     }
 }
 
@@ -260,7 +262,15 @@ fn now(ms: i64) -> Now {
 }
 
 fn take_request(number: u128, jobs_max: usize, waits: bool) -> TakeJobs {
-    TakeJobs { queue: queue(), lease: lease(number), jobs_max, lease_ms: 10_000, waits, is_delivery: false }
+    TakeJobs {
+        queue: queue(),
+        lease: lease(number),
+        jobs_max,
+        lease_ms: 10_000,
+        waits,
+        is_delivery: false,
+        partitions: None,
+    }
 }
 
 #[test]
@@ -311,7 +321,7 @@ fn a_repeated_request_gets_the_same_result() {
     assert!(partition.enqueue(new_job("a")).unwrap().is_new);
     assert!(!partition.enqueue(new_job("a")).unwrap().is_new);
     let other = JobBody::Inline(Bytes::from_static(b"other"));
-    assert_eq!(partition.enqueue(NewJob { body: other, ..new_job("a") }), Err(JobsError::JobExists));
+    assert_eq!(partition.enqueue(NewJob { body: other.clone(), ..new_job("a") }), Err(JobsError::JobExists));
     assert_eq!(partition.take(1, 1), ["a"]);
     partition.fail_over(true);
     assert_eq!(partition.take(1, 1), ["a"], "the lease survives a failover");
@@ -319,6 +329,7 @@ fn a_repeated_request_gets_the_same_result() {
     partition.fail_over(true);
     assert_eq!(partition.ack(1).unwrap().acknowledged, 1);
     assert_eq!(partition.enqueue(new_job("a")).unwrap().state, JobState::Done);
+    assert_eq!(partition.enqueue(NewJob { body: other, ..new_job("a") }), Err(JobsError::JobExists));
     partition.wait(400_000);
     assert_eq!(partition.state("a"), None);
     partition.fail_over(true);

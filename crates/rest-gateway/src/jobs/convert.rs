@@ -52,7 +52,7 @@ pub(super) fn new_job(id: &str, body: JobBody, options: &JobOptions) -> Result<s
     }
     let start = job_start(options)?.unwrap_or(JobStart::After(0));
     let (expires_ms, max_attempts) = (options.expires_at, options.max_attempts);
-    Ok(state::NewJob { id: id.into(), body, priority, start, expires_ms, max_attempts })
+    Ok(state::NewJob { id: id.into(), body, priority, start, expires_ms, max_attempts, order_key: None })
 }
 
 /// Checks the times of a job. Returns the time of the next attempt, if the request specifies one.

@@ -17,12 +17,9 @@ use std::{
 
 use bytes::Bytes;
 use common::{Offset, PartitionId, TopicId, TopicName};
-use coordinator::{
-    JobId,
-    jobs::{
-        AckJobs, EnqueueJobs, FailJobs, FetchPositions, JobBody, JobLease, JobStart, ListQueues, NewJob,
-        OtherJobs, SourcePartition, SourceRange, TakeJobs, TakenJob,
-    },
+use coordinator::jobs::{
+    EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, PartitionCounts, SourcePartition,
+    SourceRange, TakeJobs,
 };
 use futures_util::future::join_all;
 use http_api::{
@@ -30,7 +27,6 @@ use http_api::{
     records::{JsonBytes, NewRecord, ReadRecord, RecordHeader, RequestedFormat},
 };
 use runtime::{TaskHandle, TaskKind, Tasks};
-use serde::{Deserialize, Serialize};
 use tokio::{
     sync::MutexGuard,
     time::{Instant, sleep},
@@ -39,6 +35,8 @@ use uuid::Uuid;
 
 use super::{
     delay_headers::{due_ms, is_time, job_id},
+    delayed_record::DelayedRecord,
+    due_records::DueRecords,
     placement::Placement,
     problems, requests,
     take::wait_for_jobs,
@@ -52,9 +50,6 @@ use crate::{
 
 /// Time between two checks for new and deleted delay topics.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Delay before retrying a record that the target did not accept, in ms.
-const RETRY_MS: i64 = 5_000;
 
 /// Pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -96,21 +91,8 @@ struct DelayTopic {
     partitions: usize,
     /// The topic to which the records are written.
     target: TopicName,
-}
-
-/// The body of a job.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct DelayedRecord {
-    idempotency_key: Uuid,
-    /// Absent for a batch that cannot be decoded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    record: Option<NewRecord>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    source: Option<Placement>,
-    /// The reason why the record must not be delivered. Each attempt makes the job dead.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
+    /// 0 if the target does not exist.
+    target_partitions: usize,
 }
 
 /// Records of a delay topic.
@@ -145,8 +127,7 @@ async fn supervise(tasks: Tasks, context: Arc<Context>) {
         });
         for topic in found {
             running.entry(topic).or_insert_with_key(|topic| {
-                let (context, target) = (Arc::clone(&context), TargetPartitions::default());
-                let delivery = Delivery { context, topic: topic.clone(), target };
+                let delivery = Delivery { context: Arc::clone(&context), topic: topic.clone() };
                 tasks.spawn(TaskKind::Background, "jobs.delay_topic", move |stop| async move {
                     let _ = stop.or(delivery.run()).await;
                 })
@@ -168,16 +149,21 @@ async fn find_delay_topics(context: &Context) -> BTreeSet<DelayTopic> {
             // The topic was deleted. Its queue still delivers the waiting records.
             None => (TopicId(Uuid::nil()), 0),
         };
-        Some(DelayTopic { name: queue.name, id, partitions, target })
+        let target_partitions = partition_count(context, &target);
+        Some(DelayTopic { name: queue.name, id, partitions, target, target_partitions })
     });
     topics.collect()
+}
+
+/// Returns 0 if the topic does not exist.
+fn partition_count(context: &Context, topic: &TopicName) -> usize {
+    context.image.read(|state| state.topic(topic.as_str()).map_or(0, |topic| topic.partitions.len()))
 }
 
 /// Reads a delay topic and delivers its records.
 struct Delivery {
     context: Arc<Context>,
     topic: DelayTopic,
-    target: TargetPartitions,
 }
 
 impl Delivery {
@@ -311,16 +297,12 @@ impl Delivery {
         })
     }
 
-    /// Returns 0 if the topic does not exist.
-    fn partition_count(&self, topic: &TopicName) -> usize {
-        self.context.image.read(|state| state.topic(topic.as_str()).map_or(0, |topic| topic.partitions.len()))
-    }
-
     async fn new_job(&self, record: ReadRecord) -> Result<NewJob, Problem> {
         let id = job_id(&record);
         let due = due_ms(&record, self.context.partitions.services().wall_clock().now().ms);
-        let target = self.partition_count(&self.topic.target);
-        let is_aligned = [self.topic.partitions, self.partition_count(&self.topic.name)].contains(&target);
+        let target = partition_count(&self.context, &self.topic.target);
+        let is_aligned =
+            [self.topic.partitions, partition_count(&self.context, &self.topic.name)].contains(&target);
         let source =
             Some(Placement { partition: record.partition, partitions: self.topic.partitions, is_aligned });
         let headers = record.headers.into_iter().filter(|header| due.is_err() || !is_time(header));
@@ -348,11 +330,28 @@ impl Delivery {
         let queue = self.topic.name.as_str();
         let body = self.context.jobs.queues.store_body(queue, body).await;
         let body = body.map_err(|error| problems::unavailable(queue, error))?;
-        Ok(NewJob { id: id.into(), body, priority: 0, start, expires_ms: None, max_attempts: None })
+        Ok(NewJob {
+            id: id.into(),
+            body,
+            priority: 0,
+            start,
+            expires_ms: None,
+            max_attempts: None,
+            order_key: delayed.order_key(),
+        })
     }
 
     /// Writes due records to the target until the task ends.
     async fn deliver(&self) {
+        let DelayTopic { name, target, partitions, target_partitions, .. } = &self.topic;
+        let due = DueRecords {
+            context: &self.context,
+            queue: name,
+            target,
+            lease: LEASE,
+            failures: TargetPartitions::default(),
+        };
+        let counts = PartitionCounts { delay_topic: *partitions, target: *target_partitions };
         loop {
             let take = TakeJobs {
                 queue: self.topic.name.clone(),
@@ -361,10 +360,11 @@ impl Delivery {
                 lease_ms: LEASE_MS,
                 waits: true,
                 is_delivery: true,
+                partitions: (counts.target > 0).then_some(counts),
             };
             let deadline = Instant::now() + READ_TIMEOUT;
             let delivered = match wait_for_jobs(&self.context, &self.topic.name, take, deadline).await {
-                Ok(jobs) => self.write_records(&jobs).await,
+                Ok(jobs) => due.deliver(&jobs).await,
                 Err(problem) => Err(problem),
             };
             if delivered.is_err() {
@@ -381,74 +381,6 @@ impl Delivery {
             sleep(RETRY_PAUSE).await;
         }
     }
-
-    /// Writes records and finishes their jobs. Records that cannot be written are retried later.
-    async fn write_records(&self, jobs: &[TakenJob]) -> Result<(), Problem> {
-        let _delivery = self.context.jobs.delivery_hold.start_delivery().await;
-        let results = join_all(jobs.iter().map(|job| self.write(job))).await;
-        let (mut written, mut in_doubt) = (Vec::new(), None);
-        let mut failed: BTreeMap<(bool, String), Vec<JobId>> = BTreeMap::new();
-        for (job, result) in jobs.iter().zip(results) {
-            match result {
-                Ok(()) => written.push(job.id.clone()),
-                // The target may already contain the record. Its job keeps the lease and is retried
-                // first, because the partition leader remembers only the latest keys.
-                Err(problem) if problem.code == ErrorCode::CommitUnknown => in_doubt = Some(problem),
-                Err(problem) => {
-                    let key = (is_refused(problem.code), problem.to_string());
-                    failed.entry(key).or_default().push(job.id.clone());
-                }
-            }
-        }
-        let queue = &self.topic.name;
-        if !written.is_empty() {
-            let (jobs, others) = (Some(written), OtherJobs::Keep);
-            let request = AckJobs { queue: queue.clone(), lease: LEASE, jobs, others };
-            requests::call(&self.context, queue, request).await?;
-        }
-        for ((is_final, error), ids) in failed {
-            let (jobs, retry_in_ms) = (Some(ids), Some(RETRY_MS));
-            let request = FailJobs { queue: queue.clone(), lease: LEASE, jobs, error, retry_in_ms, is_final };
-            requests::call(&self.context, queue, request).await?;
-        }
-        in_doubt.map_or(Ok(()), Err)
-    }
-
-    async fn write(&self, job: &TakenJob) -> Result<(), Problem> {
-        let body = self.body(&job.id, &job.body).await?;
-        let delayed: DelayedRecord = serde_json::from_slice(&body)
-            .map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))?;
-        let (gateway, target) = (&self.context.records, self.topic.target.as_str());
-        let (Some(mut record), None) = (delayed.record, &delayed.error) else {
-            return Err(Problem::new(ErrorCode::InvalidRecord, delayed.error.unwrap_or_default()));
-        };
-        let partitions = gateway.topic(target).await?.partitions.len();
-        let delay_partitions = self.partition_count(&self.topic.name);
-        record.partition = delayed.source.and_then(|source| source.in_target(partitions, delay_partitions));
-        let time_limit = |partition| self.target.time_limit(partition);
-        let key = delayed.idempotency_key;
-        let codec = records::codec_of_copy(u64::try_from(body.len()).unwrap_or(u64::MAX));
-        let written = records::write_record(gateway, target, &record, key, codec, &time_limit).await;
-        self.target.update(&written);
-        written.map(drop)
-    }
-
-    async fn body(&self, id: &JobId, body: &JobBody) -> Result<Bytes, Problem> {
-        let stored = match body {
-            JobBody::Inline(bytes) => return Ok(bytes.clone()),
-            JobBody::Stored(stored) => stored,
-        };
-        let queue = self.topic.name.as_str();
-        let mut bytes = Vec::new();
-        for index in 0..stored.offsets.len() {
-            let part = self.context.jobs.queues.read_body(queue, stored, index).await;
-            let part = part.map_err(|error| problems::unavailable(queue, error))?;
-            let part =
-                part.ok_or_else(|| Problem::new(ErrorCode::UnknownJob, format!("job `{id}` has ended")))?;
-            bytes.extend_from_slice(&part);
-        }
-        Ok(bytes.into())
-    }
 }
 
 /// Returns the offset at which to continue after `from` was out of range. If the log ends before
@@ -456,11 +388,6 @@ impl Delivery {
 fn start_after_gap(problem: &Problem, from: Offset) -> &'static str {
     let log_start = problem.fields.get("logStartOffset").and_then(serde_json::Value::as_i64);
     if log_start.is_some_and(|log_start| log_start > from.0) { "earliest" } else { "latest" }
-}
-
-/// Whether the target will never accept a record. Its job is then dead.
-fn is_refused(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::InvalidRecord | ErrorCode::RecordTooLarge)
 }
 
 /// Replaces base64 with text or JSON, if this does not change the bytes. Text with many escapes

@@ -1,4 +1,4 @@
-//! Pauses the deliveries of delay topics while a backup reads its offsets.
+//! Pauses redrives and the deliveries of delay topics while a backup reads its offsets.
 //!
 //! A delivery writes its records and then finishes their jobs. A backup that has only the first
 //! step would deliver them again after a restore.
@@ -25,8 +25,8 @@ impl DeliveryHold {
         let _ = timeout(limit / 2, self.deliveries.write()).await;
     }
 
-    /// Waits until no hold is in effect. Keep the result until the jobs are finished.
-    pub(super) async fn start_delivery(&self) -> RwLockReadGuard<'_, ()> {
+    /// Waits until no hold is in effect. Keep the result until the jobs or letters are finished.
+    pub(crate) async fn start_delivery(&self) -> RwLockReadGuard<'_, ()> {
         let mut changes = self.until.subscribe();
         loop {
             let delivery = self.deliveries.read().await;

@@ -77,6 +77,7 @@ pub(crate) async fn take(
             lease_ms: request.lease_ms,
             waits: Instant::now() < deadline,
             is_delivery: false,
+            partitions: None,
         };
         let guard = ReturnGuard { context: &context, queue: &queue, lease: Some(lease) };
         let jobs = wait_for_jobs(&context, &queue, take, deadline).await?;

@@ -129,6 +129,11 @@ pub(super) fn from_kafka_code(code: KafkaCode, detail: String) -> Problem {
     Problem::new(problem_code, detail).with("kafkaErrorCode", code.to_string())
 }
 
+/// Whether the problem was converted from this code.
+pub(crate) fn has_kafka_code(problem: &Problem, code: KafkaCode) -> bool {
+    problem.fields.get("kafkaErrorCode").and_then(serde_json::Value::as_str) == Some(&code.to_string())
+}
+
 /// Converts the error of a partition on this broker.
 pub(crate) fn from_partition_error(error: &PartitionError, topic: &str, partition: PartitionId) -> Problem {
     let detail = format!("partition {topic}-{partition}: {error}");

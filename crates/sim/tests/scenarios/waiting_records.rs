@@ -377,3 +377,65 @@ fn a_delayed_record_that_exceeds_a_request_stops_no_other() {
         assert_eq!(page.json::<Value>().unwrap()["records"][0]["value"], "v0");
     });
 }
+
+#[test]
+fn delayed_records_of_one_key_keep_their_order_while_the_target_refuses_them() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        create_topic(cluster, "due", 1, &[101]).await;
+        configure(cluster, "due", ("cleanup.policy", "compact")).await;
+        assert_eq!(
+            broker.put("/api/v1/queues/orders", br#"{"deliverTo": "due"}"#.to_vec()).await.status,
+            200
+        );
+        configure(cluster, "due", ("read.only", "true")).await;
+        // More records than one delivery takes.
+        let values: Vec<_> = (0..900).map(|value| format!("v{value}")).collect();
+        for (step, values) in values.chunks(150).enumerate() {
+            let records: Vec<_> = values.iter().map(|value| json!({"key": "k", "value": value})).collect();
+            assert_eq!(
+                broker.post("/api/v1/topics/orders/records", &json!({"records": records})).await.status,
+                200
+            );
+            sleep_ms(1_700).await;
+            if step == 3 {
+                configure(cluster, "due", ("read.only", "false")).await;
+            }
+        }
+        let delivered = async || {
+            let page = broker.get("/api/v1/topics/due/partitions/0/records?offset=0&maxRecords=1000").await;
+            let page: Value = page.json().unwrap();
+            page["records"].as_array().unwrap().iter().map(|it| it["value"].clone()).collect::<Vec<_>>()
+        };
+        sleep_ms(ROUNDS_MS).await;
+        eventually("all records are delivered", async || delivered().await.len() >= values.len()).await;
+        assert_eq!(delivered().await, values);
+    });
+}
+
+#[test]
+fn a_delayed_record_is_retried_if_the_target_refuses_its_timestamp() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create(cluster, "orders", &[101]).await;
+        // The queues are created first, so broker 101 owns them.
+        assert_eq!(broker.put("/api/v1/queues/other", b"{}".to_vec()).await.status, 200);
+        cluster.start_brokers(&[102], &[]).await;
+        create(cluster, "due", &[102]).await;
+        configure(cluster, "due", ("message.timestamp.after.max.ms", "1000")).await;
+        let queue = "/api/v1/queues/orders";
+        assert_eq!(broker.put(queue, br#"{"deliverTo": "due"}"#.to_vec()).await.status, 200);
+        cluster.move_clock(101, 5_000).await;
+        write(&broker, 1).await;
+        sleep_ms(3_000).await;
+        let waiting: Value = broker.get(queue).await.json().unwrap();
+        assert_eq!((&waiting["scheduled"], &waiting["dead"]), (&json!(1), &json!(0)), "{waiting}");
+        cluster.move_clock(101, -5_000).await;
+        eventually("the record is delivered", async || {
+            let page = broker.get("/api/v1/topics/due/partitions/0/records?offset=0").await;
+            page.json::<Value>().unwrap()["records"][0]["value"] == "v0"
+        })
+        .await;
+    });
+}

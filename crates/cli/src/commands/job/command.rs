@@ -315,7 +315,12 @@ impl AddArgs {
             ..PutJobQuery::default()
         };
         let put = queues::put_job(&self.queue, &id, &query, body.into());
-        connection.output.emit(&call(connection, put).await?)
+        let added = call(connection, put).await?;
+        if added.state == JobState::Cancelled {
+            let reason = format!("job `{id}` was canceled and is not added again for five minutes");
+            return Err(Failure::failed(format!("{reason}; use another --id")));
+        }
+        connection.output.emit(&added)
     }
 }
 
