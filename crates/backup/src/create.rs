@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use http_api::group_reading::UnfinishedRange;
 use http_api::paths::COMPACTION_PAUSE;
 use kafka_client::{Cluster, TopicPartition};
 use object_storage::{ObjectStorage, StorageError};
@@ -72,6 +73,16 @@ pub struct GroupOffset {
     /// does not set the group's offset.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub finished: Vec<[Offset; 2]>,
+    /// The records that a share group has received, but not finished. A line that has them does not
+    /// set the group's offset either.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished: Vec<UnfinishedRange>,
+}
+
+impl GroupOffset {
+    pub(crate) fn sets_offset(&self) -> bool {
+        self.finished.is_empty() && self.unfinished.is_empty()
+    }
 }
 
 /// Creates a backup, copying only the records that are not in earlier backups of the cluster. If a
@@ -373,6 +384,7 @@ async fn describe(
             metadata: committed.metadata,
             share,
             finished: Vec::new(),
+            unfinished: Vec::new(),
         })
     });
     let offsets = cut.finished.into_iter().chain(offsets);

@@ -4,11 +4,12 @@
 //! The order of the steps makes the backup consistent without stopping writes:
 //!
 //! 1. Read the names of the topics, the metadata, the keys, and the offsets of share groups.
-//! 2. Delay the markers of transactions and the deliveries of delay topics. Wait for earlier ones.
-//! 3. Read the offsets of all consumer groups.
+//! 2. Delay transaction markers, redrives and deliveries of delay topics. Wait for earlier ones.
+//! 3. Read the offsets of all consumer groups, and the marks of redriven dead letters.
 //! 4. Read the high watermarks. No group offset is above them, because step 3 came first.
 //!    `__jobs` comes before the other topics, because it stores the read positions in delay topics.
 //! 5. Release the markers. The records are copied later.
+//! 6. Read the topics again. A new partition can hold the results of consumed records.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,15 +20,19 @@ use common::{
     Offset, PartitionId,
     topic_name::{INTERNAL_TOPICS, JOBS_TOPIC},
 };
-use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
+use futures_util::{
+    StreamExt as _, TryStreamExt as _,
+    future::{join, join_all},
+    stream,
+};
 use http_api::{
-    BrokerInfo, ErrorCode, TopicInfo,
+    BrokerInfo, TopicInfo,
     backups::{HOLD_MS_MAX, HoldMarkersRequest},
     kv::KeyList,
 };
 use kafka_client::{
-    Address, Cluster, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, IsolationLevel, Leader,
-    OffsetSpec, TopicConfigs, TopicPartition, cluster::Metadata,
+    Address, Cluster, ClusterError, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, ErrorCode,
+    IsolationLevel, Leader, OffsetSpec, TopicConfigs, TopicPartition, cluster::Metadata,
 };
 use metadata_client::{Call, CallError, HttpClient, MetadataClient, api};
 use metadata_core::Record;
@@ -42,6 +47,7 @@ use crate::{
     create::GroupOffset,
     defaults::{BrokerDefaults, RECORD_SETTINGS},
     import::is_temporary,
+    share_states::ShareProgress,
 };
 
 /// How many times to try to read all offsets while the markers are held back.
@@ -51,13 +57,13 @@ const ATTEMPTS: usize = 3;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long to wait for the leaders to report their offsets.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The delay before a broker whose metadata is outdated is asked again.
 const METADATA_PAUSE: Duration = Duration::from_millis(100);
 
 /// The number of groups and topics that are read concurrently.
-const CONCURRENT_REQUESTS: usize = 16;
+pub(crate) const CONCURRENT_REQUESTS: usize = 16;
 
 /// An internal topic of Apache Kafka that DistributedMQ does not have.
 const KAFKA_INTERNAL_TOPIC: &str = "__remote_log_metadata";
@@ -160,6 +166,14 @@ pub(crate) struct CutTopic {
     pub(crate) leaders: Vec<Option<Leader>>,
 }
 
+/// The topics of a backup, and the metadata that describes them.
+struct Selection {
+    cluster: Metadata,
+    metadata: Option<Vec<Box<RawValue>>>,
+    /// The partitions with the ids of their topics.
+    partitions: BTreeMap<TopicPartition, Uuid>,
+}
+
 type Ends = BTreeMap<TopicPartition, Option<Offset>>;
 
 impl Source {
@@ -176,38 +190,89 @@ impl Source {
 
     /// Takes a cut of the topics in `only`, or of all topics if `only` is empty.
     pub(crate) async fn cut(&self, only: &BTreeSet<String>) -> Result<Cut, BackupError> {
-        let cluster = self.current_metadata(only).await?;
+        for _ in 1..ATTEMPTS {
+            if let (cut, false) = Box::pin(self.try_cut(only)).await? {
+                return Ok(cut);
+            }
+        }
+        Ok(Box::pin(self.try_cut(only)).await?.0)
+    }
+
+    async fn select(&self, only: &BTreeSet<String>) -> Result<Selection, BackupError> {
+        let mut cluster = self.current_metadata(only).await?;
         // Read the snapshot after the topic names, so that it includes all those topics' settings.
         let metadata = match &self.controllers {
             Some(controllers) => Some(controllers.metadata.call(&api::snapshot()).await?),
             None => None,
         };
-        let broker_defaults = self.broker_defaults(&cluster, metadata.as_deref()).await?;
         let is_requested = |name: &str| only.is_empty() || only.contains(name);
         let is_copied = |name: &str| !is_internal_topic(name) || (name == JOBS_TOPIC && metadata.is_some());
-        let topics = cluster.topics.values().filter(|it| is_requested(&it.name) && is_copied(&it.name));
-        let topics: Vec<_> = topics.cloned().collect();
         if let (Some(controllers), Some(metadata)) = (&self.controllers, &metadata) {
             let mut omitted = topic_names(metadata);
             omitted
                 .retain(|it| is_requested(it) && is_copied(it) && !cluster.topics.contains_key(it.as_str()));
             controllers.check_not_hidden(omitted).await?;
         }
-        if let Some(missing) = only.iter().find(|name| !topics.iter().any(|topic| *topic.name == ***name)) {
+        cluster.topics.retain(|name, _| is_requested(name) && is_copied(name));
+        if let Some(missing) = only.iter().find(|name| !cluster.topics.contains_key(name.as_str())) {
             return Err(BackupError::Request(format!("topic `{missing}` does not exist")));
         }
-        let partitions: Vec<TopicPartition> = topics
-            .iter()
-            .flat_map(|topic| topic.partition_ids().map(|id| TopicPartition::new(topic.name.to_string(), id)))
-            .collect();
+        let partitions = cluster.topics.values().flat_map(|topic| {
+            topic.partition_ids().map(|id| (TopicPartition::new(topic.name.to_string(), id), topic.id))
+        });
+        Ok(Selection { partitions: partitions.collect(), cluster, metadata })
+    }
+
+    /// Adds the partitions that were created during the cut. Returns whether they may have records.
+    async fn add_new_partitions(
+        &self,
+        only: &BTreeSet<String>,
+        selection: &mut Selection,
+        ends: &mut Ends,
+    ) -> Result<bool, BackupError> {
+        let later = self.select(only).await?;
+        let changed = later.partitions.iter().filter(|(it, id)| selection.partitions.get(it) != Some(id));
+        let changed: Vec<TopicPartition> = changed.map(|(partition, _)| partition.clone()).collect();
+        if changed.is_empty() {
+            return Ok(false);
+        }
+        let new_ends = self.offsets(&changed, OffsetSpec::Latest).await;
+        let mut has_records = false;
+        for partition in changed {
+            // If a name has passed to another topic, the groups' offsets can belong to either one.
+            let is_replaced = selection.partitions.contains_key(&partition);
+            let end = new_ends.get(&partition).copied().flatten().filter(|_| !is_replaced);
+            has_records |= end != Some(Offset(0));
+            ends.insert(partition, end);
+        }
+        *selection = later;
+        Ok(has_records)
+    }
+
+    /// Returns a cut, and whether some of its end offsets were read after the hold.
+    async fn try_cut(&self, only: &BTreeSet<String>) -> Result<(Cut, bool), BackupError> {
+        let mut selection = self.select(only).await?;
+        let broker_defaults = self.broker_defaults(&selection.cluster, selection.metadata.as_deref()).await?;
+        let leaders = selection.cluster.topics.values().map(|topic| {
+            (
+                (topic.id, topic.name.clone()),
+                topic.partitions.iter().map(|partition| partition.leader).collect(),
+            )
+        });
+        let mut leaders: BTreeMap<_, Vec<_>> = leaders.collect();
+        let partitions: Vec<TopicPartition> = selection.partitions.keys().cloned().collect();
         let keys = match self.controllers.as_ref().filter(|_| only.is_empty()) {
             Some(controllers) => Some(controllers.metadata.call(&api::kv::snapshot()).await?),
             None => None,
         };
         // Share groups can be read before the hold, since acknowledgements are never transactional.
         let share_groups = self.share_groups().await?;
-        let finished = self.finished_records(share_groups.keys().cloned().collect()).await?;
-        let (groups, ends, has_whole_transactions) = self.read_offsets(&partitions).await?;
+        let mut progress = ShareProgress::read(self, selection.metadata.as_deref(), &share_groups).await?;
+        let (groups, mut ends, is_whole) = self.read_offsets(&partitions, &mut progress).await?;
+        let is_late = self.add_new_partitions(only, &mut selection, &mut ends).await?;
+        let Selection { cluster, metadata, partitions } = selection;
+        let partitions: Vec<TopicPartition> = partitions.into_keys().collect();
+        let topics: Vec<_> = cluster.topics.into_values().collect();
         let starts = self.offsets(&partitions, OffsetSpec::Earliest).await;
         let mut configs = self.configs(metadata.as_deref(), topics.iter().map(|topic| &*topic.name)).await?;
         let defaults = metadata.as_deref().map(topic_defaults).unwrap_or_default();
@@ -222,6 +287,8 @@ impl Source {
             let configs = configs.remove(&*topic.name).unwrap_or_default();
             let mut effective = defaults.clone();
             effective.extend(configs.clone());
+            let mut leaders = leaders.remove(&(topic.id, topic.name.clone())).unwrap_or_default();
+            leaders.resize(topic.partitions.len(), None);
             CutTopic {
                 name: topic.name.to_string(),
                 id: topic.id,
@@ -229,21 +296,22 @@ impl Source {
                 configs,
                 config: TopicConfig::new(&effective),
                 partitions: topic.partition_ids().map(range).collect(),
-                leaders: topic.partitions.iter().map(|partition| partition.leader).collect(),
+                leaders,
             }
         });
         let topics = topics.collect();
-        Ok(Cut {
+        let cut = Cut {
             cluster_id: cluster.cluster_id,
-            has_whole_transactions,
+            has_whole_transactions: is_whole && !is_late,
             metadata,
             broker_defaults,
             keys,
             groups,
+            finished: progress.into_lines(&share_groups),
             share_groups,
-            finished,
             topics,
-        })
+        };
+        Ok((cut, is_late))
     }
 
     /// Returns metadata with all requested topics and partitions that were created before the call.
@@ -293,6 +361,7 @@ impl Source {
     async fn read_offsets(
         &self,
         partitions: &[TopicPartition],
+        progress: &mut ShareProgress,
     ) -> Result<(BTreeMap<String, CommittedOffsets>, Ends, bool), BackupError> {
         let (jobs, others): (Vec<_>, Vec<_>) =
             partitions.iter().cloned().partition(|partition| partition.topic == JOBS_TOPIC);
@@ -300,7 +369,13 @@ impl Source {
         loop {
             let since = Instant::now();
             let is_held = self.hold_markers(HOLD_MS_MAX).await;
-            let groups = self.groups().await;
+            let marks = async {
+                // Whole transactions matter more, so the last attempt has all the time for them.
+                if attempt < ATTEMPTS {
+                    progress.refresh_redrives(self).await;
+                }
+            };
+            let (groups, ()) = join(self.groups(), marks).await;
             let mut ends = self.offsets(&jobs, OffsetSpec::Latest).await;
             ends.extend(self.offsets(&others, OffsetSpec::Latest).await);
             let in_time = since.elapsed() < Duration::from_millis(HOLD_MS_MAX);
@@ -352,34 +427,21 @@ impl Source {
     /// Returns an error if a broker does not respond or refuses.
     pub async fn share_groups(&self) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
         let read = stream::iter(self.cluster.share_group_ids().await?).map(async |id| {
-            let offsets = self.cluster.share_offsets(&id).await?;
+            // A converted consumer group keeps its committed offsets in a topic until it polls it.
+            // They are read first, because that poll deletes them.
+            let mut offsets = match self.cluster.committed_offsets(&id).await {
+                Err(ClusterError::Refused { code: ErrorCode::GROUP_ID_NOT_FOUND, .. }) => {
+                    CommittedOffsets::new()
+                }
+                committed => committed?,
+            };
+            for committed in offsets.values_mut() {
+                committed.metadata.clear();
+            }
+            offsets.extend(self.cluster.share_offsets(&id).await?);
             Ok::<_, BackupError>((id, offsets))
         });
         read.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await
-    }
-
-    /// Returns the redriven dead letters of share groups, and the records that they have finished
-    /// out of order.
-    async fn finished_records(&self, groups: Vec<String>) -> Result<Vec<GroupOffset>, BackupError> {
-        let Some(controllers) = &self.controllers else { return Ok(Vec::new()) };
-        let read = stream::iter(groups).map(async |group| {
-            let finished = match controllers.call_any_broker(&api::finished_records(&group)).await {
-                // The group was deleted in the meantime.
-                Err(BackupError::Call(error)) if error.code() == Some(ErrorCode::UnknownGroup) => Vec::new(),
-                finished => finished?,
-            };
-            let lines = finished.into_iter().map(|records| GroupOffset {
-                group: group.clone(),
-                topic: records.topic,
-                partition: records.partition,
-                offset: Offset(0),
-                metadata: String::new(),
-                share: true,
-                finished: records.ranges,
-            });
-            Ok(lines.collect::<Vec<_>>())
-        });
-        read.buffered(CONCURRENT_REQUESTS).try_concat().await
     }
 
     async fn offsets(&self, partitions: &[TopicPartition], spec: OffsetSpec) -> Ends {

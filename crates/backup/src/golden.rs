@@ -77,6 +77,7 @@ fn group_offset() -> GroupOffset {
         metadata: "note".to_owned(),
         share: true,
         finished: Vec::new(),
+        unfinished: Vec::new(),
     }
 }
 

@@ -33,6 +33,7 @@ pub mod manifest;
 mod names;
 pub mod replicas;
 pub mod restore;
+mod share_states;
 pub mod verify;
 
 use futures_util::future::LocalBoxFuture;

@@ -123,6 +123,12 @@ impl MetadataImage {
         read(&abort_if_poisoned(self.inner.read()).state)
     }
 
+    /// Returns the name that a topic has now, or `stored` if the topic is deleted. A deleted topic
+    /// can be restored under another name.
+    pub fn current_name(&self, id: common::TopicId, stored: &common::TopicName) -> common::TopicName {
+        self.read(|state| state.topic_by_id(id).map_or(stored, |topic| &topic.topic_name).clone())
+    }
+
     /// Whether another topic than the one with this id now has the name.
     pub fn is_name_reused(&self, name: &str, id: common::TopicId) -> bool {
         self.read(|state| state.topic(name).is_some_and(|topic| topic.topic_id != id))

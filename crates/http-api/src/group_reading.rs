@@ -278,4 +278,45 @@ pub struct FinishedRecords {
     /// The first and the last offset of each range, in ascending order.
     #[schema(value_type = Vec<Vec<i64>>)]
     pub ranges: Vec<[Offset; 2]>,
+    /// The records around these ranges that were delivered, but are not finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished: Vec<UnfinishedRange>,
+}
+
+/// Consecutive records that a share group has received, but not finished. Backups store this type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UnfinishedRange {
+    /// The first offset.
+    #[schema(value_type = i64)]
+    pub first: Offset,
+    /// The last offset, inclusive.
+    #[schema(value_type = i64)]
+    pub last: Offset,
+    /// The number of times the records were delivered.
+    pub delivery_count: i16,
+    /// Whether their dead letters are pending. Otherwise, the records are delivered again.
+    pub rejected: bool,
+}
+
+/// The states of share groups that one broker stores.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ShareStateList {
+    /// The partitions of `__share_group_state` that the list covers.
+    pub state_partitions: Vec<PartitionId>,
+    /// The states in which a record was finished or delivered.
+    pub states: Vec<ListedShareState>,
+}
+
+/// The progress of a share group in one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ListedShareState {
+    /// The group, which may have been deleted.
+    pub group_id: String,
+    /// Whether the topic is the group's current dead letter topic.
+    pub is_dead_letter_topic: bool,
+    /// The partition and its records.
+    pub records: FinishedRecords,
 }

@@ -153,6 +153,8 @@ pub const GROUP_PARTITIONS: &str = "/api/v1/groups/{group}/partitions";
 pub const GROUP_DEAD: &str = "/api/v1/groups/{group}/dead";
 /// Broker API: the finished records that the offsets of a share group do not show.
 pub const GROUP_FINISHED: &str = "/api/v1/groups/{group}/finished";
+/// Broker API: the states of share groups that one broker stores.
+pub const SHARE_STATES: &str = "/api/v1/share-states";
 /// Broker API: send dead letters back to their topics.
 pub const GROUP_REDRIVE: &str = "/api/v1/groups/{group}/redrive";
 

@@ -178,6 +178,8 @@ error_codes! {
     MembershipChangeInProgress = 409, "Membership change in progress", Later;
     /// The group has members. Its offsets can be changed only when all of them have left.
     GroupNotEmpty = 409, "Group has members", Never;
+    /// A reset or deletion of the share group would lose dead letters that are not written yet.
+    DeadLettersPending = 409, "Dead letters are pending", Never;
     /// The lease has expired, and other readers have received its records.
     LeaseExpired = 409, "Lease has ended", Never;
     /// A job with the same id but a different body already exists.

@@ -151,6 +151,7 @@ pub static RIGHTS: &[(&str, &str, Right)] = &[
     ("POST", paths::GROUP_PARTITIONS, Right::Group(Read)),
     ("GET", paths::GROUP_DEAD, Right::Group(Read)),
     ("GET", paths::GROUP_FINISHED, Right::Group(Describe)),
+    ("GET", paths::SHARE_STATES, Right::Cluster(Alter)),
     ("POST", paths::GROUP_REDRIVE, Right::Group(Read)),
     ("GET", paths::KV_KEY, Right::Key(Read)),
     ("PUT", paths::KV_KEY, Right::Key(Write)),

@@ -28,6 +28,7 @@ const BROKER_PREFIXES: &[&str] = &[
     paths::CONNECTIONS,
     paths::GROUPS,
     paths::QUEUES,
+    paths::SHARE_STATES,
     paths::TRANSACTIONS,
 ];
 

@@ -55,6 +55,7 @@ pub(super) fn from_state_error(error: &StateError) -> ErrorCode {
         StateError::FencedStateEpoch { .. } => ErrorCode::FENCED_STATE_EPOCH,
         StateError::FencedLeaderEpoch { .. } => ErrorCode::FENCED_LEADER_EPOCH,
         StateError::MemoryExhausted => ErrorCode::GROUP_MAX_SIZE_REACHED,
+        StateError::DeadLettersPending => ErrorCode::NON_EMPTY_GROUP,
         StateError::Invalid(_) => ErrorCode::INVALID_REQUEST,
     }
 }

@@ -26,7 +26,7 @@ use http_api::{
     elections::{ElectLeadersRequest, ElectLeadersResponse},
     features::{FeatureLevel, SetFeatureLevelRequest},
     group_configs::{AlterGroupConfigsRequest, GroupConfigsInfo},
-    group_reading::{FinishedRecords, GroupPartitionsRequest},
+    group_reading::{FinishedRecords, GroupPartitionsRequest, ShareStateList},
     groups::{GroupInfo, GroupListEntry, GroupsQuery, ResetGroupRequest, ResetGroupResponse},
     history::MetadataDiff,
     internal_topics::CreateInternalTopicRequest,
@@ -378,6 +378,11 @@ pub fn group(id: &str) -> Call<GroupInfo> {
 /// Lists the finished records that the offsets of a share group do not show.
 pub fn finished_records(id: &str) -> Call<Vec<FinishedRecords>> {
     Call::read(paths::group_finished(id))
+}
+
+/// Lists the states of share groups that one broker stores.
+pub fn share_states() -> Call<ShareStateList> {
+    Call::read(paths::SHARE_STATES)
 }
 
 /// Marks records as finished for a share group. Only the partition's leader accepts this call.

@@ -166,7 +166,8 @@ pub(crate) async fn copy_progress(
             let end = ends.get(&TopicPartition::new(name.clone(), partition)).copied().flatten();
             if let Some(Offset(next @ 1..)) = end.min(Some(start)) {
                 let ranges = vec![[Offset(0), Offset(next - 1)]];
-                let records = FinishedRecords { topic: name.clone(), partition, ranges };
+                let records =
+                    FinishedRecords { topic: name.clone(), partition, ranges, unfinished: Vec::new() };
                 backup::restore::groups::finish(&mirror.controllers, &group, records).await?;
             }
         }

@@ -14,7 +14,7 @@ use super::context::Context;
 /// Hold back transaction markers
 ///
 /// The response is sent once the markers of earlier transactions have been written. Producers do
-/// not notice the delay unless they begin another transaction. Delay topics pause, too.
+/// not notice the delay unless they begin another transaction. Delay topics and redrives pause.
 #[utoipa::path(
     post,
     path = http_api::paths::MARKER_HOLD,

@@ -49,6 +49,7 @@ fn quota_keys(path: &str, is_read: bool) -> &'static [QuotaKey] {
         | paths::GROUP_ACK
         | paths::GROUP_FINISHED
         | paths::GROUP_REDRIVE
+        | paths::SHARE_STATES
         | paths::QUEUES
         | paths::QUEUE
         | paths::ACK_JOBS

@@ -81,6 +81,7 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
         .routes(routes!(groups::redrive))
         .routes(routes!(groups::list_blocked))
         .routes(routes!(groups::list_finished))
+        .routes(routes!(groups::list_share_states))
         .into_router(Description::openapi);
     let routes = KV_ROUTES.into_iter().fold(routes, |routes, path| routes.route(path, any(kv::forward)));
     let requests = context.gateway_metrics.requests.clone();

@@ -1,5 +1,5 @@
-//! Finds dead letters that a redrive would write to an unrelated topic. A dead letter identifies
-//! its topic only by the name.
+//! Finds dead letters that a redrive would write to an unrelated topic. A redrive uses the name of
+//! the topic if this cluster does not know its id.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ pub(super) async fn plan(
         return Ok(());
     };
     let offsets = manifest.groups.read::<GroupOffset>(storage, None).await?;
-    let offsets = offsets.iter().filter(|line| line.share && line.finished.is_empty());
+    let offsets = offsets.iter().filter(|line| line.share && line.sets_offset());
     let consumed: BTreeSet<&str> = offsets.map(|line| line.topic.as_str()).collect();
     // A backup of selected topics has the ids of the others in its metadata. If that cannot be
     // read, no topic counts as their original.

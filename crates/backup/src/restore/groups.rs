@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use common::Offset;
-use http_api::group_reading::FinishedRecords;
+use http_api::group_reading::{FinishedRecords, UnfinishedRange};
 use kafka_client::{Cluster, ClusterError, CommittedOffset, CommittedOffsets, TopicPartition};
 use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
 use tokio::time::{Instant, sleep};
 
-use super::{RestoredBackup, plan::RestorePlan};
+use super::{RestoreOptions, RestoredBackup, plan::RestorePlan};
 use crate::{
     BackupError,
     create::GroupOffset,
@@ -26,11 +26,11 @@ pub(super) async fn restore(
     storage: &ObjectStorage,
     manifest: &Manifest,
     plan: &RestorePlan,
+    options: &RestoreOptions,
     restored: &mut RestoredBackup,
 ) -> Result<(), BackupError> {
     let offsets = manifest.groups.read::<GroupOffset>(storage, None).await?;
-    let (offsets, mut finished): (Vec<_>, Vec<_>) =
-        offsets.into_iter().partition(|line| line.finished.is_empty());
+    let (offsets, mut finished): (Vec<_>, Vec<_>) = offsets.into_iter().partition(GroupOffset::sets_offset);
     for ((group, is_share_group), offsets) in positions(plan, offsets) {
         let written = if is_share_group {
             cluster.set_share_offsets(&group, &offsets).await
@@ -50,7 +50,7 @@ pub(super) async fn restore(
         }
     }
     for line in finished {
-        let Some(records) = finished_records(plan, &line) else { continue };
+        let Some(records) = finished_records(plan, options, &line) else { continue };
         let group = &line.group;
         match finish(controllers, group, records).await {
             Ok(()) => {}
@@ -84,12 +84,28 @@ async fn commit(
 }
 
 /// Returns the restored records that a line marks as finished, under the new name of their topic.
-fn finished_records(plan: &RestorePlan, line: &GroupOffset) -> Option<FinishedRecords> {
+fn finished_records(
+    plan: &RestorePlan,
+    options: &RestoreOptions,
+    line: &GroupOffset,
+) -> Option<FinishedRecords> {
     let topic = plan.incomplete_topic(&line.topic)?;
     let end = topic.partitions.iter().find(|backup| backup.partition == line.partition)?.end;
     let restored = line.finished.iter().filter(|[first, _]| *first < end);
-    let ranges = restored.map(|&[first, last]| [first, last.min(Offset(end.0.saturating_sub(1)))]);
-    Some(FinishedRecords { topic: topic.name.clone(), partition: line.partition, ranges: ranges.collect() })
+    let last_max = Offset(end.0.saturating_sub(1));
+    let ranges = restored.map(|&[first, last]| [first, last.min(last_max)]);
+    let unfinished = line.unfinished.iter().filter(|range| range.first < end).map(|range| {
+        let range = UnfinishedRange { last: range.last.min(last_max), ..*range };
+        // A dead letter could create its topic, whose backup could then no longer be restored.
+        let is_redelivered = range.rejected && !options.topics.is_empty();
+        if is_redelivered { UnfinishedRange { rejected: false, delivery_count: 1, ..range } } else { range }
+    });
+    Some(FinishedRecords {
+        topic: topic.name.clone(),
+        partition: line.partition,
+        ranges: ranges.collect(),
+        unfinished: unfinished.collect(),
+    })
 }
 
 /// Marks records as finished. Retries while their leader changes or loads the state of the group.
@@ -171,6 +187,7 @@ mod tests {
             metadata: String::new(),
             share: false,
             finished: Vec::new(),
+            unfinished: Vec::new(),
         };
         let offsets = vec![
             offset("a", "orders", 0, 15),

@@ -133,7 +133,8 @@ pub fn restore<'a>(
             restored.bytes = restored.bytes.saturating_add(topic.bytes);
         }
         marks::write_origins(controllers, manifest, &plan.topics).await?;
-        groups::restore(&target.cluster, controllers, storage, manifest, plan, &mut restored).await?;
+        groups::restore(&target.cluster, controllers, storage, manifest, plan, options, &mut restored)
+            .await?;
         if options.read_only && options.topics.is_empty() {
             marks::complete(controllers, &plan.topics).await?;
         } else if options.read_only {

@@ -7,7 +7,7 @@ use common::topic_name::JOBS_TOPIC;
 use http_api::TopicInfo;
 use metadata_client::api;
 use object_storage::ObjectStorage;
-use settings::{TopicConfig, broker_config, topic_config};
+use settings::{Configs, TopicConfig, broker_config, topic_config};
 
 use super::{
     RestoreOptions, dead_letters, denials, fit,
@@ -171,6 +171,7 @@ impl RestorePlan {
                 None => {}
             }
             let objects = topic.partitions.iter().flat_map(|partition| &partition.objects);
+            plan.conflicts.extend(protection_conflict(manifest, topic, &options.configs));
             let configs = plan.supported_configs(topic, &options.configs);
             plan.topics.push(PlannedTopic {
                 original_name: topic.name.clone(),
@@ -235,6 +236,25 @@ impl RestorePlan {
         }
         configs
     }
+}
+
+/// Refuses overrides that would remove records of a protected topic or dead letters.
+fn protection_conflict(manifest: &Manifest, topic: &TopicBackup, overrides: &Configs) -> Option<String> {
+    let inherited = of_protected_topic(&manifest.retention_defaults, &manifest.broker_defaults);
+    let before: Configs = inherited.into_iter().chain(topic.configs.clone()).collect();
+    let after = TopicConfig::new(&before.clone().into_iter().chain(overrides.clone()).collect());
+    let before = TopicConfig::new(&before);
+    let setting = before.stricter_setting_in(&after).filter(|_| topic.name != JOBS_TOPIC)?;
+    let kind = match (before.deletion_protection && after.deletion_protection, before.accepts_dead_letters) {
+        (true, _) => "protected",
+        (false, true) => "dead-letter",
+        (false, false) => return None,
+    };
+    Some(format!(
+        "`--config {setting}` would remove records of the {kind} topic `{}`; omit it, and change the topics \
+         after the restore",
+        topic.name
+    ))
 }
 
 /// Returns the topics that the options select, in the order of their restoration.
@@ -408,5 +428,17 @@ mod tests {
         assert_eq!(plan.warnings, ["topic `a`: setting `made.up=1` is not supported"]);
         options.topics = vec!["none".to_owned()];
         assert!(RestorePlan::of(&manifest(), &options, &[], &none, 2).is_err());
+    }
+
+    #[test]
+    fn an_override_must_not_remove_records_of_a_protected_topic() {
+        let mut manifest = manifest();
+        manifest.topics[0].configs.insert("deletion.protection".to_owned(), "true".to_owned());
+        for (retention_ms, conflicts) in [("4", 1), ("6", 0), ("-1", 0)] {
+            let configs = [("retention.ms".to_owned(), retention_ms.to_owned())].into();
+            let options = RestoreOptions { configs, ..RestoreOptions::default() };
+            let plan = RestorePlan::of(&manifest, &options, &[], &TopicOwners::default(), 2).unwrap();
+            assert_eq!(plan.conflicts.len(), conflicts, "{retention_ms}");
+        }
     }
 }

@@ -245,6 +245,7 @@ fn flatten<T>(result: Result<Result<T, StateError>, CoordinatorError>) -> Result
         Ok(Err(StateError::FencedStateEpoch { .. })) => Err(ErrorCode::FENCED_STATE_EPOCH),
         Ok(Err(StateError::FencedLeaderEpoch { .. })) => Err(ErrorCode::FENCED_LEADER_EPOCH),
         Ok(Err(StateError::MemoryExhausted)) => Err(ErrorCode::GROUP_MAX_SIZE_REACHED),
+        Ok(Err(StateError::DeadLettersPending)) => Err(ErrorCode::NON_EMPTY_GROUP),
         Ok(Err(StateError::Invalid(_))) => Err(ErrorCode::INVALID_REQUEST),
         Err(CoordinatorError::Loading) => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         Err(CoordinatorError::NotCoordinator | CoordinatorError::InDoubt) => Err(ErrorCode::NOT_COORDINATOR),

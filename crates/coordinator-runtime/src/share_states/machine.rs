@@ -30,6 +30,7 @@ pub(crate) enum StateRequest {
     ListWithDeadLetters,
     ListKeys,
     ListStarts,
+    ListStates,
 }
 
 /// The reply to a [`StateRequest`].
@@ -47,6 +48,8 @@ pub(crate) enum StateReply {
     Keys(Vec<StateKey>),
     /// The reply to `ListStarts`.
     Starts(Vec<(StateKey, Offset)>),
+    /// The reply to `ListStates`.
+    States(Vec<(StateKey, ShareState)>),
 }
 
 /// The states in one partition of `__share_group_state`.
@@ -146,7 +149,7 @@ impl StateMachine for ShareStateMachine {
 
     /// A stale state contains records that have been acknowledged since.
     fn needs_current_state(request: &StateRequest) -> bool {
-        matches!(request, StateRequest::Read(_) | StateRequest::Summarize(_))
+        matches!(request, StateRequest::Read(_) | StateRequest::Summarize(_) | StateRequest::ListStates)
     }
 
     fn is_read_only(request: &StateRequest) -> bool {
@@ -154,6 +157,7 @@ impl StateMachine for ShareStateMachine {
             StateRequest::Summarize(_)
             | StateRequest::ListWithDeadLetters
             | StateRequest::ListKeys
+            | StateRequest::ListStates
             | StateRequest::ListStarts => true,
             // A read is not read-only, because it stores the leader epoch.
             StateRequest::Read(_)
@@ -188,10 +192,14 @@ impl ShareStateMachine {
                 Ok(record) => (Some(record), StateReply::Changed(Ok(()))),
                 Err(error) => (None, StateReply::Changed(Err(error))),
             },
-            StateRequest::Delete(key) => (self.states.delete(&key), StateReply::Changed(Ok(()))),
+            StateRequest::Delete(key) => match self.states.delete(&key) {
+                Ok(record) => (record, StateReply::Changed(Ok(()))),
+                Err(error) => (None, StateReply::Changed(Err(error))),
+            },
             StateRequest::Summarize(key) => (None, StateReply::Summary(self.states.summary(&key))),
             StateRequest::ListWithDeadLetters => (None, StateReply::Listed(self.states.with_dead_letters())),
             StateRequest::ListStarts => (None, StateReply::Starts(self.states.starts())),
+            StateRequest::ListStates => (None, StateReply::States(self.states.to_vec())),
             StateRequest::ListKeys => (None, StateReply::Keys(self.states.keys().cloned().collect())),
         }
     }

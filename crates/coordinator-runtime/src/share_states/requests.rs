@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{Offset, PartitionId};
 use coordinator::{MemoryBudget, Topics};
+use futures_util::future::join_all;
 use replica_manager::partition::Partitions;
 use runtime::Tasks;
 use share::{InitializeState, ReadState, ShareState, StateError, StateKey, StateSummary, WriteState};
@@ -141,6 +142,18 @@ impl ShareGroupStates {
             }
         }
         found
+    }
+
+    /// Returns the states on this broker by partition of `__share_group_state`. Skips partitions
+    /// that are being loaded or may be stale.
+    pub async fn states(&self) -> BTreeMap<PartitionId, Vec<(StateKey, ShareState)>> {
+        let lists = self.host.partitions().into_iter().map(|partition| async move {
+            match self.host.call(partition, StateRequest::ListStates).await {
+                Ok(StateReply::States(states)) => Some((partition, states)),
+                _ => None,
+            }
+        });
+        join_all(lists).await.into_iter().flatten().collect()
     }
 
     /// Returns the keys of the states on this broker. Skips partitions that are being loaded.

@@ -88,6 +88,11 @@ impl Coordinator {
 
     pub(super) fn fetch_offsets(&self, request: OffsetFetch) -> OffsetFetchReply {
         let group_id = request.group_id;
+        // Backups and mirrors need the offsets that a share group keeps from before its conversion.
+        if request.topics.is_none() && matches!(self.groups.get(&group_id), Some(Group::Share(_))) {
+            let kept = self.offsets.fetch(&self.topics, &group_id, None, request.require_stable);
+            return if kept.is_empty() { Err(GroupError::GroupIdNotFound) } else { Ok(kept) };
+        }
         // A group that does not exist has no offsets, so the member is not checked.
         if let Some(group) = self.groups.get(&group_id) {
             group.check_fetch(request.member_id.as_ref(), request.member_epoch)?;

@@ -251,9 +251,12 @@ mod tests {
             topics: None,
             require_stable: false,
         };
-        assert_eq!(coordinators.handle(fetch), Reply::OffsetFetch(Err(GroupError::GroupIdNotFound)));
+        assert!(
+            matches!(coordinators.handle(fetch.clone()), Reply::OffsetFetch(Ok(kept)) if kept.len() == 1)
+        );
         let topics = vec![OffsetFetchTopic { name, partitions: vec![0, 1] }];
         coordinators.handle(DeleteConvertedOffsets { group_id: group_id.clone(), topics });
+        assert_eq!(coordinators.handle(fetch), Reply::OffsetFetch(Err(GroupError::GroupIdNotFound)));
         assert_eq!(coordinators.offsets(&group_id), [0, 0]);
         let Coordinators(one, other) = coordinators;
         for coordinator in [one, other] {

@@ -26,11 +26,9 @@ pub(super) async fn handle(
     let AlterShareGroupOffsetsRequest { group_id, topics } = request;
     let known: Vec<_> =
         topics.into_iter().map(|topic| (context.topic_named(&topic.topic_name), topic)).collect();
-    // Update the group's partition list first, so that an administrator can delete every state.
     let added = known.iter().filter_map(|(topic, request)| shared_topic(topic.as_deref()?, request));
     let added: Vec<SharedTopic> = added.collect();
-    if let Err((error_code, error_message)) = context.change_share_states(&group_id, added, Vec::new()).await
-    {
+    if let Err((error_code, error_message)) = prepare(&context, &group_id, added).await {
         return AlterShareGroupOffsetsResponse {
             error_code,
             error_message,
@@ -62,6 +60,25 @@ pub(super) async fn handle(
         });
     }
     AlterShareGroupOffsetsResponse { responses, ..AlterShareGroupOffsetsResponse::default() }
+}
+
+/// Checks that the partitions can be reset, and adds them to the group.
+async fn prepare(
+    context: &RequestContext,
+    group_id: &str,
+    topics: Vec<SharedTopic>,
+) -> Result<(), (ErrorCode, Option<String>)> {
+    match context.empty_share_group(group_id).await {
+        Ok(_) => {
+            let checked =
+                context.server.check_no_pending_letters(group_id, &topics, context.arrived + OWNER_TIMEOUT);
+            checked.await.map_err(|(code, message)| (code, Some(message)))?;
+        }
+        Err((ErrorCode::GROUP_ID_NOT_FOUND, _)) => {}
+        Err(failure) => return Err(failure),
+    }
+    // Update the group's partition list first, so that an administrator can delete every state.
+    context.change_share_states(group_id, topics, Vec::new()).await
 }
 
 fn exists(topic: &Topic, partition: i32) -> bool {

@@ -47,5 +47,11 @@ async fn delete_share_states(context: &RequestContext, group_id: &str) -> Result
         Err((ErrorCode::GROUP_ID_NOT_FOUND, _)) => return Ok(()),
         Err((code, _)) => return Err(code),
     };
-    context.server.delete_share_states(group_id, &group.topics, context.arrived + OWNER_TIMEOUT).await
+    let deadline = context.arrived + OWNER_TIMEOUT;
+    context
+        .server
+        .check_no_pending_letters(group_id, &group.topics, deadline)
+        .await
+        .map_err(|(code, _)| code)?;
+    context.server.delete_share_states(group_id, &group.topics, deadline).await
 }

@@ -38,6 +38,14 @@ pub(super) async fn handle(
             .find(|it| it.name.as_str() == name && !context.server.image.is_name_reused(name, it.topic_id))
     };
     let known: Vec<Option<&SharedTopic>> = topics.iter().map(|topic| find(&topic.topic_name)).collect();
+    let requested =
+        group.topics.iter().filter(|topic| known.iter().flatten().any(|it| it.topic_id == topic.topic_id));
+    let requested: Vec<SharedTopic> = requested.cloned().collect();
+    let checked = context.server.check_no_pending_letters(&group_id, &requested, deadline).await;
+    if let Err((error_code, message)) = checked {
+        let error_message = Some(message);
+        return DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() };
+    }
     let deletions = known.iter().copied().map(|known| {
         let context = &context;
         let group_id = &group_id;

@@ -10,7 +10,9 @@ use metadata_core::command::SHARE_GROUPS_LEVEL;
 use replica::Isolation;
 use replica_manager::partition::{Partition, PartitionError, ReadRecords};
 use runtime::budget::{self, Account, Class, Reservation};
-use share::{AcknowledgedRange, AcquiredRange, LeaseAcknowledgement, LeaseReply, OffsetRange, Owner};
+use share::{
+    AcknowledgedRange, AcquiredRange, LeaseAcknowledgement, LeaseReply, OffsetRange, Owner, StateBatch,
+};
 
 use super::{AcquireOptions, GroupPartition, MissingStart, PendingAcknowledgement, RecordWaiter};
 use crate::{Server, api::TopicRef};
@@ -159,6 +161,32 @@ impl SharedPartition {
             code => return Err(code),
         }
         Ok(result)
+    }
+
+    /// Restores delivery counts and pending dead letters, and waits until they are stored. Returns
+    /// whether the state has room for all of them.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`acknowledge`](Self::acknowledge).
+    pub async fn restore_unfinished(&self, batches: &[StateBatch]) -> Result<bool, ErrorCode> {
+        if batches.is_empty() {
+            return Ok(true);
+        }
+        let committed = self.state.partition.high_watermark().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+        if batches.iter().any(|batch| batch.last >= committed) {
+            return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
+        }
+        let config = self.state.settings().share;
+        let stored = {
+            let mut state = self.state.lock();
+            state.records.restore_unfinished(batches, &config).map(|write| state.wait_for(write))
+        };
+        self.state.store_soon();
+        let Some(stored) = stored else { return Ok(false) };
+        match PendingAcknowledgement::Storing(stored).result().await {
+            ErrorCode::NONE => Ok(true),
+            code => Err(code),
+        }
     }
 
     /// Returns the number of records in these ranges that a reader holds.

@@ -56,6 +56,7 @@ impl Server {
             }
             // After an error, the next search tries again.
             let is_deleted = missing_before.contains(&group_id)
+                && matches!(self.find_pending_letter(keys.clone(), Instant::now()).await, Ok(None))
                 && self.delete_states_by_key(keys, Instant::now()).await.is_ok();
             Some((group_id, is_deleted))
         });

@@ -46,6 +46,14 @@ where
     }
 }
 
+/// Returns the keys of a group's states in these topics.
+pub(super) fn state_keys(group_id: &str, topics: &[SharedTopic]) -> Vec<StateKey> {
+    let keys = topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|id| StateKey::new(group_id, topic.topic_id, *id)));
+    keys.collect()
+}
+
 impl Server {
     /// Returns a share group's dead letter topic, whether or not it exists. `None` if the group has
     /// no dead letters.
@@ -161,12 +169,7 @@ impl Server {
         topics: &[SharedTopic],
         deadline: Instant,
     ) -> Result<(), ErrorCode> {
-        let of_topic = |topic: &SharedTopic| {
-            let key = |id: &i32| StateKey::new(group_id, topic.topic_id, *id);
-            topic.partitions.iter().map(key).collect::<Vec<_>>()
-        };
-        let keys: Vec<StateKey> = topics.iter().flat_map(of_topic).collect();
-        self.delete_states_by_key(keys, deadline).await
+        self.delete_states_by_key(state_keys(group_id, topics), deadline).await
     }
 
     pub(super) async fn delete_states_by_key(

@@ -28,7 +28,7 @@ use runtime::{
 use share::ShareState;
 use tokio::time::Instant;
 
-use super::{lag, shared_offsets::OWNER_TIMEOUT};
+use super::{lag, redrive_marks::RedriveMarks, shared_offsets::OWNER_TIMEOUT};
 use crate::{
     context::Context,
     forward::check_metadata,
@@ -190,8 +190,10 @@ impl Letter {
 #[derive(Debug, Default)]
 pub(super) struct LetterPage {
     pub(super) letters: Vec<Letter>,
-    /// Records that are not dead letters of this group.
-    pub(super) foreign: Vec<LetterPosition>,
+    /// Offsets without a dead letter of this group, such as those of transaction markers.
+    pub(super) foreign: RedriveMarks,
+    /// Unfinished offsets before the start of the log.
+    pub(super) trimmed: RedriveMarks,
     /// Where to continue. `None` at the end.
     pub(super) next: Option<Cursor>,
 }
@@ -215,6 +217,7 @@ impl RecordRange {
 /// The part of a partition that a request reads.
 struct Part {
     id: PartitionId,
+    log_start: Offset,
     from: Offset,
     end: i64,
 }
@@ -254,13 +257,19 @@ impl<'a> DeadLetterQueue<'a> {
     ) -> Result<LetterPage, Problem> {
         let parts = self.parts(cursor).await?;
         let (mut page, mut reads) = (LetterPage::default(), 0);
-        for (index, Part { id, from, end }) in parts.iter().enumerate() {
+        for (index, Part { id, log_start, from, end }) in parts.iter().enumerate() {
             let (id, end, state) = (*id, *end, self.state(*id).await?);
             let continue_after = |offset: Offset| Cursor {
                 after: LetterPosition { partition: id, offset },
                 ends: parts.iter().skip(index).map(|part| part.end).collect(),
             };
+            page.trimmed.add_range(id, state.start.unwrap_or(*log_start), *log_start);
             let mut from = (*from).max(state.start.unwrap_or_default());
+            let skip = |marks: &mut RedriveMarks, first: Offset, next: Offset| {
+                if !is_finished(&state, first) {
+                    marks.add_range(id, first, next.min(Offset(end)));
+                }
+            };
             while from.0 < end {
                 if reads == READS_MAX {
                     page.next = Some(continue_after(Offset(from.0 - 1)));
@@ -268,21 +277,27 @@ impl<'a> DeadLetterQueue<'a> {
                 }
                 reads += 1;
                 let range = self.read_range(id, from, limit, format).await?;
+                // An empty range can be a damaged batch, which a repair may still restore.
+                let mut unread = if range.records.is_empty() { range.next } else { from };
+                let read_end = range.next;
                 from = range.next.max(from + 1);
                 for (offset, letter) in range.letters() {
+                    skip(&mut page.foreign, unread, offset);
+                    unread = offset + 1;
                     if offset.0 >= end || is_finished(&state, offset) {
                         continue;
                     }
                     match letter.filter(|letter| letter.origin.group_id == self.group_id) {
                         Some(letter) if is_selected(&letter) => page.letters.push(letter),
                         Some(_) => {}
-                        None => page.foreign.push(LetterPosition { partition: id, offset }),
+                        None => page.foreign.add(LetterPosition { partition: id, offset }),
                     }
                     if page.letters.len() == limit {
                         page.next = Some(continue_after(offset));
                         return Ok(page);
                     }
                 }
+                skip(&mut page.foreign, unread, read_end);
             }
         }
         Ok(page)
@@ -344,7 +359,7 @@ impl<'a> DeadLetterQueue<'a> {
             let from = after.map_or(start, |after| after.offset.0.saturating_add(1).max(start));
             // Partitions added after the first request have no recorded end and are skipped.
             let end = known_ends.map_or(end, |ends| ends.get(index).map_or(0, |known| end.min(*known)));
-            parts.push(Part { id, from: Offset(from), end });
+            parts.push(Part { id, log_start: Offset(start), from: Offset(from), end });
         }
         Ok(parts)
     }
@@ -384,7 +399,7 @@ impl<'a> DeadLetterQueue<'a> {
     }
 
     /// Returns the state that shows which dead letters have been redriven.
-    async fn state(&self, partition: PartitionId) -> Result<ShareState, Problem> {
+    pub(super) async fn state(&self, partition: PartitionId) -> Result<ShareState, Problem> {
         let kafka = &self.context.kafka;
         let state = kafka.share_state(self.group_id, self.topic.topic_id, partition, self.deadline).await;
         let state = state.map_err(|code| {

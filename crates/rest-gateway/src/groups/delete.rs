@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{
     requests,
-    shared_offsets::{OWNER_TIMEOUT, load_share_group},
+    shared_offsets::{OWNER_TIMEOUT, check_no_pending_letters, load_share_group},
 };
 use crate::{context::Context, forward::CoordinatorRequest};
 
@@ -28,7 +28,7 @@ use crate::{context::Context, forward::CoordinatorRequest};
     responses(
         (status = 204, description = "The group was deleted"),
         (status = 404, description = "The group does not exist", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The group has members", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The group has members or pending dead letters", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The coordinator is not available; nothing was changed", body = Problem, content_type = "application/problem+json"),
         (status = 504, description = "The coordinator failed; the group may or may not have been deleted", body = Problem, content_type = "application/problem+json"),
     ),
@@ -67,6 +67,7 @@ async fn delete_states(context: &Context, group_id: &str) -> Result<(), Problem>
         Err(problem) => return Err(problem),
     };
     let deadline = Instant::now() + OWNER_TIMEOUT;
+    check_no_pending_letters(context, group_id, &group.topics, deadline).await?;
     context.kafka.delete_share_states(group_id, &group.topics, deadline).await.map_err(|code| {
         let detail = format!("cannot delete the offsets of group `{group_id}`: {code}");
         Problem::new(ErrorCode::CoordinatorNotAvailable, detail)

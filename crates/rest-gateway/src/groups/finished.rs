@@ -1,4 +1,5 @@
-//! `GET /api/v1/groups/{group}/finished`: the progress of a share group beyond its offsets.
+//! `GET /api/v1/groups/{group}/finished` and `GET /api/v1/share-states`: the progress of share
+//! groups beyond their offsets.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,12 +13,16 @@ use axum::{
 use common::{Offset, PartitionId};
 use coordinator::{GroupType, api::DescribeGroup};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http_api::{Problem, group_reading::FinishedRecords, paths};
+use http_api::{
+    Problem,
+    group_reading::{FinishedRecords, ListedShareState, ShareStateList, UnfinishedRange},
+    paths,
+};
 use runtime::{
     Permissions,
     http::{NoQueryParams, PathParams, ProblemResponse},
 };
-use share::ShareState;
+use share::{DeliveryState, ShareState};
 use tokio::time::Instant;
 
 use super::{
@@ -32,7 +37,7 @@ use crate::{
 /// List the finished records of a share group
 ///
 /// The response covers the dead letters that were redriven, and the partitions in which records
-/// were finished out of order. Backups use it. Topics that the user may not see are omitted.
+/// were finished out of order. Topics that the user may not see are omitted.
 #[utoipa::path(
     get,
     path = paths::GROUP_FINISHED,
@@ -93,6 +98,7 @@ async fn load(context: &Context, group_id: &str) -> Result<Vec<FinishedRecords>,
             topic,
             partition,
             ranges: state.as_ref().map(finished_ranges).unwrap_or_default(),
+            unfinished: Vec::new(),
         })
     });
     loaded.buffered(CONCURRENT_REQUESTS).try_collect().await
@@ -102,4 +108,47 @@ fn finished_ranges(state: &ShareState) -> Vec<[Offset; 2]> {
     let before = state.start.filter(|start| start.0 > 0).map(|start| [Offset(0), Offset(start.0 - 1)]);
     let later = state.batches.iter().filter(|batch| batch.state.is_finished());
     before.into_iter().chain(later.map(|batch| [batch.first, batch.last])).collect()
+}
+
+fn unfinished_ranges(state: &ShareState) -> Vec<UnfinishedRange> {
+    let ranges =
+        state.batches.iter().filter(|batch| !batch.state.is_finished()).map(|batch| UnfinishedRange {
+            first: batch.first,
+            last: batch.last,
+            delivery_count: batch.delivery_count,
+            rejected: batch.state == DeliveryState::Archiving,
+        });
+    ranges.filter(|range| range.rejected || range.delivery_count > 0).collect()
+}
+
+/// List the share group states of this broker
+///
+/// Backups combine the lists of all brokers. They include the redriven dead letters of deleted
+/// groups. Groups and topics that the user may not see are omitted.
+#[utoipa::path(
+    get,
+    path = paths::SHARE_STATES,
+    tag = "groups",
+    operation_id = "listShareStates",
+    responses((status = 200, body = ShareStateList)),
+)]
+pub(crate) async fn list_share_states(
+    State(context): State<Arc<Context>>,
+    _: NoQueryParams,
+    permissions: Permissions,
+) -> Json<ShareStateList> {
+    let stored = context.kafka.share_states().states().await;
+    let states = stored.values().flatten().filter_map(|(key, state)| {
+        let topic = context.image.read(|it| Some(it.topic_by_id(key.topic_id)?.topic_name.to_string()))?;
+        let is_visible =
+            permissions.sees_group(&key.group_id) && permissions.sees(ResourceType::Topic, &topic);
+        let (ranges, unfinished) = (finished_ranges(state), unfinished_ranges(state));
+        let has_progress = !ranges.is_empty() || !unfinished.is_empty();
+        (is_visible && has_progress).then(|| ListedShareState {
+            group_id: key.group_id.to_string(),
+            is_dead_letter_topic: context.kafka.dead_letter_topic(&key.group_id).as_ref() == Some(&topic),
+            records: FinishedRecords { topic, partition: PartitionId(key.partition), ranges, unfinished },
+        })
+    });
+    Json(ShareStateList { state_partitions: stored.keys().copied().collect(), states: states.collect() })
 }

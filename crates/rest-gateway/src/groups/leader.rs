@@ -15,8 +15,10 @@ use http_api::{
 use kafka_server::{LeasedRecords, MissingStart, RecordWaiter, SharedPartition};
 use kafka_wire::ErrorCode as KafkaCode;
 use runtime::{Permissions, clock};
+use settings::TopicConfig;
 use share::{
-    AcknowledgeKind, AcknowledgedRange, AcquiredRange, LeaseReply, OffsetRange, Owner, ReplyRefusal,
+    AcknowledgeKind, AcknowledgedRange, AcquiredRange, DeliveryState, LeaseReply, OffsetRange, Owner,
+    ReplyRefusal, StateBatch,
 };
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -499,7 +501,7 @@ fn requested_ranges(
     offsets.into_iter().map(|offset| OffsetRange { first: offset, last: offset }).collect()
 }
 
-/// Marks these records as finished for the group.
+/// Marks these records as finished for the group, and restores the unfinished ones.
 pub(super) async fn finish_records(
     context: &Context,
     group_id: &str,
@@ -508,13 +510,28 @@ pub(super) async fn finish_records(
     let topic = context.image.read(|state| state.topic(&finished.topic).cloned());
     let topic = topic.ok_or_else(|| problems::unknown_topic(&finished.topic))?;
     let (id, is_first) = (finished.partition, MissingStart::Determine);
+    let is_own = context.kafka.dead_letter_topic(group_id).as_ref() == Some(&finished.topic);
+    if !is_own && !TopicConfig::new(&topic.configs).accepts_dead_letters {
+        // In a former dead letter topic, a new state would start at the end and hide all letters.
+        let started = context.kafka.start_share_group(group_id, topic.topic_id, id, Offset(0)).await;
+        started.map_err(|code| from_share_code(group_id, id, code))?;
+    }
     let shared = context.kafka.shared_partition(group_id, topic.topic_id, id, is_first).await;
     let shared = shared.map_err(|code| from_share_code(group_id, id, code))?;
+    let unfinished = finished.unfinished.iter().map(|range| StateBatch {
+        first: range.first,
+        last: range.last,
+        state: if range.rejected { DeliveryState::Archiving } else { DeliveryState::Available },
+        delivery_count: range.delivery_count,
+    });
+    let unfinished: Vec<StateBatch> = unfinished.collect();
+    let has_room = shared.restore_unfinished(&unfinished).await;
+    let has_room = has_room.map_err(|code| from_share_code(group_id, id, code))?;
     let ranges = finished.ranges.iter().map(|&[first, last]| OffsetRange { first, last });
     let ranges: Vec<OffsetRange> = ranges.collect();
     let result = shared.acknowledge(&owner(Uuid::new_v4()), &ranges, LeaseReply::Accept, None).await;
     let result = result.map_err(|code| from_share_code(group_id, id, code))?;
-    if result.lost == 0 {
+    if result.lost == 0 && has_room {
         return Ok(());
     }
     let detail = format!(

@@ -11,6 +11,7 @@
 //! | `POST /api/v1/groups/{group}/partitions` | [`partitions`]: requests of other brokers |
 //! | `GET /api/v1/groups/{group}/dead`, `POST .../redrive` | [`dead_letters`], [`redrive`] |
 //! | `GET /api/v1/groups/{group}/finished` | [`finished`] |
+//! | `GET /api/v1/share-states` | [`finished`] |
 //! | `GET /api/v1/storage/blocked-groups` | [`blocked`] |
 //! | `GET /metrics` | [`metrics`] |
 //!
@@ -34,6 +35,7 @@ mod partitions;
 mod poll;
 mod progress;
 mod redrive;
+mod redrive_marks;
 mod requests;
 mod reset;
 mod shared_offsets;
@@ -48,7 +50,7 @@ pub(super) use blocked::{__path_list_blocked, list_blocked};
 pub(super) use dead_letters::{__path_list_dead, list_dead};
 pub(super) use delete::{__path_delete, delete};
 pub(super) use describe::{__path_describe, describe};
-pub(super) use finished::{__path_list_finished, list_finished};
+pub(super) use finished::{__path_list_finished, __path_list_share_states, list_finished, list_share_states};
 pub(super) use lag::fetch_page;
 pub(super) use list::{__path_list, list};
 pub(super) use metrics::{GroupMetrics, encode_family};

@@ -4,7 +4,7 @@
 //! letter. The group then marks the dead letter as finished. If the request fails in between, it
 //! can be retried, because the partition leader recognizes the duplicate.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use access::Operation;
 use axum::{Json, extract::State, http::HeaderMap};
@@ -13,10 +13,10 @@ use futures_util::{StreamExt as _, stream};
 use http_api::{
     ErrorCode, Problem,
     dead_letters::{DEAD_LETTERS_MAX, RedriveRequest, RedriveResponse, RedrivenLetter},
-    group_reading::{FinishedRecords, GroupPartitionsRequest},
     paths,
     records::{NewRecord, ReadRecord, RequestedFormat},
 };
+use kafka_server::DeadLetterOrigin;
 use runtime::{
     Permissions,
     http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
@@ -30,6 +30,7 @@ use super::{
     lag,
     partitions::GroupSender,
     poll::check_support,
+    redrive_marks::RedriveMarks,
 };
 use crate::{
     context::Context,
@@ -41,9 +42,6 @@ const FORMAT: RequestedFormat = RequestedFormat::Base64;
 
 /// Number of records that are written at the same time.
 const CONCURRENT_WRITES: usize = 16;
-
-/// The timeout for requests to the leader of the dead letter partition.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Redrive dead letters
 ///
@@ -87,29 +85,72 @@ pub(crate) async fn redrive(
             format!("dead letter topic `{name}` is read-only and may be an unfinished copy; {advice}");
         return Err(Problem::new(ErrorCode::ReadOnlyTopic, detail).into());
     }
-    let LetterPage { letters, mut foreign, next } = select(&queue, &request).await?;
+    let LetterPage { letters, foreign, trimmed, next } = select(&queue, &request).await?;
     let next = next.map(|cursor| cursor.to_string());
     if dry_run {
         let shown = letters.iter().map(|letter| RedrivenLetter {
             id: letter.position.to_string(),
-            topic: letter.origin.topic.clone(),
+            topic: target_name(&letter.origin, &find_target(&sender, &letter.origin)),
             partition: PartitionId(letter.origin.partition),
             offset: None,
             problem: None,
         });
         return Ok(Json(RedriveResponse { dry_run, dead_letters: shown.collect(), next }));
     }
-    let (sent_by, dead_letter_topic) = (&sender, &*queue.topic);
-    let written = stream::iter(letters).map(|letter| async move {
-        let position = letter.position;
-        (position, send_back(sent_by, dead_letter_topic, letter).await)
-    });
-    let written: Vec<(LetterPosition, RedrivenLetter)> = written.buffered(CONCURRENT_WRITES).collect().await;
-    let sent = written.iter().filter(|(_, letter)| letter.problem.is_none());
-    foreign.extend(sent.map(|(position, _)| *position));
-    finish(&sender, &queue, foreign).await?;
-    let dead_letters = written.into_iter().map(|(_, letter)| letter).collect();
+    // Gaps between dead letters that no longer exist must not take up room.
+    trimmed.store(&sender, &queue).await?;
+    let dead_letters = send_and_mark(&sender, &queue, letters, foreign).await?;
     Ok(Json(RedriveResponse { dry_run, dead_letters, next }))
+}
+
+/// Sends dead letters back, and stores their marks together with `marks`.
+async fn send_and_mark(
+    sender: &GroupSender,
+    queue: &DeadLetterQueue<'_>,
+    letters: Vec<Letter>,
+    mut marks: RedriveMarks,
+) -> Result<Vec<RedrivenLetter>, Problem> {
+    // A record that is written but not marked would be written again by the next redrive.
+    let mut planned = marks.clone();
+    for letter in &letters {
+        if find_target(sender, &letter.origin).is_ok_and(|topic| !is_read_only(&topic.configs)) {
+            planned.add(letter.position);
+        }
+    }
+    planned.check_room(queue).await?;
+    // A backup must contain both the records and their marks, or neither.
+    let _delivery = sender.context.jobs.delivery_hold.start_delivery().await;
+    let written = stream::iter(letters)
+        .map(|letter| async move { (letter.position, send_back(sender, &queue.topic, letter).await) });
+    let written: Vec<(LetterPosition, RedrivenLetter)> = written.buffered(CONCURRENT_WRITES).collect().await;
+    for (position, _) in written.iter().filter(|(_, letter)| letter.problem.is_none()) {
+        marks.add(*position);
+    }
+    marks.store(sender, queue).await?;
+    Ok(written.into_iter().map(|(_, letter)| letter).collect())
+}
+
+/// Returns the topic that receives a dead letter's record, if the user may write to it. The name
+/// counts only if the id is unknown, because restored backups and mirrors have new ids.
+fn find_target(sender: &GroupSender, origin: &DeadLetterOrigin) -> Result<Arc<Topic>, Problem> {
+    let name = &origin.topic;
+    let target = sender.context.image.read(|state| {
+        if let Some(id) = origin.topic_id.filter(|id| state.deleted_topics().get(*id).is_some()) {
+            let detail = format!(
+                "topic `{name}` with id {id} is deleted; run `dmq topic restore`, or purge it to redrive \
+                 to a new topic with this name"
+            );
+            return Err(Problem::new(ErrorCode::UnknownTopic, detail));
+        }
+        let topic = origin.topic_id.and_then(|id| state.topic_by_id(id)).or_else(|| state.topic(name));
+        topic.cloned().ok_or_else(|| problems::unknown_topic(name))
+    });
+    sender.permissions.require_topic(Operation::Write, &target_name(origin, &target))?;
+    target
+}
+
+fn target_name(origin: &DeadLetterOrigin, target: &Result<Arc<Topic>, Problem>) -> String {
+    target.as_ref().map_or_else(|_| origin.topic.clone(), |topic| topic.topic_name.to_string())
 }
 
 async fn select(queue: &DeadLetterQueue<'_>, request: &RedriveRequest) -> Result<LetterPage, Problem> {
@@ -135,9 +176,11 @@ async fn select(queue: &DeadLetterQueue<'_>, request: &RedriveRequest) -> Result
 
 /// Writes a dead letter's record back to its original topic.
 async fn send_back(sender: &GroupSender, dead_letter_topic: &Topic, letter: Letter) -> RedrivenLetter {
-    let (id, topic) = (letter.position.to_string(), letter.origin.topic.clone());
+    let target = find_target(sender, &letter.origin);
+    let (id, topic) = (letter.position.to_string(), target_name(&letter.origin, &target));
     let partition = PartitionId(letter.origin.partition);
-    match write(sender, dead_letter_topic, letter).await {
+    let written = async { write(sender, dead_letter_topic, target?, letter).await };
+    match written.await {
         Ok((partition, offset)) => RedrivenLetter { id, topic, partition, offset, problem: None },
         Err(problem) => RedrivenLetter { id, topic, partition, offset: None, problem: Some(problem) },
     }
@@ -146,13 +189,11 @@ async fn send_back(sender: &GroupSender, dead_letter_topic: &Topic, letter: Lett
 async fn write(
     sender: &GroupSender,
     dead_letter_topic: &Topic,
+    topic: Arc<Topic>,
     letter: Letter,
 ) -> Result<(PartitionId, Option<Offset>), Problem> {
     let Letter { position, origin, record, large_bytes } = letter;
-    sender.permissions.require_topic(Operation::Write, &origin.topic)?;
     let context = &sender.context;
-    let topic = context.image.read(|state| state.topic(&origin.topic).cloned());
-    let topic = topic.ok_or_else(|| problems::unknown_topic(&origin.topic))?;
     let has_copy = record.key.is_some() || record.value.is_some() || !record.headers.is_empty();
     let (original, _turn) = if let Some(size_bytes) = large_bytes {
         let name = dead_letter_topic.topic_name.as_str();
@@ -166,11 +207,20 @@ async fn write(
     } else if has_copy {
         (record, None)
     } else {
+        let name = topic.topic_name.as_str();
         // Require read permission, because any client that can write to the dead letter topic can
         // forge a dead letter that refers to any record.
-        sender.permissions.require_topic(Operation::Read, &origin.topic)?;
+        sender.permissions.require_topic(Operation::Read, name)?;
+        if origin.topic_id.is_some_and(|id| id != topic.topic_id) {
+            let detail = format!(
+                "the dead letter has no copy of the record, and `{name}` is not its original topic; if it \
+                 is a copy of that topic, read offset {} of partition {} and write the record again",
+                origin.offset, origin.partition
+            );
+            return Err(Problem::new(ErrorCode::OffsetOutOfRange, detail));
+        }
         let partition = PartitionId(origin.partition);
-        read_original(context, &origin.topic, partition, origin.offset, record.timestamp).await?
+        read_original(context, name, partition, origin.offset, record.timestamp).await?
     };
     let partition = usize::try_from(origin.partition).ok().filter(|index| *index < topic.partitions.len());
     let record = NewRecord {
@@ -223,32 +273,6 @@ fn idempotency_key(topic: TopicId, position: LetterPosition) -> Uuid {
     let partition = u128::try_from(position.partition.0).unwrap_or_default();
     let offset = u128::try_from(position.offset.0).unwrap_or_default();
     Uuid::from_u128(topic.0.as_u128() ^ ((partition << 64) | offset))
-}
-
-/// Marks these dead letters as finished for the group.
-async fn finish(
-    sender: &GroupSender,
-    queue: &DeadLetterQueue<'_>,
-    positions: Vec<LetterPosition>,
-) -> Result<(), Problem> {
-    let mut offsets: BTreeMap<PartitionId, Vec<Offset>> = BTreeMap::new();
-    for position in positions {
-        offsets.entry(position.partition).or_default().push(position.offset);
-    }
-    for (partition, mut offsets) in offsets {
-        offsets.sort_unstable();
-        let topic = queue.topic.topic_name.to_string();
-        let index = usize::try_from(partition.0).ok();
-        let leader = index.and_then(|index| queue.topic.partitions.get(index)?.leader);
-        let leader = leader.ok_or_else(|| {
-            Problem::new(ErrorCode::LeaderUnreachable, format!("{topic}-{partition} has no leader"))
-        })?;
-        let ranges = offsets.into_iter().map(|offset| [offset, offset]).collect();
-        let finished = FinishedRecords { topic, partition, ranges };
-        let request = GroupPartitionsRequest::Finish(finished);
-        sender.send(leader, &request, LEADER_TIMEOUT).await?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

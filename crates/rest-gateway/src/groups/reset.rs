@@ -53,7 +53,7 @@ use crate::{context::Context, forward::CoordinatorRequest, records::problems};
     responses(
         (status = 200, body = ResetGroupResponse),
         (status = 404, description = "The group, topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The group has members", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The group has members or pending dead letters", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The coordinator or a leader is not available; nothing was changed", body = Problem, content_type = "application/problem+json"),
         (status = 504, description = "The coordinator failed; the offsets may or may not have been changed", body = Problem, content_type = "application/problem+json"),
     ),
@@ -260,11 +260,12 @@ async fn reset_share_group(
         let none = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };
         topics.entry(&partition.topic).or_insert(none).partitions.push(partition.partition);
     }
+    let deadline = Instant::now() + shared_offsets::OWNER_TIMEOUT;
+    let added: Vec<SharedTopic> = topics.values().cloned().collect();
+    shared_offsets::check_no_pending_letters(context, group_id, &added, deadline).await?;
     // Store the partition list first, so that every stored offset can later be found and deleted.
-    let added = topics.values().cloned().collect();
     let add = ConvertToShareGroup { group_id: group_id.into(), topics: added };
     requests::change_group(context, group_id, add).await?;
-    let deadline = Instant::now() + shared_offsets::OWNER_TIMEOUT;
     let target = |partition: &ResetPartition| {
         let topic_id = topics.get(partition.topic.as_str())?.topic_id;
         Some((topic_id, PartitionId(partition.partition), Offset(partition.to)))

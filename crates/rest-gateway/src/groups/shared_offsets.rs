@@ -10,7 +10,7 @@ use coordinator::{
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::{
-    Problem,
+    ErrorCode, Problem,
     groups::{AssignedTopic, GroupMember, GroupOffset},
 };
 use kafka_client::TopicPartition;
@@ -32,7 +32,11 @@ pub(super) async fn load_share_group(
     context: &Context,
     group_id: &str,
 ) -> Result<ShareGroupDescription, Problem> {
-    call_group(context, group_id, ShareGroupDescribe { group_id: group_id.into() }).await
+    let mut group = call_group(context, group_id, ShareGroupDescribe { group_id: group_id.into() }).await?;
+    for topic in &mut group.topics {
+        topic.name = context.image.current_name(topic.topic_id, &topic.name);
+    }
+    Ok(group)
 }
 
 /// Returns the progress of a share group in these partitions. The offset is the first one that is
@@ -81,12 +85,32 @@ pub(super) async fn next_offsets(
     Ok(loaded.into_iter().flatten().collect())
 }
 
+/// Checks that a reset or deletion of these partitions' states loses no dead letter.
+pub(super) async fn check_no_pending_letters(
+    context: &Context,
+    group_id: &str,
+    topics: &[SharedTopic],
+    deadline: Instant,
+) -> Result<(), Problem> {
+    let checked = context.kafka.check_no_pending_letters(group_id, topics, deadline).await;
+    checked.map_err(|(code, detail)| match code {
+        kafka_wire::ErrorCode::NON_EMPTY_GROUP => {
+            Problem::new(ErrorCode::DeadLettersPending, detail).with("groupId", group_id)
+        }
+        _ => not_available(detail),
+    })
+}
+
 /// Omits the progress that is kept for a deleted topic whose name is in use again.
 pub(super) fn partitions(context: &Context, topics: &[SharedTopic]) -> Vec<(String, TopicId, i32)> {
     let mut partitions = Vec::new();
-    for topic in topics.iter().filter(|it| !context.image.is_name_reused(it.name.as_str(), it.topic_id)) {
+    for topic in topics {
+        let name = context.image.current_name(topic.topic_id, &topic.name);
+        if context.image.is_name_reused(name.as_str(), topic.topic_id) {
+            continue;
+        }
         let ids = topic.partitions.iter();
-        partitions.extend(ids.map(|id| (topic.name.to_string(), topic.topic_id, *id)));
+        partitions.extend(ids.map(|id| (name.to_string(), topic.topic_id, *id)));
     }
     partitions
 }

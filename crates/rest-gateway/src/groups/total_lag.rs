@@ -56,7 +56,10 @@ pub(super) async fn fill_in(context: &Context, permissions: &Permissions, entrie
         if entries.contains_key(group.group_id.as_str()) {
             let mut group = GroupProgress::from(group);
             group.committed.retain(|offset| permissions.sees(ResourceType::Topic, offset.topic.as_str()));
-            group.unloaded.retain(|topic| permissions.sees(ResourceType::Topic, topic.name.as_str()));
+            group.unloaded.retain(|topic| {
+                let name = context.image.current_name(topic.topic_id, &topic.name);
+                permissions.sees(ResourceType::Topic, name.as_str())
+            });
             groups.push(group);
         }
         consume_budget().await;

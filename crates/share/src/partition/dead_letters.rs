@@ -4,10 +4,10 @@
 use common::Offset;
 
 use super::{
-    OffsetRange, SharePartition,
+    OffsetRange, ShareConfig, SharePartition, WriteId,
     runs::{Decision, Status, length},
 };
-use crate::DeliveryState;
+use crate::{DeliveryState, StateBatch};
 
 /// A record whose dead letter has not been written yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +52,35 @@ impl SharePartition {
             Status::Acquired(_) => false,
         });
         archiving.flat_map(move |(start, run)| (start.max(first)..=run.last.min(last)).map(Offset))
+    }
+
+    /// Restores delivery counts and pending dead letters from a backup. Only available records
+    /// change, so the call can be repeated. Returns the write that stores them, or `None` if the
+    /// window has no room for all of them.
+    pub fn restore_unfinished(&mut self, batches: &[StateBatch], config: &ShareConfig) -> Option<WriteId> {
+        self.has_unsaved_start = true;
+        for batch in batches {
+            let first = batch.first.0.max(self.start);
+            if first > batch.last.0 {
+                continue;
+            }
+            if !self.can_grow(config) || !self.include(batch.last, config) {
+                return None;
+            }
+            // Without a dead letter topic, a rejection would discard the record.
+            let status = if batch.state == DeliveryState::Archiving && config.has_dead_letters {
+                Status::Deciding(Decision { state: batch.state, lock: None, is_in_flight: false })
+            } else {
+                Status::Settled(DeliveryState::Available)
+            };
+            self.runs.change(first, batch.last.0, |run| {
+                if !run.is_available() {
+                    return (run.deliveries, run.status.clone());
+                }
+                (run.deliveries.max(batch.delivery_count).max(1), status.clone())
+            });
+        }
+        Some(self.next_write())
     }
 
     /// Archives a record whose dead letter has been written.

@@ -132,6 +132,7 @@ impl SharePartition {
         config: &ShareConfig,
     ) -> LeaseAcknowledgement {
         let mut result = LeaseAcknowledgement::default();
+        let unlimited = ShareConfig { runs_max: usize::MAX, stored_ranges_max: usize::MAX, ..*config };
         let (mut is_next, mut is_in_flight) = (false, false);
         for range in ranges {
             let (first, last) = (range.first.0.max(self.start), range.last.0);
@@ -139,6 +140,8 @@ impl SharePartition {
             if first > last {
                 continue;
             }
+            let is_free = reply == LeaseReply::Accept && self.extends_acknowledged(first, last);
+            let config = if is_free { &unlimited } else { config };
             let has_room = self.can_grow(config);
             if !self.include(range.last, config) {
                 let outside = first.max(self.end);
@@ -190,6 +193,24 @@ impl SharePartition {
         let current_write = is_in_flight.then_some(WriteId(self.writes));
         result.write = if is_next { Some(self.next_write()) } else { current_write };
         result
+    }
+
+    /// Whether accepting these records only moves the start offset or extends an acknowledged
+    /// range. This adds no stored range, and lets a full window shrink without a delivery.
+    fn extends_acknowledged(&self, first: i64, last: i64) -> bool {
+        let is_acknowledged = |run: &Run| match run.status {
+            Status::Settled(state) | Status::Deciding(Decision { state, lock: None, .. }) => {
+                state == DeliveryState::Acknowledged
+            }
+            Status::Acquired(_) | Status::Deciding(_) => false,
+        };
+        // Stored ranges merge only if their delivery counts are equal.
+        let merges = |run: &Run| run.deliveries == 0 && (run.is_available() || is_acknowledged(run));
+        let joins = |offset| {
+            self.runs.overlapping(offset, offset).any(|(_, run)| merges(run) && is_acknowledged(run))
+        };
+        (first == self.start || joins(first.saturating_sub(1)) || joins(last.saturating_add(1)))
+            && self.runs.overlapping(first, last).all(|(_, run)| merges(run))
     }
 
     /// Carries a reader's decisions over to the next write if the current one fails, because the

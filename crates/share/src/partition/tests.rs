@@ -403,6 +403,18 @@ fn a_window_that_cannot_grow_still_delivers_its_records() {
 }
 
 #[test]
+fn a_full_window_accepts_replies_that_add_no_range() {
+    let (config, owner) = (ShareConfig { runs_max: 2, ..CONFIG }, Owner::from("1"));
+    let mut partition = SharePartition::new(Offset(0), &[]);
+    for (offset, lost) in [(4, 0), (2, 1), (6, 1), (5, 0), (3, 0), (0, 0), (1, 0), (2, 0), (6, 0)] {
+        let reply = partition.acknowledge_lease(&owner, &lease(offset, offset), LeaseReply::Accept, &config);
+        assert_eq!(reply.lost, lost, "offset {offset}");
+    }
+    store(&mut partition, 0);
+    assert_eq!(partition.start(), Offset(7));
+}
+
+#[test]
 fn a_lease_can_be_extended_and_counted() {
     let (owner, other) = (Owner::from("1"), Owner::from("2"));
     let mut partition = SharePartition::new(Offset(0), &[]);

@@ -53,6 +53,13 @@ pub struct ShareState {
     pub batches: Vec<StateBatch>,
 }
 
+impl ShareState {
+    /// Whether a rejected record waits for its dead letter.
+    pub fn has_pending_letters(&self) -> bool {
+        self.batches.iter().any(|batch| batch.state == DeliveryState::Archiving)
+    }
+}
+
 /// A record with its key. A state of `None` removes it.
 pub type StateRecord = (StateKey, Option<ShareState>);
 
@@ -129,6 +136,9 @@ pub enum StateError {
          `group.coordinator.memory.max.bytes`"
     )]
     MemoryExhausted,
+    /// NON_EMPTY_GROUP (68). The state is the only trace of these dead letters.
+    #[error("the group has unwritten dead letters, which would be lost; retry when they are written")]
+    DeadLettersPending,
     /// INVALID_REQUEST (42).
     #[error("{0}")]
     Invalid(&'static str),
@@ -156,7 +166,7 @@ impl Default for ShareStates {
 impl ShareStates {
     /// Applies a log record, even if it exceeds the memory limit.
     pub fn replay(&mut self, (key, state): StateRecord) {
-        self.delete(&key);
+        self.remove(&key);
         if let Some(state) = state {
             self.bytes += memory_of(&key, &state.batches);
             self.states.insert(key, state);
@@ -178,6 +188,11 @@ impl ShareStates {
     /// Returns the keys of all states, sorted by group.
     pub fn keys(&self) -> impl Iterator<Item = &StateKey> {
         self.states.keys()
+    }
+
+    /// Returns a copy of all states, sorted by group.
+    pub fn to_vec(&self) -> Vec<(StateKey, ShareState)> {
+        self.states.iter().map(|(key, state)| (key.clone(), state.clone())).collect()
     }
 
     /// Returns the number of states.
@@ -203,6 +218,9 @@ impl ShareStates {
             }
             if requested == current {
                 return Ok(None);
+            }
+            if state.has_pending_letters() {
+                return Err(StateError::DeadLettersPending);
             }
         } else if !(1..=GROUP_ID_BYTES_MAX).contains(&key.group_id.len()) {
             return Err(StateError::Invalid("the group id is empty or too long"));
@@ -263,7 +281,17 @@ impl ShareStates {
     }
 
     /// Removes a state. Returns `None` if it does not exist.
-    pub fn delete(&mut self, key: &StateKey) -> Option<StateRecord> {
+    ///
+    /// # Errors
+    /// Returns [`StateError::DeadLettersPending`].
+    pub fn delete(&mut self, key: &StateKey) -> Result<Option<StateRecord>, StateError> {
+        if self.states.get(key).is_some_and(ShareState::has_pending_letters) {
+            return Err(StateError::DeadLettersPending);
+        }
+        Ok(self.remove(key))
+    }
+
+    fn remove(&mut self, key: &StateKey) -> Option<StateRecord> {
         let (key, state) = self.states.remove_entry(key)?;
         self.bytes -= memory_of(&key, &state.batches);
         Some((key, None))
@@ -277,8 +305,7 @@ impl ShareStates {
 
     /// Returns the states that have pending dead letters.
     pub fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
-        let is_archiving = |batch: &StateBatch| batch.state == DeliveryState::Archiving;
-        let found = self.states.iter().filter(|(_, state)| state.batches.iter().any(is_archiving));
+        let found = self.states.iter().filter(|(_, state)| state.has_pending_letters());
         found.filter_map(|(key, _)| Some((key.clone(), self.summary(key)?))).collect()
     }
 
@@ -296,7 +323,7 @@ impl ShareStates {
     pub fn delete_topics(&mut self, is_deleted: impl Fn(TopicId) -> bool) -> Vec<StateRecord> {
         let deleted = self.states.keys().filter(|key| is_deleted(key.topic_id));
         let deleted: Vec<StateKey> = deleted.cloned().collect();
-        deleted.iter().filter_map(|key| self.delete(key)).collect()
+        deleted.iter().filter_map(|key| self.remove(key)).collect()
     }
 
     fn store(&mut self, key: StateKey, state: ShareState) -> StateRecord {

@@ -50,6 +50,17 @@ fn states_with_dead_letters_are_found_until_these_are_written() {
 }
 
 #[test]
+fn a_state_with_a_pending_dead_letter_is_neither_reset_nor_deleted() {
+    let mut states = ShareStates::default();
+    states.initialize(initialize(1)).unwrap();
+    states.write(write(1, 0, 5, vec![batch(5, 5, DeliveryState::Archiving)])).unwrap();
+    assert_eq!(states.initialize(initialize(2)), Err(StateError::DeadLettersPending));
+    assert_eq!(states.delete(&key("a:b")), Err(StateError::DeadLettersPending));
+    states.write(write(1, 0, 5, vec![batch(5, 5, DeliveryState::Available)])).unwrap();
+    assert!(states.initialize(initialize(2)).unwrap().is_some());
+}
+
+#[test]
 fn the_memory_of_states_is_limited() {
     let mut states = ShareStates::default();
     states.limit_memory(100_000, 40_000);
@@ -68,7 +79,7 @@ fn the_memory_of_states_is_limited() {
     states.write(write(0, 0, 200, Vec::new())).unwrap();
     assert_eq!(states.memory_bytes(), used);
     assert_eq!(states.initialize(request(0)), Ok(None));
-    states.delete(&key("7"));
+    states.delete(&key("7")).unwrap();
     assert!(states.initialize(request(accepted)).is_ok());
 }
 

@@ -1,13 +1,15 @@
 //! Dead letters (KIP-1191): records that a share group does not deliver again are copied to a
 //! topic, and can be sent back.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
-use common::Offset;
+use common::{Offset, TopicId};
+use http_api::topics::RestoreTopicRequest;
 use kafka_wire::{
     ErrorCode,
-    messages::{MetadataRequest, metadata::MetadataRequestTopic},
+    messages::{DeleteGroupsRequest, MetadataRequest, metadata::MetadataRequestTopic},
 };
+use metadata_client::api;
 use record_batch::{BatchBuilder, Compression};
 use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario};
@@ -16,7 +18,7 @@ use crate::support::{
     BrokerFixture,
     groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
     kafka::{batch, produce_request, produce_undecodable},
-    metadata::find_topic,
+    metadata::{create_topic, delete_topic, find_topic, id_of_topic},
 };
 
 const SETTINGS: &[&str] =
@@ -306,4 +308,104 @@ fn other_clients_of_the_topic_neither_block_nor_hide_dead_letters() {
         let limits = ["cleanup.policy", "retention.bytes", "retention.ms"].map(|name| configs[name].as_str());
         assert_eq!(limits, ["delete", "-1", "-1"], "no default of the cluster applies");
     });
+}
+
+/// Rejects the records of one poll, and returns their number.
+async fn reject_next(broker: &BrokerFixture) -> u64 {
+    let reject = json!({"lease": poll(broker).await["lease"], "reject": true});
+    post_to_group(broker, "ack", reject).await["acknowledged"].as_u64().unwrap()
+}
+
+#[test]
+fn a_redrive_with_too_many_gaps_writes_nothing_and_a_full_one_succeeds() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        broker.call(9, &produce_request(-1, 0, batch(&vec!["v"; 4_007]))).await;
+        let mut rejected = 0;
+        while rejected < 4_010 {
+            rejected += reject_next(&broker).await;
+        }
+        let end = async |topic: &str| {
+            let path = format!("/api/v1/topics/{topic}/partitions/0/records?offset=latest");
+            broker.get(&path).await.json::<Value>().unwrap()["highWatermark"].clone()
+        };
+        eventually("the dead letters are written", async || end("dlq.g").await == 4_010).await;
+        let ids: Vec<String> = (1..4_010).step_by(2).map(|offset| format!("0:{offset}")).collect();
+        for (index, ids) in ids.chunks(250).enumerate() {
+            let request = json!({"ids": ids, "dryRun": false});
+            let response = broker.post("/api/v1/groups/g/redrive", &request).await;
+            assert_eq!(response.status, if index < 8 { 200 } else { 400 });
+        }
+        assert_eq!(end("orders").await, 6_010);
+        for _ in 0..3 {
+            post_to_group(&broker, "redrive", json!({"dryRun": false})).await;
+        }
+        dead_letters(&broker, 0).await;
+        assert_eq!(end("orders").await, 8_020);
+    });
+}
+
+#[test]
+fn pending_dead_letters_prevent_a_reset_and_a_deletion() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        set_group_config(&broker, TOPIC_SETTING, "missing").await;
+        reject_next(&broker).await;
+        let reset = json!({"to": http_api::groups::ResetTo::Latest, "dryRun": false});
+        let reset = broker.post(&http_api::paths::group_offsets("g"), &reset).await;
+        for refused in [reset, broker.delete("/api/v1/groups/g").await] {
+            assert_eq!(refused.json::<Value>().unwrap()["code"], "DEAD_LETTERS_PENDING");
+        }
+        let delete = DeleteGroupsRequest { groups_names: vec!["g".into()] };
+        assert_eq!(broker.call(2, &delete).await.results[0].error_code, ErrorCode::NON_EMPTY_GROUP);
+        set_group_config(&broker, TOPIC_SETTING, "").await;
+        dead_letters(&broker, 3).await;
+        assert_eq!(broker.delete("/api/v1/groups/g").await.status, 204);
+    });
+}
+
+/// Rejects all records of `orders`, and replaces it with another topic. Returns the old id.
+async fn reject_and_replace_topic(cluster: &SimCluster, broker: &BrokerFixture) -> TopicId {
+    reject_next(broker).await;
+    dead_letters(broker, 3).await;
+    let id = TopicId(id_of_topic(cluster, "orders").await);
+    delete_topic(cluster, "orders").await;
+    create_topic(cluster, "orders", 2, &[101]).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    broker.call(9, &produce_request(-1, 0, batch(&["x", "y", "z"]))).await;
+    id
+}
+
+/// Redrives all dead letters once the broker has the new metadata. Returns the first result.
+async fn redrive_all(broker: &BrokerFixture) -> Value {
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    post_to_group(broker, "redrive", json!({"dryRun": false})).await["deadLetters"][0].clone()
+}
+
+#[test]
+fn a_redrive_follows_a_topic_that_is_restored_with_another_name() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let id = reject_and_replace_topic(cluster, &broker).await;
+        assert_eq!(redrive_all(&broker).await["problem"]["code"], "UNKNOWN_TOPIC");
+        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("old".into()) })).await;
+        assert_eq!(redrive_all(&broker).await["topic"], "old");
+        let page: Value =
+            broker.get("/api/v1/topics/old/partitions/0/records?offset=3").await.json().unwrap();
+        assert_eq!((&page["highWatermark"], &page["records"][0]["headers"]), (&json!(6), &Value::Null));
+    });
+}
+
+#[test]
+fn only_dead_letters_with_a_copy_are_redriven_to_the_successor_of_a_purged_topic() {
+    for (copies, remaining) in [("true", 0), ("false", 3)] {
+        scenario(async move |cluster| {
+            let broker = start(cluster).await;
+            set_group_config(&broker, "errors.deadletterqueue.copy.record.enable", copies).await;
+            let id = reject_and_replace_topic(cluster, &broker).await;
+            cluster.call(api::purge_topic(id)).await;
+            redrive_all(&broker).await;
+            dead_letters(&broker, remaining).await;
+        });
+    }
 }

@@ -198,6 +198,7 @@ fn the_openapi_document_contains_every_route() {
             paths::SCHEDULES,
             paths::SCHEDULE,
             paths::TAKE_JOBS,
+            paths::SHARE_STATES,
             paths::STORAGE_BLOCKED_GROUPS,
             paths::STORAGE_HOLDS,
             paths::STORAGE_LOGS,

@@ -1,4 +1,4 @@
-//! A delay topic delivers each record once, also if its cluster is restored from a backup.
+//! Delay topics and share groups keep their progress if their cluster is restored from a backup.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use backup::{
     manifest::Manifest,
     restore::{RestoreOptions, plan::RestorePlan, restore},
 };
+use http_api::topics::RestoreTopicRequest;
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
 use object_storage::SimulatedStorage;
 use runtime::clock::unix_ms;
@@ -15,7 +16,11 @@ use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario, sleep_ms};
 
 use crate::{
-    support::{BrokerFixture, groups::post_to_group, metadata::create_topic},
+    support::{
+        BrokerFixture,
+        groups::{post_to_group, set_group_config},
+        metadata::create_topic,
+    },
     waiting_records::configure,
 };
 
@@ -61,10 +66,16 @@ struct Recovery {
 
 impl Recovery {
     async fn begin(cluster: &SimCluster) -> Self {
+        Self::begin_during(cluster, async {}).await
+    }
+
+    /// Runs `work` concurrently with the backup.
+    async fn begin_during(cluster: &SimCluster, work: impl Future<Output = ()>) -> Self {
         let store = SimulatedStorage::new();
         let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
-        let manifest =
-            create(&source(cluster).await, &store.clone().into(), &options).await.unwrap().manifest;
+        let (source, storage) = (source(cluster).await, store.clone().into());
+        let (created, ()) = tokio::join!(create(&source, &storage, &options), work);
+        let manifest = created.unwrap().manifest;
         cluster.crash(101).await;
         cluster.restart_with_database(1, true).await;
         let settings = ["log.cleaner.backoff.ms=500", "log.cleaner.min.cleanable.ratio=0"];
@@ -193,5 +204,149 @@ fn a_resumed_restore_applies_new_settings_and_keeps_finished_work() {
         assert_eq!(cluster.call(api::topic("archive")).await.configs["read.only"], "true");
         let group: Value = recovery.broker.get("/api/v1/groups/g").await.json().unwrap();
         assert_eq!(group["offsets"][0]["offset"], 3, "{group}");
+    });
+}
+
+const LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const ACCEPTS_LETTERS: &str = "errors.deadletterqueue.group.enable";
+
+/// Starts a broker with topics that have `count` records each.
+async fn start_with_records(cluster: &SimCluster, topics: &[&str], count: usize) -> BrokerFixture {
+    let broker = BrokerFixture::start(cluster, &[]).await;
+    for topic in topics {
+        create_topic(cluster, topic, 1, &[101]).await;
+        sleep_ms(500).await;
+        let records = json!({"records": vec![json!({"value": "v"}); count]});
+        assert!(broker.post(&format!("/api/v1/topics/{topic}/records"), &records).await.status.is_success());
+    }
+    broker
+}
+
+/// Accepts or rejects the available records as group `g`. Returns their number.
+async fn consume(broker: &BrokerFixture, topic: &str, reject: bool) -> usize {
+    let poll = json!({"topics": [topic], "start": "earliest", "maxRecords": 500, "maxWaitMs": 1_000});
+    let polled = post_to_group(broker, "poll", poll).await;
+    let count = polled["records"].as_array().unwrap().len();
+    if count > 0 {
+        post_to_group(broker, "ack", json!({"lease": polled["lease"], "reject": reject})).await;
+        sleep_ms(3_000).await;
+    }
+    count
+}
+
+async fn count_letters(broker: &BrokerFixture) -> usize {
+    let page: Value = broker.get("/api/v1/groups/g/dead?limit=1000").await.json().unwrap();
+    page["deadLetters"].as_array().unwrap().len()
+}
+
+async fn recover(cluster: &SimCluster) -> BrokerFixture {
+    let recovery = Recovery::begin(cluster).await;
+    recovery.restore(RestoreOptions::default()).await;
+    recovery.broker
+}
+
+#[test]
+fn pending_dead_letters_are_written_after_a_restore() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work"], 2).await;
+        create_topic(cluster, "failed", 1, &[101]).await;
+        set_group_config(&broker, LETTER_TOPIC, "failed").await;
+        assert_eq!(consume(&broker, "work", true).await, 2);
+        let broker = recover(cluster).await;
+        assert_eq!(consume(&broker, "work", false).await, 0);
+        configure(cluster, "failed", (ACCEPTS_LETTERS, "true")).await;
+        sleep_ms(15_000).await;
+        assert_eq!(count_letters(&broker).await, 2);
+    });
+}
+
+#[test]
+fn a_share_group_keeps_its_offset_in_a_renamed_topic() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work"], 2).await;
+        assert_eq!(consume(&broker, "work", false).await, 2);
+        let id = cluster.call(api::topic("work")).await.topic_id;
+        cluster.call(api::delete_topic("work")).await;
+        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("new".into()) })).await;
+        sleep_ms(3_000).await;
+        let check = async |broker: &BrokerFixture| {
+            let group: Value = broker.get("/api/v1/groups/g").await.json().unwrap();
+            assert_eq!(group["offsets"][0]["topic"], "new", "{group}");
+            assert_eq!(group["offsets"][0]["offset"], 2, "{group}");
+        };
+        check(&broker).await;
+        check(&recover(cluster).await).await;
+    });
+}
+
+#[test]
+fn a_converted_group_keeps_its_offsets_in_topics_that_it_has_not_polled() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["a", "b"], 3).await;
+        let reset = json!({"to": {"offset": 1}, "topics": [{"topic": "a"}, {"topic": "b"}], "dryRun": false});
+        post_to_group(&broker, "offsets", reset).await;
+        assert_eq!(consume(&broker, "a", false).await, 2);
+        assert_eq!(consume(&recover(cluster).await, "b", false).await, 2);
+    });
+}
+
+#[test]
+fn redrive_marks_of_a_deleted_group_in_a_former_topic_are_restored() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work"], 3).await;
+        assert_eq!(consume(&broker, "work", true).await, 3);
+        post_to_group(&broker, "redrive", json!({"dryRun": false, "ids": ["0:1"]})).await;
+        assert!(broker.delete("/api/v1/groups/g").await.status.is_success());
+        set_group_config(&broker, LETTER_TOPIC, "dlq.other").await;
+        configure(cluster, "dlq.g", (ACCEPTS_LETTERS, "false")).await;
+        let broker = recover(cluster).await;
+        configure(cluster, "dlq.g", (ACCEPTS_LETTERS, "true")).await;
+        set_group_config(&broker, LETTER_TOPIC, "dlq.g").await;
+        sleep_ms(1_000).await;
+        assert_eq!(count_letters(&broker).await, 2);
+    });
+}
+
+#[test]
+fn redrives_during_a_backup_are_not_repeated() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work"], 300).await;
+        assert_eq!(consume(&broker, "work", true).await, 300);
+        eventually("all letters are written", async || count_letters(&broker).await == 300).await;
+        let redrives = async {
+            for offset in 0..300 {
+                post_to_group(&broker, "redrive", json!({"dryRun": false, "ids": [format!("0:{offset}")]}))
+                    .await;
+            }
+        };
+        let recovery = Recovery::begin_during(cluster, Box::pin(redrives)).await;
+        recovery.restore(RestoreOptions::default()).await;
+        let letters = count_letters(&recovery.broker).await;
+        assert!(letters > 0, "the backup overlaps the redrives");
+        assert_eq!(count_records(&recovery.broker, "work").await + letters, 600);
+    });
+}
+
+#[test]
+fn a_topic_that_is_created_during_a_backup_keeps_the_results_of_consumed_records() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work"], 100).await;
+        let poll = json!({"topics": ["work"], "start": "earliest", "maxRecords": 1, "maxWaitMs": 5_000});
+        let mut leases = Vec::new();
+        for _ in 0..100 {
+            leases.push(post_to_group(&broker, "poll", poll.clone()).await["lease"].clone());
+        }
+        let process = async {
+            for (number, lease) in leases.iter().enumerate() {
+                create_topic(cluster, &format!("out-{number}"), 1, &[101]).await;
+                post_to_group(&broker, "ack", json!({"lease": lease})).await;
+            }
+        };
+        let recovery = Recovery::begin_during(cluster, Box::pin(process)).await;
+        recovery.restore(RestoreOptions::default()).await;
+        let results = recovery.manifest.topics.iter().filter(|it| it.name.starts_with("out-")).count();
+        let unconsumed = consume(&recovery.broker, "work", false).await;
+        assert!((1..100).contains(&unconsumed), "the backup overlaps the work");
+        assert!(results + unconsumed >= 100, "{results} results, {unconsumed} unconsumed records");
     });
 }

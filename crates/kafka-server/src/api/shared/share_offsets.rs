@@ -34,14 +34,19 @@ fn failure(error: &GroupError) -> Failure {
 }
 
 impl RequestContext {
-    /// Returns a share group.
+    /// Returns a share group, with the current names of its topics.
     ///
     /// # Errors
     /// Returns GROUP_ID_NOT_FOUND if no share group has this id, or the coordinator's error.
     pub(crate) async fn share_group(&self, group_id: &str) -> Result<ShareGroupDescription, Failure> {
         let describe = ShareGroupDescribe { group_id: group_id.into() };
         match self.call_coordinator(group_id, describe).await {
-            Ok(Ok(group)) => Ok(group),
+            Ok(Ok(mut group)) => {
+                for topic in &mut group.topics {
+                    topic.name = self.server.image.current_name(topic.topic_id, &topic.name);
+                }
+                Ok(group)
+            }
             Ok(Err(error)) => Err(failure(&error)),
             Err(error) => Err((errors::from_coordinator_error(error), Some(error.to_string()))),
         }

@@ -15,6 +15,9 @@ const GROUP: &str = "__dlq.errors.group";
 const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
 const MESSAGE: &str = "__dlq.errors.message";
 
+/// Kafka has no such header. The name of a deleted topic can be reused, but its id cannot.
+const TOPIC_ID: &str = "__dlq.errors.topic.id";
+
 /// The reason for a dead letter without its record.
 pub(super) const REMOVED: &str = "retention or compaction has removed it";
 
@@ -38,6 +41,8 @@ pub(super) enum BuiltLetter {
 pub struct DeadLetterOrigin {
     /// The original record's topic.
     pub topic: String,
+    /// The id of this topic. Dead letters from Kafka and from earlier releases have none.
+    pub topic_id: Option<TopicId>,
     /// The original record's partition.
     pub partition: i32,
     /// The original record's offset.
@@ -54,7 +59,7 @@ impl DeadLetterOrigin {
     /// Whether a header with this name was added by the dead letter, rather than copied from the
     /// original record.
     pub fn is_header(name: &str) -> bool {
-        [TOPIC, PARTITION, OFFSET, GROUP, DELIVERY_COUNT, MESSAGE].contains(&name)
+        [TOPIC, TOPIC_ID, PARTITION, OFFSET, GROUP, DELIVERY_COUNT, MESSAGE].contains(&name)
     }
 
     /// Reads the headers of a dead letter. Returns `None` for other records. If a name is repeated,
@@ -64,8 +69,12 @@ impl DeadLetterOrigin {
             let found = headers.iter().rev().find(|(known, _)| *known == name);
             found.map(|(_, value)| *value)
         };
+        // An id before the last topic name belongs to the copied record.
+        let mut own = headers.iter().rev().take_while(|(name, _)| *name != TOPIC);
+        let topic_id = own.find(|(name, _)| *name == TOPIC_ID).and_then(|(_, id)| id.parse().ok());
         Some(Self {
             topic: value(TOPIC)?.to_owned(),
+            topic_id: topic_id.map(TopicId),
             partition: value(PARTITION)?.parse().ok()?,
             offset: Offset(value(OFFSET)?.parse().ok()?),
             group_id: value(GROUP)?.to_owned(),
@@ -74,15 +83,17 @@ impl DeadLetterOrigin {
         })
     }
 
-    fn headers(&self) -> [(&'static str, String); 6] {
-        [
+    fn headers(&self) -> Vec<(&'static str, String)> {
+        let mut headers = vec![
             (TOPIC, self.topic.clone()),
             (PARTITION, self.partition.to_string()),
             (OFFSET, self.offset.to_string()),
             (GROUP, self.group_id.clone()),
             (DELIVERY_COUNT, self.delivery_count.to_string()),
             (MESSAGE, self.message.clone()),
-        ]
+        ];
+        headers.extend(self.topic_id.map(|id| (TOPIC_ID, id.0.to_string())));
+        headers
     }
 
     /// Returns the producer identity under which the dead letter is written. Each producer writes
@@ -197,6 +208,7 @@ mod tests {
     fn origin(offset: i64) -> DeadLetterOrigin {
         DeadLetterOrigin {
             topic: "orders".to_owned(),
+            topic_id: Some(TopicId(uuid::Uuid::from_u128(7))),
             partition: 3,
             offset: Offset(offset),
             group_id: "a:b".to_owned(),
@@ -260,7 +272,7 @@ mod tests {
     #[test]
     fn a_record_that_does_not_exist_has_a_dead_letter_without_a_value() {
         let (value, headers) = build_and_read(&[], RECORD_BYTES, &origin(5));
-        assert_eq!((value, headers.len()), (None, 6));
+        assert_eq!((value, headers.len()), (None, 7));
         let later = BatchBuilder::default().record(0, None, Some(b"v")).build(Offset(6)).unwrap();
         let (_, headers) = build_and_read(&[later.into()], RECORD_BYTES, &origin(5));
         assert!(headers[5].1.ends_with(REMOVED), "{headers:?}");

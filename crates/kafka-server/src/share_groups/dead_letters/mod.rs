@@ -6,10 +6,12 @@
 //! - [`source`]: reads the record that a dead letter copies.
 //! - [`letter`]: the content of a dead letter.
 //! - [`writer`]: writes the dead letters of a partition until all of them are committed.
+//! - [`pending`]: protects unwritten dead letters from resets and deletions.
 //! - [`recovery`]: lets the next leader continue, even if no consumer fetches.
 
 mod holds;
 mod letter;
+mod pending;
 mod recovery;
 mod source;
 mod topics;

@@ -181,6 +181,7 @@ impl GroupPartition {
         });
         DeadLetterOrigin {
             topic: name.topic.to_string(),
+            topic_id: Some(self.key.topic_id),
             partition: name.partition.0,
             offset: record.offset,
             group_id: self.key.group_id.to_string(),
