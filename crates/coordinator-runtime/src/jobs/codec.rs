@@ -119,9 +119,9 @@ struct ProgressValue {
     failed_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     error: Option<Arc<str>>,
-    /// The numbers of partitions of the delay topic and of its target.
+    /// The numbers of partitions of the delay topic and of its target, and the id of the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    partitions: Option<(usize, usize)>,
+    partitions: Option<(usize, usize, TopicId)>,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -444,7 +444,7 @@ impl From<JobProgress> for ProgressValue {
             lease_ms,
             failed_ms,
             error,
-            partitions: progress.partitions.map(|it| (it.delay_topic, it.target)),
+            partitions: progress.partitions.map(|it| (it.delay_topic, it.target, it.target_id)),
         }
     }
 }
@@ -466,7 +466,11 @@ impl From<ProgressValue> for JobProgress {
             attempt: value.attempt,
             lease: value.lease.map(JobLease),
             failure,
-            partitions: value.partitions.map(|(delay_topic, target)| PartitionCounts { delay_topic, target }),
+            partitions: value.partitions.map(|(delay_topic, target, target_id)| PartitionCounts {
+                delay_topic,
+                target,
+                target_id,
+            }),
         }
     }
 }
@@ -529,7 +533,7 @@ mod tests {
             attempt: 2,
             lease: None,
             failure,
-            partitions: Some(PartitionCounts { delay_topic: 1, target: 2 }),
+            partitions: Some(PartitionCounts { delay_topic: 1, target: 2, target_id: TopicId(upload) }),
         };
         let failure = JobFailure { at_ms: 4, error: "no disk space".into() };
         let schedule = |recurrence| Schedule {

@@ -15,7 +15,9 @@ pub enum JobsError {
     #[error("the schedule does not exist")]
     UnknownSchedule,
     /// The job is neither ready nor scheduled.
-    #[error("only ready or scheduled jobs can be changed")]
+    #[error(
+        "only ready or scheduled jobs can be changed, and delayed records only before their first attempt"
+    )]
     NotWaiting,
     /// A different job with this id already exists.
     #[error("a job with this id but a different body already exists or has just ended; use another id")]

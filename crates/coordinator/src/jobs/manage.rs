@@ -151,10 +151,14 @@ impl Queue {
         let Some(mut job) = self.remove(context, id) else { return };
         job.content.priority = priority.unwrap_or(job.content.priority);
         job.content.expires_ms = expires_ms.or(job.content.expires_ms);
-        context.record(JobRecord::Job(self.key(id), Some(StoredJob::Active(job.content.clone()))));
         if let Some(start) = start {
             job.progress.run_at_ms = start.time_ms(context.now.unix_ms);
+            // Delayed records are written in the order of this time.
+            if self.settings.deliver_to.is_some() {
+                job.content.run_at_ms = job.progress.run_at_ms;
+            }
         }
+        context.record(JobRecord::Job(self.key(id), Some(StoredJob::Active(job.content.clone()))));
         job.has_progress_record = true;
         context.record(JobRecord::Progress(self.key(id), Some(job.progress.clone())));
         self.insert(context, id, job);

@@ -204,6 +204,8 @@ pub struct PartitionCounts {
     pub delay_topic: usize,
     /// The number of partitions of its target.
     pub target: usize,
+    /// The target. The numbers do not apply to another one.
+    pub target_id: TopicId,
 }
 
 /// The phase of a job that has not ended.

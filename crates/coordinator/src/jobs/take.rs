@@ -149,7 +149,10 @@ impl Queue {
                 job.progress.phase = JobPhase::Taken { ends_ms, length_ms: request.lease_ms };
                 job.progress.attempt = job.progress.attempt.saturating_add(1);
                 job.progress.lease = Some(request.lease);
-                job.progress.partitions = job.progress.partitions.or(request.partitions);
+                let applies = |first: &PartitionCounts| {
+                    request.partitions.is_none_or(|it| it.target_id == first.target_id)
+                };
+                job.progress.partitions = job.progress.partitions.filter(applies).or(request.partitions);
             });
             if let Some(body) = self.jobs.get(&id).map(|it| &it.job.content.body) {
                 // Deliveries also read the stored bodies of all their jobs.

@@ -91,8 +91,8 @@ struct DelayTopic {
     partitions: usize,
     /// The topic to which the records are written.
     target: TopicName,
-    /// 0 if the target does not exist.
-    target_partitions: usize,
+    /// The id of the target and its number of partitions, if it exists.
+    target_layout: Option<(TopicId, usize)>,
 }
 
 /// Records of a delay topic.
@@ -149,8 +149,10 @@ async fn find_delay_topics(context: &Context) -> BTreeSet<DelayTopic> {
             // The topic was deleted. Its queue still delivers the waiting records.
             None => (TopicId(Uuid::nil()), 0),
         };
-        let target_partitions = partition_count(context, &target);
-        Some(DelayTopic { name: queue.name, id, partitions, target, target_partitions })
+        let target_layout = context
+            .image
+            .read(|state| state.topic(target.as_str()).map(|it| (it.topic_id, it.partitions.len())));
+        Some(DelayTopic { name: queue.name, id, partitions, target, target_layout })
     });
     topics.collect()
 }
@@ -343,7 +345,7 @@ impl Delivery {
 
     /// Writes due records to the target until the task ends.
     async fn deliver(&self) {
-        let DelayTopic { name, target, partitions, target_partitions, .. } = &self.topic;
+        let DelayTopic { name, target, partitions, target_layout, .. } = &self.topic;
         let due = DueRecords {
             context: &self.context,
             queue: name,
@@ -351,7 +353,11 @@ impl Delivery {
             lease: LEASE,
             failures: TargetPartitions::default(),
         };
-        let counts = PartitionCounts { delay_topic: *partitions, target: *target_partitions };
+        let counts = target_layout.map(|(target_id, target)| PartitionCounts {
+            delay_topic: *partitions,
+            target,
+            target_id,
+        });
         loop {
             let take = TakeJobs {
                 queue: self.topic.name.clone(),
@@ -360,7 +366,7 @@ impl Delivery {
                 lease_ms: LEASE_MS,
                 waits: true,
                 is_delivery: true,
-                partitions: (counts.target > 0).then_some(counts),
+                partitions: counts,
             };
             let deadline = Instant::now() + READ_TIMEOUT;
             let delivered = match wait_for_jobs(&self.context, &self.topic.name, take, deadline).await {

@@ -52,9 +52,9 @@ mod tests {
 
     #[test]
     fn a_retry_goes_to_the_same_partition_after_the_target_has_grown() {
-        let first = PartitionCounts { delay_topic: 3, target: 2 };
+        let first = PartitionCounts { delay_topic: 3, target: 2, target_id: common::TopicId(Uuid::nil()) };
         for number in 0..20 {
-            let record = json!({"key": (number < 10).then(|| format!("k{number}"))});
+            let record = json!({"value": "v", "key": (number < 10).then(|| format!("k{number}"))});
             let source = json!({"partition": 2, "partitions": 3});
             let body = json!({"idempotencyKey": Uuid::from_u128(number), "record": record, "source": source});
             let delayed: DelayedRecord = serde_json::from_str(&body.to_string()).unwrap();

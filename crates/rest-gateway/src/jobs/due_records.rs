@@ -122,8 +122,10 @@ impl DueRecords<'_> {
         let (Some(mut record), None) = (delayed.record.clone(), &delayed.error) else {
             return Err(Problem::new(ErrorCode::InvalidRecord, delayed.error.unwrap_or_default()));
         };
-        let partitions = gateway.topic(target).await?.partitions.len();
-        let first = job.partitions.unwrap_or(PartitionCounts { delay_topic: 0, target: partitions });
+        let topic = gateway.topic(target).await?;
+        let (partitions, target_id) = (topic.partitions.len(), topic.topic_id);
+        let first = job.partitions.filter(|first| first.target_id == target_id);
+        let first = first.unwrap_or(PartitionCounts { delay_topic: 0, target: partitions, target_id });
         record.partition = delayed.partition(first, partitions);
         let time_limit = |partition| self.failures.time_limit(partition);
         let key = delayed.idempotency_key;

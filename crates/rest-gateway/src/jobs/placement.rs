@@ -37,7 +37,8 @@ mod tests {
     #[test]
     fn a_record_keeps_its_partition_if_the_topics_match_at_one_end_of_the_delay() {
         let partition = PartitionId(3);
-        let due = |target, delay_topic| PartitionCounts { delay_topic, target };
+        let target_id = common::TopicId(uuid::Uuid::nil());
+        let due = |target, delay_topic| PartitionCounts { delay_topic, target, target_id };
         let aligned = Placement { partition, partitions: 4, is_aligned: true };
         let unaligned = Placement { is_aligned: false, ..aligned };
         assert_eq!(aligned.in_target(due(6, 4), 6), Some(partition), "the target has grown");

@@ -2,8 +2,8 @@
 
 use super::*;
 
-#[test]
-fn a_retry_blocks_its_key_and_keeps_its_partitions_after_a_failover() {
+/// Returns a delay topic's queue with two records of one key, and one of another.
+fn with_records() -> Partition {
     let mut partition = Partition::new();
     partition.put_delivery().unwrap();
     let source = SourcePartition { topic_id: TopicId(Uuid::nil()), partition: 0 };
@@ -11,8 +11,27 @@ fn a_retry_blocks_its_key_and_keeps_its_partitions_after_a_failover() {
     let jobs = [("put", 1), ("delete", 1), ("other", 2)]
         .map(|(id, key)| NewJob { order_key: Some(key), ..new_job(id) });
     partition.call(EnqueueJobs { queue: queue(), creates_queue: false, jobs: jobs.into(), source }).unwrap();
-    let attempt = |partition: &mut Partition, jobs_max, target| {
-        let partitions = Some(PartitionCounts { delay_topic: 1, target });
+    partition
+}
+
+#[test]
+fn a_changed_due_time_changes_the_order() {
+    let mut partition = with_records();
+    let start = Some(JobStart::After(10));
+    partition
+        .call(ChangeJob { queue: queue(), id: "put".into(), priority: None, start, expires_ms: None })
+        .unwrap();
+    partition.wait(100);
+    let jobs = partition.call(TakeJobs { is_delivery: true, ..take_request(1, 3, false) }).unwrap();
+    assert_eq!(jobs.iter().max_by_key(|job| job.due).unwrap().id, "put".into());
+}
+
+#[test]
+fn a_retry_blocks_its_key_and_keeps_its_partitions_after_a_failover() {
+    let mut partition = with_records();
+    let attempt = |partition: &mut Partition, jobs_max, target, id| {
+        let partitions =
+            Some(PartitionCounts { delay_topic: 1, target, target_id: TopicId(Uuid::from_u128(id)) });
         let mut jobs = partition
             .call(TakeJobs { is_delivery: true, partitions, ..take_request(1, jobs_max, false) })
             .unwrap();
@@ -23,8 +42,10 @@ fn a_retry_blocks_its_key_and_keeps_its_partitions_after_a_failover() {
             .map(|job| (job.blocked_until_ms.is_some(), job.partitions.unwrap().target))
             .collect::<Vec<_>>()
     };
-    assert_eq!(attempt(&mut partition, 1, 2), [(false, 2)]);
-    assert_eq!(attempt(&mut partition, 3, 3), [(true, 3), (false, 3)]);
+    assert_eq!(attempt(&mut partition, 1, 2, 1), [(false, 2)]);
+    assert_eq!(attempt(&mut partition, 3, 3, 1), [(true, 3), (false, 3)]);
     partition.wait(10_000);
-    assert_eq!(attempt(&mut partition, 3, 4), [(false, 2), (false, 3), (false, 3)]);
+    assert_eq!(attempt(&mut partition, 3, 4, 1), [(false, 2), (false, 3), (false, 3)]);
+    partition.wait(20_000);
+    assert_eq!(attempt(&mut partition, 3, 5, 2), [(false, 5); 3], "the target was replaced");
 }
