@@ -35,7 +35,7 @@ use crate::{
     directory_stamps::DirectoryStamps,
     image::{ImageError, SharedImage},
     metrics::{LinkMetrics, PullKind},
-    quorum_file,
+    quorum_file, refusal_file,
     state_machine::{
         Action, Job, JobId, JobResult, LinkConfig, LinkEnd, LinkStateMachine, LinkStatus, PullFailure,
         PulledMetadata, Time,
@@ -249,6 +249,9 @@ impl ControllerLinkTask {
                 JobResult::Pulled(result.map(|(_, pulled)| pulled))
             }
         };
+        if let Some(refused) = self.http.take_refused_position() {
+            blocking::run(move || refusal_file::store(&self.data_dirs, refused.version)).await;
+        }
         (job.id, result)
     }
 

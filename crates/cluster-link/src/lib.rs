@@ -5,7 +5,7 @@
 //! - [`image`] is the broker's copy of the cluster metadata. [`changes`] notifies subscribers.
 //! - [`key_file`] and [`directory_stamps`] identify the broker and its disk when it registers.
 //! - [`quorum_file`] binds the data directories to one quorum.
-//! - [`image_file`] keeps the metadata on disk, for a recovery of the quorum.
+//! - [`image_file`] and [`refusal_file`] store what a recovery of the quorum needs.
 //! - [`broker_config`] provides this broker's settings, under their Kafka names.
 //! - [`producer_ids`] allocates ids for idempotent producers.
 //! - [`wall_clock`] compares the wall clock with the clocks of the controllers.
@@ -23,6 +23,7 @@ pub mod metrics;
 pub mod peer_time;
 pub mod producer_ids;
 pub mod quorum_file;
+pub mod refusal_file;
 pub mod state_machine;
 mod trusted_time;
 pub mod wall_clock;

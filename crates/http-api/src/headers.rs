@@ -14,7 +14,7 @@ pub const CLUSTER_ID: &str = "x-cluster-id";
 /// the request with `NOT_READY`.
 pub const QUORUM_ID: &str = "x-quorum-id";
 /// The newest change that a broker has applied: a [`metadata_core::MetadataPosition`] as text. A
-/// quorum that has lost this change rejects the request with `NOT_READY`.
+/// quorum that has lost this change rejects the request with `NOT_READY`, and returns the header.
 pub const METADATA_POSITION: &str = "x-metadata-position";
 /// Id of the broker that forwarded a request to the partition leader. A request is forwarded only
 /// once.

@@ -169,6 +169,11 @@ pub struct StoredLogList {
     pub controller_term: Term,
     /// Node id of the last controller.
     pub controller_id: Option<NodeId>,
+    /// URL of the last controller.
+    pub controller_url: Option<String>,
+    /// Whether a quorum has refused the broker, because it lacks the broker's last change.
+    #[serde(default)]
+    pub refused: bool,
     /// All logs on the disk.
     pub logs: Vec<StoredLog>,
     /// Log directories that cannot be read, each with the reason.

@@ -230,6 +230,7 @@ pub struct HttpClient {
     options: HttpOptions,
     quorum_id: Arc<OnceLock<String>>,
     metadata_position: Arc<RwLock<Option<String>>>,
+    refused_position: Arc<RwLock<Option<MetadataPosition>>>,
 }
 
 impl HttpClient {
@@ -240,7 +241,13 @@ impl HttpClient {
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .build(connector);
-        Self { inner, options, quorum_id: Arc::default(), metadata_position: Arc::default() }
+        Self {
+            inner,
+            options,
+            quorum_id: Arc::default(),
+            metadata_position: Arc::default(),
+            refused_position: Arc::default(),
+        }
     }
 
     /// Sends the id of a quorum with all further requests of this client and its clones, so that
@@ -255,6 +262,11 @@ impl HttpClient {
         *abort_if_poisoned(self.metadata_position.write()) = Some(position.to_string());
     }
 
+    /// Returns the position that a quorum has rejected since the last call, if any.
+    pub fn take_refused_position(&self) -> Option<MetadataPosition> {
+        abort_if_poisoned(self.refused_position.write()).take()
+    }
+
     /// Returns the limits of this client.
     pub fn options(&self) -> &HttpOptions {
         &self.options
@@ -266,7 +278,14 @@ impl HttpClient {
     /// The future is boxed, so that its code is compiled here rather than in each crate that awaits
     /// it.
     pub fn send(&self, request: HttpRequest) -> BoxFuture<'_, Result<HttpResponse, HttpError>> {
-        Box::pin(self.send_and_read(request))
+        Box::pin(async move {
+            let response = self.send_and_read(request).await?;
+            if let Some(refused) = response.headers.get(headers::METADATA_POSITION) {
+                *abort_if_poisoned(self.refused_position.write()) =
+                    refused.to_str().ok().and_then(|text| text.parse().ok());
+            }
+            Ok(response)
+        })
     }
 
     async fn send_and_read(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {

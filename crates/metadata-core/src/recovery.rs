@@ -91,6 +91,8 @@ pub struct RecoveredMetadata {
     pub silent_brokers: BTreeMap<BrokerId, usize>,
     /// The partitions without a log on any known disk.
     pub missing_logs: Vec<(TopicName, PartitionId)>,
+    /// The partitions whose known logs all belong to replicas that were out of sync.
+    pub outdated_logs: Vec<(TopicName, PartitionId)>,
     /// The topics that have logs but are missing from the metadata. Their logs are left on disk.
     pub unknown_topics: BTreeSet<(TopicName, TopicId)>,
     /// The topics that are deleted in the copy, but were restored after it. They do not expire.
@@ -156,6 +158,7 @@ impl State {
             }
         }
         let mut missing_logs = Vec::new();
+        let outdated_logs = self.topics().flat_map(|topic| outdated_logs(topic, &logs)).collect();
         let topics: Vec<Arc<Topic>> = self.topics().cloned().collect();
         for topic in topics {
             let topic = recover_topic(&topic, &mut logs, &mut missing_logs);
@@ -173,7 +176,14 @@ impl State {
             }
         }
         self.check_entities()?;
-        Ok(RecoveredMetadata { state: self, silent_brokers, missing_logs, unknown_topics, restored_topics })
+        Ok(RecoveredMetadata {
+            state: self,
+            silent_brokers,
+            missing_logs,
+            outdated_logs,
+            unknown_topics,
+            restored_topics,
+        })
     }
 
     /// A deletion may have been undone after the copy, so the logs also decide for deleted topics.
@@ -237,6 +247,20 @@ fn new_broker(logs: &BrokerLogs) -> Broker {
         remote_storage: false,
         status: BrokerStatus::Offline,
     }
+}
+
+/// Returns the partitions that have logs, but none that is known to have all committed records.
+fn outdated_logs(topic: &Topic, logs: &LogsByPartition<'_>) -> Vec<(TopicName, PartitionId)> {
+    let outdated = topic.partitions.iter().filter(|partition| {
+        // A later epoch shows that the copy's ISR is obsolete.
+        let is_current = |(broker, log): &(BrokerId, &StoredLog)| {
+            partition.isr.contains(broker)
+                || partition.eligible_leader_replicas.contains(broker)
+                || log.last_epoch.max(log.leads_in) > Some(partition.leader_epoch)
+        };
+        logs.get(&(topic.topic_id, partition.id)).is_some_and(|found| !found.iter().any(is_current))
+    });
+    outdated.map(|partition| (topic.topic_name.clone(), partition.id)).collect()
 }
 
 /// Takes the logs of a topic from `logs`, and adds its partitions without any to `missing_logs`.
@@ -469,5 +493,14 @@ mod tests {
         let isrs: Vec<_> = deleted.topic.partitions.iter().map(|partition| partition.isr.clone()).collect();
         assert_eq!(isrs, [[BrokerId(3)], [BrokerId(3)]]);
         assert!(deleted.topic.partitions[0].leader_epoch > LeaderEpoch(7));
+    }
+
+    #[test]
+    fn a_partition_without_the_log_of_an_in_sync_replica_is_reported() {
+        for (holder, epoch, outdated) in [(3, 4, 1), (3, 5, 0), (2, 4, 0)] {
+            let brokers = [broker(1, &[]), broker(holder, &[(0, epoch, 2)])];
+            let recovered = copy().recover(MetadataVersion(9), 0, &brokers).unwrap();
+            assert_eq!(recovered.outdated_logs.len(), outdated, "{holder}, {epoch}");
+        }
     }
 }

@@ -9,7 +9,7 @@ use axum::{
     http::header,
     response::{IntoResponse as _, Response},
 };
-use cluster_link::image_file::StoredImage;
+use cluster_link::{image_file::StoredImage, refusal_file};
 use http_api::{ErrorCode, Problem, paths, storage::StoredLogList};
 use replica_manager::directories::{StoredLogs, stored_logs};
 use runtime::{blocking, http::ProblemResponse};
@@ -35,9 +35,15 @@ pub(super) async fn logs(
     let partitions = context.partitions.clone();
     let roots = data_dirs(&context);
     let found = blocking::run(move || stored_logs(&roots, &partitions)).await;
-    let StoredLogs { logs, unreadable } =
+    let StoredLogs { logs, mut unreadable } =
         found.map_err(|error| ProblemResponse::because(ErrorCode::StorageUnavailable, error.to_string()))?;
     let (link, position) = (context.link.status(), context.image.position());
+    let log_dirs = context.partitions.services().log_dirs().all().into_iter();
+    unreadable.extend(
+        log_dirs.filter_map(|dir| Some(format!("{} is not available: {}", dir.path.display(), dir.error?))),
+    );
+    let roots = data_dirs(&context);
+    let refused = blocking::run(move || refusal_file::is_refused(&roots, position.version)).await;
     Ok(Json(StoredLogList {
         broker_id: context.broker_id,
         quorum_id: context.link.quorum_id(),
@@ -45,7 +51,9 @@ pub(super) async fn logs(
         metadata_changed_at: position.time_ms,
         known_version: link.known_version,
         controller_term: link.term,
-        controller_id: link.controller.map(|controller| controller.id),
+        controller_id: link.controller.as_ref().map(|controller| controller.id),
+        controller_url: link.controller.map(|controller| controller.url),
+        refused,
         logs,
         unreadable,
     }))

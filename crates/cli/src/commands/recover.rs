@@ -111,6 +111,12 @@ struct Survivors {
     brokers: BTreeMap<BrokerId, BrokerLogs>,
     /// The positions and URLs of the brokers that have a copy, newest first.
     broker_copies: Vec<(MetadataPosition, String)>,
+    /// The last change of each broker that has a copy.
+    positions: BTreeMap<BrokerId, MetadataPosition>,
+    /// The brokers that a quorum has refused, because it lacked their last change.
+    refused: BTreeSet<BrokerId>,
+    /// The URLs of the controllers that the brokers follow.
+    controllers: BTreeSet<String>,
     /// Copies that lack a change which a broker has applied. They are used only as a last resort.
     outdated_copies: Vec<(String, State)>,
     /// The highest known version.
@@ -128,8 +134,8 @@ struct Survivors {
 impl RecoverArgs {
     /// Runs the command.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        check_stopped(connection).await?;
         let http = connection.http();
+        check_stopped(&http, &connection.nodes()?).await?;
         let mut survivors = self.find_survivors(connection).await?;
         if let Some(state) = survivors.newest_state() {
             // This state can list brokers that are not in `services.json` and that hold a newer
@@ -155,6 +161,9 @@ impl RecoverArgs {
         }
         survivors.ask_others(&http, &state).await;
         survivors.check_quorum(&origin, &state)?;
+        // `services.json` may already have the addresses of the new nodes.
+        check_stopped(&http, &survivors.controllers.iter().cloned().collect_vec()).await?;
+        survivors.check_history()?;
         if let Some(last) = survivors.last_node.filter(|last| *last >= self.id) {
             let (id, next) = (self.id, NodeId(last.0 + 1));
             let advice = format!("give the nodes new ids in services.json, beginning with {next}");
@@ -211,7 +220,13 @@ impl RecoverArgs {
             let (origin, records) = StorageArgs::last_metadata(url.clone(), self.key_file.clone()).await?;
             let state = State::from_copy(records)
                 .map_err(|error| Failure::failed(format!("the metadata of {origin} is invalid: {error}")))?;
-            survivors.copies.push((origin, state));
+            // The backup may come from the quorum that has lost changes.
+            let copies = if survivors.refused.is_empty() {
+                &mut survivors.copies
+            } else {
+                &mut survivors.outdated_copies
+            };
+            copies.push((origin, state));
         }
         survivors.copy_from_broker(&http).await;
         Ok(survivors)
@@ -232,8 +247,8 @@ impl RecoverArgs {
         if gaps.is_empty() || self.allow_missing || self.dry_run {
             return Ok(());
         }
-        let message = "the recovery would be incomplete; start all brokers and specify the newest \
-                       --database, or use --allow-missing if everything listed above is lost";
+        let message = "the recovery would be incomplete; start all brokers with all their disks and specify \
+                       the newest --database, or use --allow-missing if everything listed above is lost";
         Err(Failure::failed(message))
     }
 }
@@ -244,6 +259,11 @@ impl Survivors {
         let missing = recovered.missing_logs.iter();
         let mut gaps: Vec<String> =
             missing.map(|(topic, partition)| format!("{topic}-{partition}: no log was found")).collect();
+        let outdated = recovered.outdated_logs.iter();
+        gaps.extend(
+            outdated
+                .map(|(topic, id)| format!("{topic}-{id}: only replicas that were out of sync have a log")),
+        );
         gaps.extend(self.unreadable.iter().cloned());
         // A broker without replicas in the copy may have received some later.
         let mut expected = self.configured.clone();
@@ -292,6 +312,29 @@ impl Survivors {
         Err(Failure::new(Exit::Refused, message))
     }
 
+    /// Refuses brokers with two different histories. Their versions and leader epochs cannot be
+    /// compared, so neither the newest copy nor the most recent logs are known.
+    fn check_history(&self) -> Result<(), Failure> {
+        let refused = self.refused.iter().filter_map(|broker| self.positions.get(broker));
+        let Some(last) = refused.max_by_key(|position| position.version) else { return Ok(()) };
+        let has_continued = |it: &MetadataPosition| {
+            it.version > last.version || (last.time_ms.is_some() && it.time_ms > last.time_ms)
+        };
+        let others = self.positions.iter().filter(|(id, _)| !self.refused.contains(id));
+        let later = others.filter(|(_, it)| has_continued(it)).map(|(id, _)| id).join(", ");
+        if later.is_empty() {
+            return Ok(());
+        }
+        let refused = self.refused.iter().join(", ");
+        let message = format!(
+            "the brokers may have two histories: a quorum without their last changes has refused some \
+             ({refused}), and others have later changes ({later}). Stop the brokers that followed a restored \
+             database, move their data directories aside, start them, and repeat the command. If none did, \
+             delete the file `metadata-refused` on the refused brokers"
+        );
+        Err(Failure::new(Exit::Refused, message))
+    }
+
     /// Requests the logs of the brokers at these URLs.
     async fn ask(&mut self, http: &HttpClient, urls: Vec<String>) {
         let new: Vec<String> = urls.into_iter().filter(|url| self.asked.insert(url.clone())).collect();
@@ -320,6 +363,7 @@ impl Survivors {
         self.quorums.extend(found.quorum_id.map(|id| (id, broker_id)));
         self.term = self.term.max(found.controller_term.0);
         self.last_node = self.last_node.max(found.controller_id);
+        self.controllers.extend(found.controller_url);
         self.unreadable.extend(unreadable.into_iter().map(|log| format!("broker {broker_id}: {log}")));
         if let Some(address) = Endpoint::parse_url(&url) {
             let (host, port) = (address.host().to_owned(), address.port());
@@ -327,6 +371,8 @@ impl Survivors {
         }
         if metadata_version > MetadataVersion(0) {
             let position = MetadataPosition { version: metadata_version, time_ms: found.metadata_changed_at };
+            self.positions.insert(broker_id, position);
+            self.refused.extend(found.refused.then_some(broker_id));
             self.broker_copies.push((position, url));
             self.broker_copies.sort_by_key(|(position, _)| Reverse(position.version));
         }
@@ -379,8 +425,8 @@ fn warn_of_outdated_copy(state: &State) {
 }
 
 /// Fails if any metadata node is running, because it could still be part of the previous quorum.
-async fn check_stopped(connection: &ConnectionArgs) -> Result<(), Failure> {
-    let nodes = QuorumView::fetch(&connection.http(), &connection.nodes()?).await;
+async fn check_stopped(http: &HttpClient, urls: &[String]) -> Result<(), Failure> {
+    let nodes = QuorumView::fetch(http, urls).await;
     let Some(running) = nodes.0.iter().find(|node| node.status.is_some()) else { return Ok(()) };
     let advice = if nodes.leader().is_some() {
         "the quorum is still available; replace lost nodes with `dmq raft members`"

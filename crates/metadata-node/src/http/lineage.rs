@@ -9,7 +9,7 @@ use std::sync::Arc;
 use axum::{
     extract::{Request, State},
     middleware::Next,
-    response::Response,
+    response::{IntoResponse as _, Response},
 };
 use http_api::{ErrorCode, headers};
 use metadata_core::MetadataPosition;
@@ -26,8 +26,10 @@ pub(super) async fn check(State(api): State<Arc<Api>>, request: Request, next: N
     if let Some(quorum_id) = quorum_id {
         check_quorum(&api, &quorum_id)?;
     }
-    if let Some(position) = position {
-        check_position(&api, &position).await?;
+    if let Some(position) = position
+        && let Some(refusal) = check_position(&api, &position).await?
+    {
+        return Ok(([(headers::METADATA_POSITION, position.into_owned())], refusal).into_response());
     }
     Ok(next.run(request).await)
 }
@@ -46,7 +48,8 @@ fn check_quorum(api: &Api, meant_for: &str) -> ApiResult<()> {
     Err(ProblemResponse::from_code(ErrorCode::NotReady, detail))
 }
 
-async fn check_position(api: &Api, position: &str) -> ApiResult<()> {
+/// Returns a refusal if the quorum has lost this change.
+async fn check_position(api: &Api, position: &str) -> ApiResult<Option<ProblemResponse>> {
     let position: MetadataPosition = position.parse().map_err(|_| {
         let detail = "the header X-Metadata-Position must have the form VERSION or VERSION@TIME";
         ProblemResponse::from_code(ErrorCode::InvalidRequest, detail)
@@ -54,17 +57,17 @@ async fn check_position(api: &Api, position: &str) -> ApiResult<()> {
     if position.version > api.consensus.read(metadata_core::State::version) {
         // A follower can lag. It changes nothing, and the broker ignores its older metadata.
         if !api.consensus.leader().is_self {
-            return Ok(());
+            return Ok(None);
         }
         api.consensus.linearizable().await?;
     }
     if !api.consensus.read_changes(|changes| changes.lacks(position)) {
-        return Ok(());
+        return Ok(None);
     }
     let detail = format!(
         "the broker has applied metadata version {}, but this quorum has lost that change, so its databases \
          are older copies; start the metadata nodes with their newest databases, or use `dmq metadata recover`",
         position.version
     );
-    Err(ProblemResponse::from_code(ErrorCode::NotReady, detail))
+    Ok(Some(ProblemResponse::from_code(ErrorCode::NotReady, detail)))
 }

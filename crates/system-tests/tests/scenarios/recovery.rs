@@ -23,7 +23,7 @@ use crate::{
 const NODE: &str = "metadata-1";
 const BROKER: &str = "broker-101";
 
-/// A cluster with one metadata node and one broker.
+/// A cluster with one metadata node.
 struct SmallCluster {
     cluster: Cluster,
     shell: Shell,
@@ -32,8 +32,12 @@ struct SmallCluster {
 
 impl SmallCluster {
     async fn start() -> Self {
+        Self::with_brokers(1).await
+    }
+
+    async fn with_brokers(brokers: u64) -> Self {
         let mut cluster =
-            Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+            Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, brokers)).await;
         Self { shell: Shell::new(&mut cluster), cluster, recovered_node: None }
     }
 
@@ -68,6 +72,15 @@ impl SmallCluster {
         sqlite.arg(self.database()).arg(format!("VACUUM INTO '{}'", copy.display()));
         assert!(sqlite.status().await.unwrap().success());
         copy
+    }
+
+    async fn restore_database(&mut self, copy: &Path) {
+        self.cluster.kill(NODE).await;
+        for suffix in ["-wal", "-shm"] {
+            let _ = fs::remove_file(format!("{}{suffix}", self.database().display()));
+        }
+        fs::copy(copy, self.database()).unwrap();
+        self.cluster.restart(NODE).await;
     }
 
     async fn stop(&mut self) {
@@ -231,12 +244,7 @@ async fn brokers_refuse_a_restored_database_and_provide_the_lost_changes() {
     own.cluster.wait_for_metadata().await;
     let version = own.stored_logs().await.metadata_version;
 
-    own.cluster.kill(NODE).await;
-    for suffix in ["-wal", "-shm"] {
-        let _ = fs::remove_file(format!("{}{suffix}", database.display()));
-    }
-    fs::copy(copy, &database).unwrap();
-    own.cluster.restart(NODE).await;
+    own.restore_database(&copy).await;
     own.wait_for_refusal().await;
 
     // The restored quorum assigns the lost versions to other changes.
@@ -254,6 +262,48 @@ async fn brokers_refuse_a_restored_database_and_provide_the_lost_changes() {
     own.wait_for_output("topic describe orders -o json", "987654321").await;
     own.wait_for_output("consume orders", "kept").await;
     own.wait_for_output("consume later", "kept").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_that_followed_a_restored_database_does_not_decide_the_recovery() {
+    let mut own = SmallCluster::with_brokers(2).await;
+    own.cluster.terminate("broker-102").await;
+    let copy = own.copy_database().await;
+    own.run("topic create later --assignment 101").await;
+    produce(&own.shell, "later", "kept\n").await;
+    own.restore_database(&copy).await;
+    own.wait_for_refusal().await;
+    own.cluster.restart("broker-102").await;
+    let (http, url) = (HttpClient::default(), own.cluster.config().brokers[1].url.clone());
+    let refused_at = own.stored_logs().await.metadata_changed_at;
+    wait_until("the absent broker joins", DEADLINE, async || {
+        api::stored_logs().send(&http, &url).await.is_ok_and(|it| it.metadata_changed_at > refused_at)
+    })
+    .await;
+    own.cluster.kill(NODE).await;
+    own.cluster.terminate(BROKER).await;
+    own.cluster.restart(BROKER).await;
+    own.stored_logs().await;
+    replace_nodes(&own.cluster.local().services_file());
+    let (exit, output) = own.try_run("metadata recover --id 4 --allow-missing").await;
+    assert!(exit == 3 && output.contains("later changes (102)"), "{output}");
+    own.cluster.kill("broker-102").await;
+    let output = own.run("metadata recover --id 4 --allow-missing").await;
+    assert!(!output.contains("is not in the metadata"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_finds_a_running_quorum_at_its_previous_address() {
+    let mut own = SmallCluster::start().await;
+    let services = own.cluster.local().services_file();
+    replace_nodes(&services);
+    let moved = fs::read_to_string(&services)
+        .unwrap()
+        .replace(&own.cluster.observer().urls()[0], "http://127.0.0.1:1");
+    assert!(moved.contains("127.0.0.1:1\""));
+    fs::write(&services, moved).unwrap();
+    let (exit, output) = own.try_run("metadata recover --id 4").await;
+    assert!(exit == 3 && output.contains("the quorum is still available"), "{output}");
 }
 
 /// Returns a source with one record in `orders`, and a cluster whose mirror `old` has copied it.

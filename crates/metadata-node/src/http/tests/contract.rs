@@ -345,14 +345,17 @@ async fn metadata_is_returned_as_image_as_deltas_or_as_unchanged() {
         .await
         .expect_status(201);
     let deltas = node.get(&format!("/api/v1/metadata/cluster?since={version}")).await.expect_status(200);
-    assert_eq!(keys(&deltas), ["deltas", "fromVersion", "version"]);
+    assert_eq!(keys(&deltas), ["changedAt", "deltas", "fromVersion", "version"]);
     assert_eq!(deltas["fromVersion"], version);
     assert_eq!(deltas["deltas"].as_array().unwrap().len(), 1);
     assert_eq!(deltas["deltas"][0]["event"]["kind"], "TOPIC_CREATED");
     assert_eq!(deltas["deltas"][0]["version"], deltas["version"]);
     let newest = deltas["version"].as_u64().unwrap();
     let nothing = node.get(&format!("/api/v1/metadata/cluster?since={newest}")).await.expect_status(200);
-    assert_eq!(nothing, json!({"fromVersion": newest, "version": newest, "deltas": []}));
+    assert_eq!(
+        nothing,
+        json!({"fromVersion": newest, "version": newest, "changedAt": deltas["changedAt"], "deltas": []})
+    );
 
     let changed = Request::get("/api/v1/metadata/cluster").header("if-none-match", &etag);
     let changed = node.send(changed.body(axum::body::Body::empty()).unwrap()).await.expect_status(200);
