@@ -39,6 +39,7 @@ struct Inner {
     /// together are also retried together.
     jitter: f64,
     metadata: Mutex<Metadata>,
+    applied_hints: AtomicUsize,
     refresh: SingleFlight<Result<(), ClusterError>>,
     /// The connection for requests that any broker can answer.
     any_broker: SharedConnection<ClusterError>,
@@ -84,6 +85,7 @@ impl Cluster {
             bootstrap: bootstrap.into_iter().collect(),
             jitter: fastrand::f64(),
             metadata: Mutex::default(),
+            applied_hints: AtomicUsize::new(0),
             refresh: SingleFlight::default(),
             any_broker: SharedConnection::default(),
             next_broker: AtomicUsize::new(fastrand::usize(..)),
@@ -126,7 +128,14 @@ impl Cluster {
     /// Applies a leader hint if it is newer than the cached metadata. Returns whether it was
     /// applied.
     pub fn apply_hint(&self, topic: &str, partition: PartitionId, hint: &LeaderHint) -> bool {
-        self.lock().apply_hint(topic, partition, hint)
+        let is_applied = self.lock().apply_hint(topic, partition, hint);
+        self.inner.applied_hints.fetch_add(usize::from(is_applied), Ordering::Release);
+        is_applied
+    }
+
+    /// A counter that changes with each applied hint. Takes no lock.
+    pub(crate) fn applied_hints(&self) -> usize {
+        self.inner.applied_hints.load(Ordering::Acquire)
     }
 
     /// Returns a topic's metadata. If it is not cached, requests it and waits up to `max.block.ms`

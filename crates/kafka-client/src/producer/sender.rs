@@ -110,7 +110,13 @@ impl Sender {
     }
 
     pub(super) async fn run(mut self) {
+        let mut known_hints = 0;
         loop {
+            // Other users of the client can learn of a new leader first.
+            let hints = self.state.cluster.applied_hints();
+            if std::mem::replace(&mut known_hints, hints) != hints {
+                self.apply_metadata();
+            }
             let mut plan = self.plan();
             let has_requests = !plan.requests.is_empty();
             for (broker, batches) in std::mem::take(&mut plan.requests) {

@@ -2,7 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -11,7 +14,10 @@ use cluster_link::{image::SharedImage, wall_clock::WallClock};
 use common::{BrokerId, MetadataVersion, PartitionId, Topic};
 use futures_util::future::join_all;
 use http_api::{ErrorCode, Problem, headers, records::Acks};
-use kafka_client::{Address, Cluster, ClusterOptions, ConnectionOptions, Producer, ProducerOptions};
+use kafka_client::{
+    Address, Cluster, ClusterOptions, ConnectionOptions, Leader, Producer, ProducerOptions,
+    cluster::LeaderHint,
+};
 use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse};
 use replica_manager::partition::Partitions;
 use runtime::{Shutdown, clock, quotas::BROKER_CLIENT_IDS};
@@ -47,6 +53,8 @@ pub struct RecordGateway {
     pub(crate) http: HttpClient,
     pub(super) shutdown: Shutdown,
     cluster: OnceLock<Cluster>,
+    /// The change count of the image whose leaders `cluster` has received.
+    leaders_as_of: AtomicU64,
     /// One producer for each `acks` value, created when it is first needed.
     producers: [OnceLock<Producer>; 3],
     pub(super) transactional_producers: TransactionalProducers,
@@ -85,6 +93,7 @@ impl RecordGateway {
             http: http.clone(),
             shutdown: shutdown.clone(),
             cluster: OnceLock::new(),
+            leaders_as_of: AtomicU64::new(0),
             producers: Default::default(),
             transactional_producers: TransactionalProducers::new(broker_id),
             breakers: CircuitBreakers::default(),
@@ -154,6 +163,7 @@ impl RecordGateway {
     /// Returns a Kafka client for this cluster. It connects to this broker first.
     pub(crate) fn cluster(&self) -> Result<&Cluster, Problem> {
         if let Some(cluster) = self.cluster.get() {
+            self.update_leaders(cluster);
             return Ok(cluster);
         }
         let address = self.image.kafka_address_of(self.broker_id).map(Address::from).ok_or_else(|| {
@@ -170,6 +180,24 @@ impl RecordGateway {
             ..ClusterOptions::default()
         };
         Ok(self.cluster.get_or_init(|| Cluster::new([address], options)))
+    }
+
+    /// Passes new leaders to the client. It would notice a leader that hangs only after a timeout.
+    fn update_leaders(&self, cluster: &Cluster) {
+        let changes = self.image.change_count();
+        if self.leaders_as_of.swap(changes, Ordering::Relaxed) == changes {
+            return;
+        }
+        for (name, cached) in cluster.metadata().topics {
+            let topic = self.image.read(|state| state.topic(&name).cloned());
+            let Some(topic) = topic.filter(|topic| topic.topic_id.0 == cached.id) else { continue };
+            for (partition, cached) in topic.partitions.iter().zip(&cached.partitions) {
+                let leader = partition.leader.map(|broker| Leader { broker, epoch: partition.leader_epoch });
+                if let Some(leader) = leader.filter(|leader| cached.leader != Some(*leader)) {
+                    cluster.apply_hint(&name, partition.id, &LeaderHint { leader, address: None });
+                }
+            }
+        }
     }
 
     /// Returns the shared producer for this `acks` value.

@@ -151,3 +151,22 @@ fn either_the_followers_or_the_controllers_confirm_a_leader() {
         });
     }
 }
+
+#[test]
+fn rest_writes_do_not_wait_for_a_replaced_leader_that_hangs() {
+    scenario(async |cluster| {
+        cluster.start_brokers(&[102, 103], &[]).await;
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create_topic(cluster, "orders", 1, &[102, 103, 101]).await;
+        sleep_ms(PUSH_MS).await;
+        let records = json!({"records": [{"value": "v"}]});
+        assert_eq!(broker.post("/api/v1/topics/orders/records", &records).await.status, 200);
+        cluster.pause(102, 60_000).await;
+        eventually("the leader is replaced", async || {
+            cluster.call(api::topic("orders")).await.partitions[0].leader == Some(BrokerId(103))
+        })
+        .await;
+        sleep_ms(PUSH_MS).await;
+        assert_eq!(broker.post("/api/v1/topics/orders/records", &records).await.status, 200);
+    });
+}
