@@ -3,6 +3,9 @@
 //! A running broker compares the wall clock with the monotonic clock. A starting broker compares it
 //! with the last time that it has stored. Neither can tell an error from a suspended machine or a
 //! long outage, so the new time is accepted after a pause in which an operator can correct it.
+//!
+//! Another pause follows the correction of a clock that was behind. Producers that share the clock
+//! have written records that now seem old.
 
 use std::path::{Path, PathBuf};
 
@@ -19,6 +22,9 @@ const STORE_INTERVAL_MS: u64 = 300_000;
 const FILE_NAME: &str = "last-time";
 const FORMAT_VERSION: u32 = 1;
 
+/// Follows the stored time while [`TrustedTime::was_behind`] is set.
+const BEHIND_SUFFIX: &str = " behind";
+
 /// The last wall time that was accepted. All offsets are wall times minus monotonic times, in ms,
 /// so they change only if the wall clock jumps.
 #[derive(Debug)]
@@ -28,18 +34,22 @@ pub(crate) struct TrustedTime {
     step_max_ms: i64,
     /// The offset after a jump, and the monotonic time at which it was first seen.
     jump: Option<(i64, i64)>,
+    /// Whether the clock has been behind since a time was last accepted.
+    pub(crate) was_behind: bool,
 }
 
 impl TrustedTime {
     /// `offset_ms` is that of the stored time, if there is one.
     pub(crate) fn new(offset_ms: Option<i64>) -> Self {
-        Self { offset_ms, step_max_ms: OUTAGE_MAX_MS, jump: None }
+        Self { offset_ms, step_max_ms: OUTAGE_MAX_MS, jump: None, was_behind: false }
     }
 
     /// Considers an offset on which the broker and the controllers agree. Returns the trusted one.
     pub(crate) fn observe(&mut self, offset_ms: i64, monotonic_ms: i64, pause_ms: i64) -> i64 {
         let trusted_ms = self.offset_ms.unwrap_or(offset_ms);
-        if !(-DIFFERENCE_MAX_MS..=self.step_max_ms).contains(&offset_ms.saturating_sub(trusted_ms)) {
+        let step_ms = offset_ms.saturating_sub(trusted_ms);
+        self.was_behind |= step_ms < -DIFFERENCE_MAX_MS;
+        if self.was_behind || step_ms > self.step_max_ms {
             // Each further jump starts a new pause.
             self.jump.take_if(|(seen_ms, _)| offset_ms.abs_diff(*seen_ms) > DIFFERENCE_MAX_MS.unsigned_abs());
             let (_, since_ms) = *self.jump.get_or_insert((offset_ms, monotonic_ms));
@@ -47,7 +57,12 @@ impl TrustedTime {
                 return trusted_ms;
             }
         }
-        *self = Self { offset_ms: Some(offset_ms), step_max_ms: DIFFERENCE_MAX_MS, jump: None };
+        *self = Self {
+            offset_ms: Some(offset_ms),
+            step_max_ms: DIFFERENCE_MAX_MS,
+            jump: None,
+            was_behind: false,
+        };
         offset_ms
     }
 }
@@ -56,34 +71,44 @@ impl TrustedTime {
 #[derive(Debug)]
 pub(crate) struct TimeFile {
     path: PathBuf,
-    written_ms: Option<i64>,
+    written: Option<(i64, bool)>,
 }
 
 impl TimeFile {
     pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { path: data_dir.join(FILE_NAME), written_ms: None }
+        Self { path: data_dir.join(FILE_NAME), written: None }
     }
 
-    /// Returns `None` for a new data directory. A damaged file counts as very old.
-    pub(crate) async fn read(&self) -> Option<i64> {
+    /// Returns the time and [`TrustedTime::was_behind`], or `None` for a new data directory.
+    /// A damaged file counts as very old.
+    pub(crate) async fn read(&self) -> Option<(i64, bool)> {
         let path = self.path.clone();
         match blocking::run(move || atomic_file::read(&path, FORMAT_VERSION)).await {
-            Ok(text) => Some(String::from_utf8_lossy(&text?).trim().parse().unwrap_or(0).max(0)),
+            Ok(text) => {
+                let text = String::from_utf8_lossy(&text?).trim().to_owned();
+                let stored_ms = text.trim_end_matches(BEHIND_SUFFIX).parse().unwrap_or(0).max(0);
+                Some((stored_ms, text.ends_with(BEHIND_SUFFIX)))
+            }
             Err(error) => {
                 tracing::warn!(event = "clock.not_read", "{error}; assuming a long outage");
-                Some(0)
+                Some((0, false))
             }
         }
     }
 
-    /// Stores the time every few minutes. A failure can only cause a needless pause after a start.
-    pub(crate) async fn update(&mut self, now_ms: i64) {
-        if self.written_ms.is_some_and(|written_ms| now_ms.abs_diff(written_ms) < STORE_INTERVAL_MS) {
+    /// Stores the time every few minutes, and when `was_behind` changes.
+    pub(crate) async fn update(&mut self, now_ms: i64, was_behind: bool) {
+        if self
+            .written
+            .is_some_and(|(ms, behind)| behind == was_behind && now_ms.abs_diff(ms) < STORE_INTERVAL_MS)
+        {
             return;
         }
-        self.written_ms = Some(now_ms);
+        self.written = Some((now_ms, was_behind));
+        let suffix = if was_behind { BEHIND_SUFFIX } else { "" };
         let path = self.path.clone();
-        let write = move || atomic_file::write(&path, FORMAT_VERSION, format!("{now_ms}\n").as_bytes());
+        let write =
+            move || atomic_file::write(&path, FORMAT_VERSION, format!("{now_ms}{suffix}\n").as_bytes());
         if let Err(error) = blocking::run(write).await {
             tracing::warn!(event = "clock.not_stored", "{error}");
         }

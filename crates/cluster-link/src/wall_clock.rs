@@ -15,7 +15,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicI64, AtomicU32, Ordering},
+        atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -94,6 +94,8 @@ pub enum ClockState {
     Differs(i64),
     /// The clocks agree, but are this many ms ahead of the last time that this broker trusted.
     Jumped(i64),
+    /// The clocks agree, but were recently behind. Records from that time can seem too old.
+    Corrected,
 }
 
 impl ClockState {
@@ -105,7 +107,7 @@ impl ClockState {
     /// Whether an operator should check a clock. `false` while a broker that has just started waits
     /// for responses.
     pub fn is_degraded(self) -> bool {
-        matches!(self, Self::Disputed | Self::Differs(_) | Self::Jumped(_))
+        matches!(self, Self::Disputed | Self::Differs(_) | Self::Jumped(_) | Self::Corrected)
     }
 
     /// Describes the state in a sentence.
@@ -126,6 +128,11 @@ impl ClockState {
                 };
                 format!("{event}; {PAUSED} until `clock.jump.pause.ms` has passed")
             }
+            Self::Corrected => format!(
+                "the clock was behind, so records from that time can seem older than they are; {PAUSED} \
+                 until `clock.jump.pause.ms` has passed: to keep them, raise `retention.ms` of their \
+                 topics by the error of the clock"
+            ),
             Self::Differs(ms) => {
                 let side = if ms > 0 { "ahead of" } else { "behind" };
                 let seconds = ms.unsigned_abs() / 1_000;
@@ -151,6 +158,8 @@ struct Shared {
     agreeing: AtomicU32,
     /// The result of [`TrustedTime::observe`], or [`UNKNOWN`].
     trusted_offset_ms: AtomicI64,
+    /// A copy of [`TrustedTime::was_behind`].
+    was_behind: AtomicBool,
 }
 
 impl WallClock {
@@ -160,6 +169,7 @@ impl WallClock {
             offset_ms: AtomicI64::new(UNKNOWN),
             agreeing: AtomicU32::new(0),
             trusted_offset_ms: AtomicI64::new(UNKNOWN),
+            was_behind: AtomicBool::new(false),
         };
         Self { monotonic, shared: Arc::new(shared) }
     }
@@ -189,7 +199,14 @@ impl WallClock {
 
     fn check_for_jump(&self, agreed: WallTime) -> WallTime {
         let checked = likely_time(agreed.ms, self.trusted_ms(), 1);
-        WallTime { is_confirmed: agreed.is_confirmed && checked.is_confirmed, ..checked }
+        WallTime {
+            is_confirmed: agreed.is_confirmed && checked.is_confirmed && !self.was_behind(),
+            ..checked
+        }
+    }
+
+    fn was_behind(&self) -> bool {
+        self.shared.was_behind.load(Ordering::Relaxed)
     }
 
     /// Returns the current result of the comparison.
@@ -200,6 +217,11 @@ impl WallClock {
         let wall_ms = clock::timestamp_ms();
         let compare_with = |offset_ms| compare(wall_ms, time_at(offset_ms, self.monotonic_ms()));
         match (compare_with(&self.shared.offset_ms), compare_with(&self.shared.trusted_offset_ms)) {
+            (ClockState::Agrees(_), ClockState::Agrees(_) | ClockState::Differs(0..))
+                if self.was_behind() =>
+            {
+                ClockState::Corrected
+            }
             (ClockState::Agrees(_), ClockState::Differs(ms)) => ClockState::Jumped(ms),
             (ClockState::Agrees(_), ClockState::Unknown) => ClockState::Unknown,
             (state, _) => state,
@@ -212,6 +234,7 @@ impl WallClock {
         if compare(wall_ms, time_at(&self.shared.offset_ms, monotonic_ms)).is_confirmed() {
             let offset_ms = trusted.observe(wall_ms - monotonic_ms, monotonic_ms, clock::as_signed_ms(pause));
             self.shared.trusted_offset_ms.store(offset_ms, Ordering::Relaxed);
+            self.shared.was_behind.store(trusted.was_behind, Ordering::Relaxed);
         }
     }
 
@@ -269,10 +292,17 @@ impl WallClock {
         peers: &PeerClocks,
         mut file: TimeFile,
     ) {
-        let stored_offset_ms = file.read().await.map(|stored_ms| stored_ms - self.monotonic_ms());
+        let (stored_ms, was_behind) = file.read().await.unzip();
+        let stored_offset_ms = stored_ms.map(|stored_ms| stored_ms - self.monotonic_ms());
         // Clients can write before the controllers have responded.
         self.shared.trusted_offset_ms.store(stored_offset_ms.unwrap_or(UNKNOWN), Ordering::Relaxed);
         let mut trusted = stored_offset_ms.map(|offset_ms| TrustedTime::new(Some(offset_ms)));
+        if let Some(trusted) = &mut trusted
+            && was_behind == Some(true)
+        {
+            trusted.was_behind = true;
+            self.shared.was_behind.store(true, Ordering::Relaxed);
+        }
         let started = tokio::time::Instant::now();
         let mut was_confirmed = None;
         // Before the first responses, the clock is not confirmed. This is normal and not logged.
@@ -301,7 +331,9 @@ impl WallClock {
                 self.report(&mut was_confirmed);
             }
             if let Some(now_ms) = self.now().confirmed_ms() {
-                file.update(now_ms).await;
+                file.update(now_ms, false).await;
+            } else if let Some(trusted_ms) = self.trusted_ms().filter(|_| self.was_behind()) {
+                file.update(trusted_ms, true).await;
             }
             if stop.or(tokio::time::sleep(TICK)).await.is_none() {
                 return;

@@ -318,7 +318,8 @@ fn clients(context: &Context) -> Check {
 
 /// A broker with a wrong clock still serves clients, so this check never fails.
 fn wall_clock(state: ClockState) -> Check {
-    let name = if matches!(state, ClockState::Jumped(_)) { "clock-jump" } else { "clock" };
+    let name =
+        if matches!(state, ClockState::Jumped(_) | ClockState::Corrected) { "clock-jump" } else { "clock" };
     Check { degraded: state.is_degraded(), ..check(name, true, state.describe()) }
 }
 

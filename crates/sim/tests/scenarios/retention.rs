@@ -247,6 +247,8 @@ fn writes_during_a_jump_back_survive_the_correction() {
         post_to_group(&broker, "offsets", reset).await;
 
         move_clocks(cluster, 8).await;
+        sleep_ms(ROUNDS_MS).await;
+        configure(cluster, "clock.jump.pause.ms", "0").await;
         sleep_ms(2 * ROUNDS_MS).await;
         assert!(!reports(&broker, "clock-jump").await && !reports(&broker, "clock").await);
         assert!(has_all_records(&broker, "orders").await);
@@ -268,5 +270,31 @@ fn a_new_broker_does_not_trust_a_time_that_the_others_doubt() {
         sleep_ms(2 * ROUNDS_MS).await;
         let new = BrokerFixture::of(cluster, 102);
         assert!(has_all_records(&new, "orders").await && reports(&new, "clock-jump").await);
+    });
+}
+
+#[test]
+fn deletion_by_age_waits_after_the_correction_of_a_jump_back() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &FREQUENT_CHECKS).await;
+        fill(&broker, "deleted", &[("deletion.retention.ms", "86400000")]).await;
+        // The controller reads its clock every 30 s.
+        sleep_ms(31_000).await;
+        move_clocks(cluster, -8).await;
+        sleep_ms(31_000).await;
+        fill(&broker, "orders", &[("retention.ms", "1000")]).await;
+        delete_topic(cluster, "deleted").await;
+
+        move_clocks(cluster, 8).await;
+        sleep_ms(2 * ROUNDS_MS).await;
+        assert!(has_all_records(&broker, "orders").await && reports(&broker, "clock-jump").await);
+        cluster.restart(101).await;
+        sleep_ms(2 * ROUNDS_MS).await;
+        assert!(has_all_records(&broker, "orders").await && reports(&broker, "clock-jump").await);
+
+        configure(cluster, "clock.jump.pause.ms", "15000").await;
+        sleep_ms(61_000).await;
+        assert!(!has_all_records(&broker, "orders").await && !reports(&broker, "clock-jump").await);
+        assert_eq!(cluster.call(api::deleted_topics()).await.len(), 1);
     });
 }
