@@ -1,6 +1,6 @@
 //! No process of `dmq job work`, `dmq kv lock` or `dmq kv elect` outlives its job or its key.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use futures_util::future::join_all;
 use nix::{
@@ -8,7 +8,10 @@ use nix::{
     unistd::Pid,
 };
 use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
-use tokio::{process::Child, time::timeout};
+use tokio::{
+    process::Child,
+    time::{sleep, timeout},
+};
 
 use crate::{
     dmq,
@@ -132,4 +135,23 @@ sys.exit(os.WEXITSTATUS(os.wait()[1]))";
     python.args(["-c", in_terminal, "sh", "-c", script]).arg(dmq()).kill_on_drop(true);
     python.env("DMQ_SERVICES", cluster.local().services_file()).env("XDG_CONFIG_HOME", shell.directory());
     assert_eq!(timeout(DEADLINE, python.status()).await.unwrap().unwrap().code(), Some(7));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_worker_that_was_paused_during_its_poll_does_not_start_a_lost_job() {
+    let (_cluster, shell) = start_cluster().await;
+    let script = r#"trap '' TERM; touch "ran-$DMQ_JOB_ID""#;
+    let has_run = |id: &str| shell.directory().join(format!("ran-{id}")).exists();
+    let worker = Holder::start(&shell, "work", "polling", "3s", script).await;
+    wait_until("the first job runs", DEADLINE, async || has_run("x")).await;
+    // The start of the next poll cannot be observed. If it is late, the test still passes.
+    sleep(Duration::from_secs(1)).await;
+    worker.signal(Signal::SIGSTOP);
+    run(&shell, &["job", "add", &worker.name, "x", "--id", "lost"]).await;
+    sleep(Duration::from_secs(3)).await;
+    run(&shell, &["job", "cancel", &worker.name, "lost"]).await;
+    worker.signal(Signal::SIGCONT);
+    run(&shell, &["job", "add", &worker.name, "x", "--id", "next"]).await;
+    wait_until("the next job runs", DEADLINE, async || has_run("next")).await;
+    assert!(!has_run("lost"));
 }

@@ -87,6 +87,8 @@ enum AttemptEnd {
     Stopped,
     /// The job was deleted, or its lease has expired.
     LeaseLost,
+    /// The lease could not be confirmed before the start of the command.
+    NotStarted,
 }
 
 impl WorkArgs {
@@ -156,6 +158,10 @@ impl Worker<'_> {
             AttemptEnd::Stopped => {
                 self.call(ack(Some(Vec::new()), true), Duration::ZERO, deadline).await.map(drop)
             }
+            AttemptEnd::NotStarted => {
+                say!("the lease of job `{id}` could not be extended; the command was not started");
+                Ok(())
+            }
             AttemptEnd::LeaseLost => {
                 say!("job `{id}` was deleted or its lease expired; the command was stopped");
                 Ok(())
@@ -175,6 +181,12 @@ impl Worker<'_> {
         body: &[u8],
         extensions: LeaseExtensions,
     ) -> Result<AttemptEnd, Failure> {
+        let confirmed = tokio::select! {
+            biased;
+            confirmed = Box::pin(self.confirm_lease(lease, extensions)) => confirmed,
+            _ = self.tasks.shutdown().requested() => return Ok(AttemptEnd::Stopped),
+        };
+        let Some(extensions) = confirmed else { return Ok(AttemptEnd::NotStarted) };
         let valid_until = watch::Sender::new(extensions.valid_until);
         let mut command = SupervisedCommand::start(&self.args.command, valid_until.subscribe(), |command| {
             command.env(JOB_ID, &job.id).env(JOB_ATTEMPT, job.attempt.to_string());
@@ -219,6 +231,39 @@ impl Worker<'_> {
         brokers.get_bytes(&paths::job_body(&self.args.queue, &job.id), self.args.lease).await
     }
 
+    fn extension_request(&self, lease: Uuid) -> AckJobsRequest {
+        AckJobsRequest {
+            lease,
+            jobs: Some(Vec::new()),
+            release: false,
+            lease_ms: Some(clock::as_signed_ms(self.args.lease)),
+        }
+    }
+
+    /// Extends a lease if an extension is due, because this process may have been paused since the
+    /// lease began. Returns `None` if another worker may have the job.
+    async fn confirm_lease(&self, lease: Uuid, mut extensions: LeaseExtensions) -> Option<LeaseExtensions> {
+        let request = self.extension_request(lease);
+        let deadline = Instant::now() + self.args.lease;
+        let mut start_by = extensions.next;
+        while Instant::now() >= start_by {
+            let started = Instant::now();
+            if started >= deadline {
+                return None;
+            }
+            let extend = queues::ack(&self.args.queue, &request);
+            match call_within(self.connection, extend, extensions.interval()).await {
+                Ok(response) if response.left > 0 => {
+                    extensions.record_success(started);
+                    start_by = extensions.next + extensions.interval();
+                }
+                Err(failure) if is_temporary(&failure) => sleep(RETRY_PAUSE.min(extensions.interval())).await,
+                _ => return None,
+            }
+        }
+        Some(extensions)
+    }
+
     /// Extends a lease. When that fails, returns the time at which the command must have ended.
     async fn keep_lease(
         &self,
@@ -226,12 +271,7 @@ impl Worker<'_> {
         mut extensions: LeaseExtensions,
         valid_until: &watch::Sender<Instant>,
     ) -> Instant {
-        let request = AckJobsRequest {
-            lease,
-            jobs: Some(Vec::new()),
-            release: false,
-            lease_ms: Some(clock::as_signed_ms(self.args.lease)),
-        };
+        let request = self.extension_request(lease);
         loop {
             sleep_until(extensions.next).await;
             let started = Instant::now();
