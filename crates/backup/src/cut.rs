@@ -412,7 +412,17 @@ impl Source {
     /// # Errors
     /// Returns an error if a broker does not respond or refuses.
     pub async fn groups(&self) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
-        let ids = self.cluster.group_ids().await?;
+        self.group_offsets(self.cluster.group_ids().await?).await
+    }
+
+    /// Returns the committed offsets of these groups.
+    ///
+    /// # Errors
+    /// Returns an error if a broker does not respond or refuses.
+    pub async fn group_offsets(
+        &self,
+        ids: BTreeSet<String>,
+    ) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
         let read = stream::iter(ids).map(async |id| {
             let offsets = self.cluster.committed_offsets(&id).await?;
             Ok::<_, BackupError>((id, offsets))
@@ -426,7 +436,18 @@ impl Source {
     /// # Errors
     /// Returns an error if a broker does not respond or refuses.
     pub async fn share_groups(&self) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
-        let read = stream::iter(self.cluster.share_group_ids().await?).map(async |id| {
+        self.share_group_offsets(self.cluster.share_group_ids().await?).await
+    }
+
+    /// Returns the first unfinished offsets of these share groups.
+    ///
+    /// # Errors
+    /// Returns an error if a broker does not respond or refuses.
+    pub async fn share_group_offsets(
+        &self,
+        ids: BTreeSet<String>,
+    ) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
+        let read = stream::iter(ids).map(async |id| {
             // A converted consumer group keeps its committed offsets in a topic until it polls it.
             // They are read first, because that poll deletes them.
             let mut offsets = match self.cluster.committed_offsets(&id).await {

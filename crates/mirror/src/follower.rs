@@ -84,7 +84,7 @@ impl<'a> Follower<'a> {
         Self {
             mirror,
             exchange,
-            groups: GroupCopier::new(mirror, Side::Target),
+            groups: GroupCopier::new(mirror, Side::Target).skip_unavailable(),
             next_read: Instant::now(),
             pause: CHECK_INTERVAL,
             is_releasing: false,

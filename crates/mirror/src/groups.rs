@@ -59,6 +59,7 @@ impl<'a> GroupCopier<'a> {
             kind,
             side,
             is_dry_run: false,
+            skips_unavailable: false,
             known: None,
             copied: BTreeMap::new(),
         };
@@ -69,6 +70,13 @@ impl<'a> GroupCopier<'a> {
     pub(crate) fn dry_run(mut self) -> Self {
         self.consumers.is_dry_run = true;
         self.shares.is_dry_run = true;
+        self
+    }
+
+    /// Makes [`copy`](Self::copy) omit groups that have no coordinator, instead of failing.
+    pub(crate) fn skip_unavailable(mut self) -> Self {
+        self.consumers.skips_unavailable = true;
+        self.shares.skips_unavailable = true;
         self
     }
 
@@ -103,6 +111,7 @@ struct OffsetCopier<'a> {
     /// The cluster that receives the offsets.
     side: Side,
     is_dry_run: bool,
+    skips_unavailable: bool,
     /// `None` before the first copy, and after an error.
     known: Option<KnownOffsets>,
     /// The most recently copied offsets.
@@ -124,9 +133,16 @@ impl<'a> OffsetCopier<'a> {
     ) -> Result<CopiedGroups, MirrorError> {
         let Mirror { name, store, source, target, .. } = self.mirror;
         let sender = if self.side == Side::Target { source } else { target };
+        let ids = match self.kind {
+            kind if self.skips_unavailable => {
+                sender.cluster.available_group_ids(kind == GroupKind::Share).await?
+            }
+            GroupKind::Consumer => sender.cluster.group_ids().await?,
+            GroupKind::Share => sender.cluster.share_group_ids().await?,
+        };
         let groups = match self.kind {
-            GroupKind::Consumer => sender.groups().await?,
-            GroupKind::Share => sender.share_groups().await?,
+            GroupKind::Consumer => sender.group_offsets(ids).await?,
+            GroupKind::Share => sender.share_group_offsets(ids).await?,
         };
         let mut groups: BTreeMap<String, CommittedOffsets> =
             groups.into_iter().map(|(group, offsets)| (group, translate(offsets))).collect();

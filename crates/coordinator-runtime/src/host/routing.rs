@@ -114,7 +114,11 @@ impl<M: StateMachine> Host<M> {
         M::Request: Clone,
     {
         let mut replies = Vec::new();
-        for partition in self.partitions() {
+        // A partition whose owner has not started yet fails the request; it is not omitted.
+        let all = (0..self.topic.partitions().unwrap_or(0)).map(PartitionId);
+        let led = all.filter(|partition| self.topic.is_led_here(*partition));
+        let partitions: std::collections::BTreeSet<_> = led.chain(self.partitions()).collect();
+        for partition in partitions {
             match self.call(partition, request.clone()).await {
                 Ok(reply) => replies.push(reply),
                 Err(CoordinatorError::NotCoordinator | CoordinatorError::InDoubt) => {}

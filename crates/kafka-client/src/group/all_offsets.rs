@@ -1,8 +1,11 @@
 //! Lists all groups, and reads and writes their offsets without joining them. Backups use this.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use common::{Offset, PartitionId};
+use common::{Offset, PartitionId, topic_name::CONSUMER_OFFSETS_TOPIC};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -12,16 +15,20 @@ use kafka_wire::{
         offset_fetch::OffsetFetchRequestGroup,
     },
 };
+use tokio::time::Instant;
 
 use super::{
     membership::GroupIdentity,
     offsets::{COMMIT_BY_NAME, FETCH_BY_NAME, commit_code, fetch_code},
 };
 use crate::{
-    cluster::{Cluster, ClusterError},
+    cluster::{Cluster, ClusterError, Metadata},
     coordinator_link::{CoordinatorKey, CoordinatorLink},
     offsets::TopicPartition,
 };
+
+/// How long a complete listing waits for the election of coordinators.
+const ELECTION_WAIT: Duration = Duration::from_secs(10);
 
 /// A group's committed offset for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,28 +43,61 @@ pub struct CommittedOffset {
 pub type CommittedOffsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 impl Cluster {
-    /// Returns the ids of all groups that commit offsets. Retries for up to `max.block.ms`.
+    /// Returns the ids of all groups that commit offsets.
     ///
     /// # Errors
-    /// Returns an error if a broker does not respond.
+    /// See [`all_groups`](Self::all_groups).
     pub async fn group_ids(&self) -> Result<BTreeSet<String>, ClusterError> {
-        self.group_ids_where(|group_type| !is_share_group(group_type)).await
+        Ok(select_ids(self.all_groups().await?, false))
     }
 
-    /// Returns the ids of all share groups. Retries for up to `max.block.ms`.
+    /// Returns the ids of all share groups.
+    ///
+    /// # Errors
+    /// See [`all_groups`](Self::all_groups).
+    pub async fn share_group_ids(&self) -> Result<BTreeSet<String>, ClusterError> {
+        Ok(select_ids(self.all_groups().await?, true))
+    }
+
+    /// Returns the ids of the share groups, or of the other groups, that have a coordinator.
     ///
     /// # Errors
     /// Returns an error if a broker does not respond.
-    pub async fn share_group_ids(&self) -> Result<BTreeSet<String>, ClusterError> {
-        self.group_ids_where(is_share_group).await
+    pub async fn available_group_ids(&self, is_share: bool) -> Result<BTreeSet<String>, ClusterError> {
+        Ok(select_ids(self.groups().await?, is_share))
     }
 
-    async fn group_ids_where(&self, has_type: fn(&str) -> bool) -> Result<BTreeSet<String>, ClusterError> {
-        let groups = self.groups().await?.into_iter();
-        Ok(groups.filter(|group| has_type(&group.group_type)).map(|group| group.group_id).collect())
+    /// Like [`groups`](Self::groups), but fails instead of omitting groups without a coordinator.
+    /// It can detect them only if the user may describe `__consumer_offsets`.
+    ///
+    /// # Errors
+    /// Returns an error if a broker does not respond, or a partition of that topic has no leader.
+    pub async fn all_groups(&self) -> Result<Vec<ListedGroup>, ClusterError> {
+        let mut retries = self.retries();
+        let mut first_gap = None;
+        loop {
+            let listing = Box::pin(async {
+                let (groups, before) = self.list_groups().await?;
+                Ok((groups, find_gap(&before, &self.refresh_all().await?)))
+            });
+            match listing.await {
+                Ok((groups, None)) => return Ok(groups),
+                Ok((_, Some(reason))) => {
+                    let waited = first_gap.get_or_insert_with(Instant::now).elapsed();
+                    if waited >= ELECTION_WAIT || !retries.wait().await {
+                        return Err(ClusterError::Refused {
+                            action: "listing all groups".to_owned(),
+                            code: ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                            message: Some(reason),
+                        });
+                    }
+                }
+                Err(error) => retries.wait_after(error).await?,
+            }
+        }
     }
 
-    /// Returns all groups with their types and states. Retries for up to `max.block.ms`.
+    /// Returns the groups that have a coordinator. Retries for up to `max.block.ms`.
     ///
     /// # Errors
     /// Returns an error if a broker does not respond.
@@ -66,14 +106,16 @@ impl Cluster {
         loop {
             match self.list_groups().await {
                 Err(error) => retries.wait_after(error).await?,
-                listed => return listed,
+                Ok((groups, _)) => return Ok(groups),
             }
         }
     }
 
-    async fn list_groups(&self) -> Result<Vec<ListedGroup>, ClusterError> {
+    /// Also returns the metadata whose brokers were asked.
+    async fn list_groups(&self) -> Result<(Vec<ListedGroup>, Metadata), ClusterError> {
         let mut groups = Vec::new();
-        for broker in self.refresh_all().await?.brokers.into_keys() {
+        let metadata = self.refresh_all().await?;
+        for &broker in metadata.brokers.keys() {
             let request = ListGroupsRequest { states_filter: Vec::new(), types_filter: Vec::new() };
             let response = self.connection(broker).await?.call(&request).await?;
             if !response.error_code.is_none() {
@@ -82,7 +124,7 @@ impl Cluster {
             }
             groups.extend(response.groups);
         }
-        Ok(groups)
+        Ok((groups, metadata))
     }
 
     /// Returns all of a group's committed offsets, excluding those in open transactions.
@@ -147,8 +189,28 @@ impl Cluster {
     }
 }
 
-fn is_share_group(group_type: &str) -> bool {
-    group_type.eq_ignore_ascii_case("share")
+fn select_ids(mut groups: Vec<ListedGroup>, is_share: bool) -> BTreeSet<String> {
+    groups.retain(|group| group.group_type.eq_ignore_ascii_case("share") == is_share);
+    groups.into_iter().map(|group| group.group_id).collect()
+}
+
+/// Returns why a listing may lack groups, given the metadata before and after it.
+fn find_gap(before: &Metadata, after: &Metadata) -> Option<String> {
+    let Some(topic) = after.topics.get(CONSUMER_OFFSETS_TOPIC) else {
+        // The topic does not exist yet, or the user may not describe it.
+        return (before.brokers != after.brokers).then(|| "the brokers keep changing; try again".to_owned());
+    };
+    topic.partition_ids().find_map(|id| {
+        let leader = before.leader(CONSUMER_OFFSETS_TOPIC, id);
+        let problem = if leader != after.leader(CONSUMER_OFFSETS_TOPIC, id) {
+            "has changed its leader; try again"
+        } else if leader.is_some_and(|leader| before.brokers.contains_key(&leader.broker)) {
+            return None;
+        } else {
+            "has no leader, so its groups would be missing; start its brokers and try again"
+        };
+        Some(format!("partition {CONSUMER_OFFSETS_TOPIC}-{id} {problem}"))
+    })
 }
 
 impl ClusterError {

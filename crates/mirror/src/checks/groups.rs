@@ -36,7 +36,7 @@ pub(super) async fn check(
     selection: &Selection<'_>,
     current: &CurrentTopics,
 ) -> Result<Vec<Check>, MirrorError> {
-    let groups = stream::iter(selection.mirror.source.cluster.groups().await?).map(async |group| {
+    let groups = stream::iter(selection.mirror.source.cluster.all_groups().await?).map(async |group| {
         let subject = format!("group {}", group.group_id);
         or_failure(&subject, check_group(selection, current, &group, &subject).await)
     });
