@@ -33,7 +33,7 @@ pub(super) async fn restore(
     let (offsets, mut finished): (Vec<_>, Vec<_>) = offsets.into_iter().partition(GroupOffset::sets_offset);
     for ((group, is_share_group), offsets) in positions(plan, offsets) {
         let written = if is_share_group {
-            cluster.set_share_offsets(&group, &offsets).await
+            set_share_offsets(cluster, &group, offsets, options).await
         } else {
             commit(cluster, &group, offsets, restored).await
         };
@@ -59,6 +59,35 @@ pub(super) async fn restore(
                 line.topic
             )),
             Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+/// Sets the start offsets of a share group. An interrupted restore can have left pending dead
+/// letters, which prevent a reset with the same error code as members do.
+async fn set_share_offsets(
+    cluster: &Cluster,
+    group: &str,
+    offsets: CommittedOffsets,
+    options: &RestoreOptions,
+) -> Result<(), ClusterError> {
+    let result = cluster.set_share_offsets(group, &offsets).await;
+    let is_refused = result.as_ref().is_err_and(ClusterError::is_group_in_use);
+    if !options.resume || !is_refused || !cluster.share_subscriptions(group).await?.is_empty() {
+        return result;
+    }
+    let starts = cluster.share_offsets(group).await?;
+    for (partition, committed) in offsets {
+        let start = starts.get(&partition).map(|start| start.offset);
+        if start == Some(committed.offset) {
+            continue;
+        }
+        let is_ahead = start > Some(committed.offset);
+        match cluster.set_share_offsets(group, &[(partition, committed)].into()).await {
+            // Restored finished records have moved the start offset.
+            Err(error) if is_ahead && error.is_group_in_use() => {}
+            result => result?,
         }
     }
     Ok(())

@@ -21,49 +21,19 @@ pub mod history;
 mod jobs;
 mod marks;
 mod metadata;
+mod options;
 mod permissions;
 pub mod plan;
 mod reader;
 mod topic;
 
-use std::collections::BTreeMap;
-
 use common::topic_name::JOBS_TOPIC;
 use object_storage::ObjectStorage;
 use settings::topic_config::is_read_only;
 
+pub use self::options::RestoreOptions;
 use self::{jobs::DelayTopics, plan::RestorePlan};
-use crate::{
-    BackupError, BackupTask, MetadataKey, cut::Source, import::wait_until_writable, keys, manifest::Manifest,
-};
-
-/// Options for a restore.
-#[derive(Debug, Default)]
-pub struct RestoreOptions {
-    /// The topics to restore; empty means all topics and the metadata.
-    pub topics: Vec<String>,
-    /// A new name for the topic, when restoring a single one.
-    pub new_name: Option<String>,
-    /// Settings that override those in the backup.
-    pub configs: BTreeMap<String, String>,
-    /// The number of replicas, instead of the one in the backup.
-    pub replication_factor: Option<usize>,
-    /// Resume an interrupted restore: its read-only topics are completed, and other existing topics
-    /// are left unchanged.
-    pub resume: bool,
-    /// Leave the topics read-only.
-    pub read_only: bool,
-    /// Do not add DENY ACLs to topics that are restored without the metadata.
-    pub without_acls: bool,
-    /// The parts to restore even if the cluster has had them, and may have deleted some since.
-    pub revive: Vec<history::BackupPart>,
-    /// Restore dead letters even if other topics have the names of their topics.
-    pub accepts_dead_letters: bool,
-    /// The key that decrypts the metadata.
-    pub key: Option<MetadataKey>,
-    /// The current time, in Unix milliseconds.
-    pub now_ms: u64,
-}
+use crate::{BackupError, BackupTask, cut::Source, import::wait_until_writable, keys, manifest::Manifest};
 
 /// The result of a restore.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -11,10 +11,7 @@ use replica::Isolation;
 use replica_manager::partition::{OffsetLookup, OffsetSpec, Partition, PartitionError};
 use runtime::{TaskKind, Tasks, clock, lock::abort_if_poisoned};
 use settings::OffsetReset;
-use share::{
-    DeliveryState, InitializeState, Owner, ReadState, SharePartition, ShareState, StateBatch, StateKey,
-    WriteState,
-};
+use share::{InitializeState, Owner, ReadState, SharePartition, ShareState, StateKey, WriteState};
 use tokio::sync::OnceCell;
 use uuid::Uuid;
 
@@ -217,7 +214,8 @@ impl GroupPartitions {
             stored = self.read_started(key, epoch).await?;
         }
         if let Some(reset) = reset_after_loss(key, partition, epoch, &stored)? {
-            self.withdraw_rejections(key, epoch, &stored).await?;
+            let withdrawal = WriteState { leader_epoch: Some(epoch), ..stored.withdrawal(key.clone()) };
+            self.services.states.write(withdrawal).await?;
             self.initialize(reset).await?;
             stored = self.read_started(key, epoch).await?;
         }
@@ -225,21 +223,6 @@ impl GroupPartitions {
         let records = SharePartition::new(start.ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?, &batches);
         let services = Arc::clone(&self.services);
         Ok(GroupPartition::new(key.clone(), Arc::clone(partition), epoch, state_epoch, records, services))
-    }
-
-    /// Makes the records with pending dead letters available again, which permits a reset.
-    async fn withdraw_rejections(
-        &self,
-        key: &StateKey,
-        epoch: LeaderEpoch,
-        stored: &ShareState,
-    ) -> Result<(), ErrorCode> {
-        let rejected = stored.batches.iter().filter(|batch| batch.state == DeliveryState::Archiving);
-        let batches =
-            rejected.map(|batch| StateBatch { state: DeliveryState::Available, ..*batch }).collect();
-        let (state_epoch, leader_epoch) = (stored.state_epoch, Some(epoch));
-        let request = WriteState { key: key.clone(), state_epoch, leader_epoch, start: None, batches };
-        self.services.states.write(request).await
     }
 
     /// Reads a state, and initializes it if the group coordinator has not done so. This can happen

@@ -145,6 +145,7 @@ impl Server {
             Ok(()) | Err(ErrorCode::FENCED_STATE_EPOCH) => {}
             Err(code) => return Err(code),
         }
+        self.withdraw_rejections_in_copy(&key, deadline).await?;
         let before = states.summary(key.clone()).await?.map_or(0, |summary| summary.state_epoch);
         let state_epoch = before.saturating_add(1);
         let reset = InitializeState { key: key.clone(), state_epoch, start: Some(start) };
@@ -177,7 +178,10 @@ impl Server {
         keys: Vec<StateKey>,
         deadline: Instant,
     ) -> Result<(), ErrorCode> {
-        let deleted = stream::iter(keys).map(|key| self.delete_share_state(key, deadline));
+        let deleted = stream::iter(keys).map(|key| async move {
+            self.withdraw_rejections_in_copy(&key, deadline).await?;
+            self.delete_share_state(key, deadline).await
+        });
         deleted.buffer_unordered(CONCURRENT_DELETIONS).try_collect().await
     }
 

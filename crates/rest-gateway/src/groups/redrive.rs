@@ -30,7 +30,7 @@ use super::{
     lag,
     partitions::GroupSender,
     poll::check_support,
-    redrive_marks::RedriveMarks,
+    redrive_marks::{RedriveMarks, RedriveStep, count_free_gaps},
 };
 use crate::{
     context::Context,
@@ -88,13 +88,7 @@ pub(crate) async fn redrive(
     let LetterPage { letters, foreign, trimmed, next } = select(&queue, &request).await?;
     let next = next.map(|cursor| cursor.to_string());
     if dry_run {
-        let shown = letters.iter().map(|letter| RedrivenLetter {
-            id: letter.position.to_string(),
-            topic: target_name(&letter.origin, &find_target(&sender, &letter.origin)),
-            partition: PartitionId(letter.origin.partition),
-            offset: None,
-            problem: None,
-        });
+        let shown = letters.iter().map(|letter| unsent(&sender, letter, None));
         return Ok(Json(RedriveResponse { dry_run, dead_letters: shown.collect(), next }));
     }
     // Gaps between dead letters that no longer exist must not take up room.
@@ -108,7 +102,7 @@ async fn send_and_mark(
     sender: &GroupSender,
     queue: &DeadLetterQueue<'_>,
     letters: Vec<Letter>,
-    mut marks: RedriveMarks,
+    marks: RedriveMarks,
 ) -> Result<Vec<RedrivenLetter>, Problem> {
     // A record that is written but not marked would be written again by the next redrive.
     let mut planned = marks.clone();
@@ -117,7 +111,53 @@ async fn send_and_mark(
             planned.add(letter.position);
         }
     }
-    planned.check_room(queue).await?;
+    if let Some(problem) = planned.find_overflow(queue, "this request has written nothing").await? {
+        return Err(problem);
+    }
+    // Any write can fail, so each step can leave a gap.
+    let mut steps = marks.into_steps(letters).into_iter();
+    let mut results = Vec::new();
+    while !steps.as_slice().is_empty() {
+        let free_gaps = count_free_gaps(queue, steps.as_slice()).await?;
+        let (mut letters, mut marks, mut planned) =
+            (Vec::new(), RedriveMarks::default(), RedriveMarks::default());
+        for RedriveStep { partition, range, letter } in steps.by_ref().take(free_gaps.max(1)) {
+            planned.add_range(partition, range.first, range.last + 1);
+            match letter {
+                Some(letter) => letters.push(letter),
+                None => marks.add_range(partition, range.first, range.last + 1),
+            }
+        }
+        // A single step still fits if it opens no new gap.
+        if free_gaps == 0
+            && let Some(problem) = planned.find_overflow(queue, "this record is not written").await?
+        {
+            results.extend(letters.iter().map(|letter| unsent(sender, letter, Some(problem.clone()))));
+        } else {
+            results.extend(send_chunk(sender, queue, letters, marks).await?);
+        }
+    }
+    Ok(results)
+}
+
+/// Returns the result for a dead letter whose record is not written.
+fn unsent(sender: &GroupSender, letter: &Letter, problem: Option<Problem>) -> RedrivenLetter {
+    RedrivenLetter {
+        id: letter.position.to_string(),
+        topic: target_name(&letter.origin, &find_target(sender, &letter.origin)),
+        partition: PartitionId(letter.origin.partition),
+        offset: None,
+        problem,
+    }
+}
+
+/// Sends and marks dead letters. The marks must fit, regardless of which writes fail.
+async fn send_chunk(
+    sender: &GroupSender,
+    queue: &DeadLetterQueue<'_>,
+    letters: Vec<Letter>,
+    mut marks: RedriveMarks,
+) -> Result<Vec<RedrivenLetter>, Problem> {
     // A backup must contain both the records and their marks, or neither.
     let _delivery = sender.context.jobs.delivery_hold.start_delivery().await;
     let written = stream::iter(letters)
@@ -211,16 +251,13 @@ async fn write(
         // Require read permission, because any client that can write to the dead letter topic can
         // forge a dead letter that refers to any record.
         sender.permissions.require_topic(Operation::Read, name)?;
-        if origin.topic_id.is_some_and(|id| id != topic.topic_id) {
-            let detail = format!(
-                "the dead letter has no copy of the record, and `{name}` is not its original topic; if it \
-                 is a copy of that topic, read offset {} of partition {} and write the record again",
-                origin.offset, origin.partition
-            );
-            return Err(Problem::new(ErrorCode::OffsetOutOfRange, detail));
-        }
         let partition = PartitionId(origin.partition);
-        read_original(context, name, partition, origin.offset, record.timestamp).await?
+        let (original, turn) =
+            read_original(context, name, partition, origin.offset, record.timestamp).await?;
+        if origin.topic_id.is_some_and(|id| id != topic.topic_id) {
+            check_fingerprint(&origin, &original)?;
+        }
+        (original, turn)
     };
     let partition = usize::try_from(origin.partition).ok().filter(|index| *index < topic.partitions.len());
     let record = NewRecord {
@@ -234,6 +271,21 @@ async fn write(
     let codec = records::codec_of_copy(large_bytes.unwrap_or(0));
     let written = records::write_one(&context.records, &topic, &record, key, codec).await?;
     Ok((written.partition, written.offset))
+}
+
+/// Checks that a record from a topic with another id is a copy of the original record.
+fn check_fingerprint(origin: &DeadLetterOrigin, record: &ReadRecord) -> Result<(), Problem> {
+    let [key, value] = [&record.key, &record.value].map(|part| part.as_ref()?.decode().ok()?);
+    let found = DeadLetterOrigin::fingerprint_of(record.timestamp, key.as_deref(), value.as_deref());
+    if origin.fingerprint == Some(found) {
+        return Ok(());
+    }
+    let DeadLetterOrigin { topic, partition, offset, .. } = origin;
+    let detail = format!(
+        "the dead letter has no copy of the record, and `{topic}` is not its original topic; if it \
+         is a copy of that topic, read offset {offset} of partition {partition} and write the record again"
+    );
+    Err(Problem::new(ErrorCode::OffsetOutOfRange, detail))
 }
 
 /// Reads the original record of a dead letter that contains no copy of it. `died_ms` is the dead

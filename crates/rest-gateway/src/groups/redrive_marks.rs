@@ -1,6 +1,9 @@
 //! Marks offsets of the dead letter topic as finished, so that they are not redriven again.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use common::{Offset, PartitionId};
 use http_api::{
@@ -10,7 +13,7 @@ use http_api::{
 use share::{LeaseReply, OffsetRange, Owner, ReplyRefusal, ShareConfig, SharePartition};
 
 use super::{
-    dead_letters::{DeadLetterQueue, LetterPosition},
+    dead_letters::{DeadLetterQueue, Letter, LetterPosition},
     partitions::GroupSender,
 };
 
@@ -19,6 +22,31 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Ranges per request. Until it is stored, each offset counts towards the size limit of the state.
 const RANGES_MAX: usize = 2_000;
+
+/// Offsets that a redrive marks together. They add at most one gap to the state.
+pub(super) struct RedriveStep {
+    pub(super) partition: PartitionId,
+    pub(super) range: OffsetRange,
+    /// The dead letter to send first. `None` if the offsets hold no dead letter of the group.
+    pub(super) letter: Option<Letter>,
+}
+
+/// Returns a number of new gaps that fits in each partition of these steps.
+pub(super) async fn count_free_gaps(
+    queue: &DeadLetterQueue<'_>,
+    steps: &[RedriveStep],
+) -> Result<usize, Problem> {
+    let partitions: BTreeSet<PartitionId> = steps.iter().map(|step| step.partition).collect();
+    let mut runs = 0;
+    for partition in partitions {
+        let batches = queue.state(partition).await?.batches;
+        let holes =
+            batches.iter().zip(batches.iter().skip(1)).filter(|(one, next)| one.last + 1 < next.first);
+        // The leader can also have a run before the first batch, and one after the last.
+        runs = runs.max(batches.len() + holes.count() + 2);
+    }
+    Ok(ShareConfig::default().runs_max.saturating_sub(runs) / 2)
+}
 
 /// Offsets to mark, in ascending order for each partition.
 #[derive(Debug, Clone, Default)]
@@ -38,8 +66,31 @@ impl RedriveMarks {
         self.add_range(position.partition, position.offset, position.offset + 1);
     }
 
-    /// Checks that the leaders have room for the marks, by applying them to copies of the states.
-    pub(super) async fn check_room(&self, queue: &DeadLetterQueue<'_>) -> Result<(), Problem> {
+    /// Merges the marks with dead letters, in ascending order for each partition.
+    pub(super) fn into_steps(mut self, letters: Vec<Letter>) -> Vec<RedriveStep> {
+        let mark = |partition, range| RedriveStep { partition, range, letter: None };
+        let mut steps = Vec::new();
+        for letter in letters {
+            let LetterPosition { partition, offset } = letter.position;
+            let ranges = self.0.entry(partition).or_default();
+            let earlier = ranges.partition_point(|range| range.first < offset);
+            steps.extend(ranges.drain(..earlier).map(|range| mark(partition, range)));
+            let range = OffsetRange { first: offset, last: offset };
+            steps.push(RedriveStep { partition, range, letter: Some(letter) });
+        }
+        for (partition, ranges) in self.0 {
+            steps.extend(ranges.into_iter().map(|range| mark(partition, range)));
+        }
+        steps
+    }
+
+    /// Applies the marks to copies of the states. If a leader has no room for them, returns a
+    /// problem that starts with `consequence`.
+    pub(super) async fn find_overflow(
+        &self,
+        queue: &DeadLetterQueue<'_>,
+        consequence: &str,
+    ) -> Result<Option<Problem>, Problem> {
         let (config, owner) = (ShareConfig::default(), Owner::from("redrive"));
         for (partition, ranges) in &self.0 {
             let state = queue.state(*partition).await?;
@@ -49,17 +100,17 @@ impl RedriveMarks {
                 if result.refused.iter().any(|(_, refusal)| *refusal == ReplyRefusal::NoRoom) {
                     let (topic, gaps_max) = (&queue.topic.topic_name, config.runs_max / 2);
                     let detail = format!(
-                        "this request would leave more than {gaps_max} gaps between the redriven dead letters \
-                         of {topic}-{partition}, and has written nothing; redrive the oldest ones first, or \
+                        "{consequence}, because it would leave more than {gaps_max} gaps between the redriven \
+                         dead letters of {topic}-{partition}; redrive the oldest ones first, or \
                          remove them with `dmq topic trim`"
                     );
-                    return Err(Problem::new(ErrorCode::InvalidRequest, detail));
+                    return Ok(Some(Problem::new(ErrorCode::InvalidRequest, detail)));
                 }
                 copy.take_write();
                 copy.finish_write(true, &config, 0);
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Stores the marks in the state of the group.

@@ -58,6 +58,21 @@ impl ShareState {
     pub fn has_pending_letters(&self) -> bool {
         self.batches.iter().any(|batch| batch.state == DeliveryState::Archiving)
     }
+
+    /// Returns a write that makes the records with pending dead letters available again, which
+    /// permits a reset or a deletion.
+    pub fn withdrawal(&self, key: StateKey) -> WriteState {
+        let rejected = self.batches.iter().filter(|batch| batch.state == DeliveryState::Archiving);
+        let batches =
+            rejected.map(|batch| StateBatch { state: DeliveryState::Available, ..*batch }).collect();
+        WriteState {
+            key,
+            state_epoch: self.state_epoch,
+            leader_epoch: self.leader_epoch,
+            start: None,
+            batches,
+        }
+    }
 }
 
 /// A record with its key. A state of `None` removes it.

@@ -346,6 +346,43 @@ fn a_redrive_with_too_many_gaps_writes_nothing_and_a_full_one_succeeds() {
 }
 
 #[test]
+fn a_redrive_with_failing_writes_marks_each_record_that_it_writes() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let large = (0..150).map(|number| (number * 7_919).to_string()).collect::<Vec<_>>().concat();
+        broker.call(9, &produce_request(-1, 0, batch(&vec!["v"; 3_997]))).await;
+        let mut rejected = 0;
+        while rejected < 4_000 {
+            rejected += reject_next(&broker).await;
+        }
+        let end = async |topic: &str| {
+            let path = format!("/api/v1/topics/{topic}/partitions/0/records?offset=latest");
+            broker.get(&path).await.json::<Value>().unwrap()["highWatermark"].as_u64().unwrap()
+        };
+        eventually("the dead letters are written", async || end("dlq.g").await == 4_000).await;
+        // Concurrent dead letters have no fixed order.
+        for value in [large.as_str(), "v"].repeat(20) {
+            broker.call(9, &produce_request(-1, 0, batch(&[value]))).await;
+            reject_next(&broker).await;
+        }
+        let ids: Vec<String> = (1..3_980).step_by(2).map(|offset| format!("0:{offset}")).collect();
+        for ids in ids.chunks(250) {
+            post_to_group(&broker, "redrive", json!({"ids": ids, "dryRun": false})).await;
+        }
+        crate::waiting_records::configure(cluster, "orders", ("max.message.bytes", "300")).await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+
+        let before = end("orders").await;
+        let ids: Vec<String> = (4_000..4_040).map(|offset| format!("0:{offset}")).collect();
+        post_to_group(&broker, "redrive", json!({"ids": ids, "dryRun": false})).await;
+        let written = usize::try_from(end("orders").await - before).unwrap();
+        assert!((1..20).contains(&written), "only some gaps fit, but {written} records are written");
+        let unmarked = post_to_group(&broker, "redrive", json!({"ids": ids})).await;
+        assert_eq!(unmarked["deadLetters"].as_array().unwrap().len(), 40 - written);
+    });
+}
+
+#[test]
 fn pending_dead_letters_prevent_a_reset_and_a_deletion() {
     scenario(async |cluster| {
         let broker = start(cluster).await;

@@ -350,3 +350,78 @@ fn a_topic_that_is_created_during_a_backup_keeps_the_results_of_consumed_records
         assert!(results + unconsumed >= 100, "{results} results, {unconsumed} unconsumed records");
     });
 }
+
+#[test]
+fn a_resumed_restore_completes_a_group_with_a_pending_dead_letter() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["a", "z"], 2).await;
+        set_group_config(&broker, LETTER_TOPIC, "missing").await;
+        assert_eq!(consume(&broker, "a", true).await, 2);
+        assert_eq!(consume(&broker, "z", true).await, 2);
+        let recovery = Recovery::begin(cluster).await;
+        // The first attempt restores the group only in `a`, and does not complete this topic.
+        let (target, storage) = (source(cluster).await, recovery.store.clone().into());
+        let options = RestoreOptions { read_only: true, ..RestoreOptions::default() };
+        let mut plan =
+            Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
+        plan.topics.retain(|topic| topic.name != "z");
+        restore(&target, &storage, &recovery.manifest, &plan, &options, &|_| ()).await.unwrap();
+        let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
+        let mut plan =
+            Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
+        plan.topics.iter_mut().find(|topic| topic.name == "a").unwrap().is_complete = false;
+
+        let restored =
+            restore(&target, &storage, &recovery.manifest, &plan, &options, &|_| ()).await.unwrap();
+        assert_eq!(restored.groups, ["g"], "{restored:?}");
+        assert_eq!(consume(&recovery.broker, "z", false).await, 0);
+    });
+}
+
+#[test]
+fn dead_letters_without_a_copy_are_redriven_after_a_restore() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work"], 2).await;
+        set_group_config(&broker, "errors.deadletterqueue.copy.record.enable", "false").await;
+        assert_eq!(consume(&broker, "work", true).await, 2);
+        let broker = recover(cluster).await;
+        let sent = post_to_group(&broker, "redrive", json!({"dryRun": false})).await;
+        assert_eq!(count_records(&broker, "work").await, 4, "{sent}");
+    });
+}
+
+#[test]
+fn rejections_in_a_read_only_copy_do_not_prevent_a_reset_or_a_deletion() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work"], 2).await;
+        assert_eq!(consume(&broker, "work", true).await, 2);
+        let recovery = Recovery::begin(cluster).await;
+        recovery.restore(RestoreOptions { read_only: true, ..RestoreOptions::default() }).await;
+        for _ in 0..2 {
+            let reset = json!({"to": {"offset": 0}, "topics": [{"topic": "work"}], "dryRun": false});
+            post_to_group(&recovery.broker, "offsets", reset).await;
+            assert_eq!(consume(&recovery.broker, "work", true).await, 2);
+        }
+        assert_eq!(recovery.broker.delete("/api/v1/groups/g").await.status, 204);
+    });
+}
+
+#[test]
+fn a_backup_fails_while_groups_have_no_coordinator() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        assert!(source(cluster).await.groups().await.unwrap().is_empty());
+        let reset = json!({"to": {"offset": 0}, "topics": [{"topic": "orders"}], "dryRun": false});
+        post_to_group(&broker, "offsets", reset).await;
+        cluster.crash(101).await;
+        cluster.start_brokers(&[102], &[]).await;
+        sleep_ms(20_000).await;
+
+        let (source, storage) = (source(cluster).await, SimulatedStorage::new().into());
+        let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
+        let error = create(&source, &storage, &options).await.unwrap_err().to_string();
+        assert!(error.contains("__consumer_offsets-0 has no leader"), "{error}");
+        assert!(source.groups().await.is_err());
+    });
+}

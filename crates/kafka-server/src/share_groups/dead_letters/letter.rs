@@ -6,6 +6,7 @@ use record_batch::{
     Batch, BatchBuilder, BatchError, BuildError, Compression, NewRecord, ProducerId, ProducerStamp, Record,
     RecordHeader,
 };
+use sha2::{Digest as _, Sha256};
 
 /// The names of the headers, as in Kafka.
 const TOPIC: &str = "__dlq.errors.topic";
@@ -17,6 +18,9 @@ const MESSAGE: &str = "__dlq.errors.message";
 
 /// Kafka has no such header. The name of a deleted topic can be reused, but its id cannot.
 const TOPIC_ID: &str = "__dlq.errors.topic.id";
+
+/// Kafka has no such header. It identifies the record in a copy of its topic, which has a new id.
+const FINGERPRINT: &str = "__dlq.errors.fingerprint";
 
 /// The reason for a dead letter without its record.
 pub(super) const REMOVED: &str = "retention or compaction has removed it";
@@ -43,6 +47,8 @@ pub struct DeadLetterOrigin {
     pub topic: String,
     /// The id of this topic. Dead letters from Kafka and from earlier releases have none.
     pub topic_id: Option<TopicId>,
+    /// The fingerprint of the original record, if the group does not copy records.
+    pub fingerprint: Option<u32>,
     /// The original record's partition.
     pub partition: i32,
     /// The original record's offset.
@@ -56,10 +62,19 @@ pub struct DeadLetterOrigin {
 }
 
 impl DeadLetterOrigin {
+    /// Returns the fingerprint of a record. It is short, to reveal little about confidential ones.
+    pub fn fingerprint_of(timestamp_ms: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> u32 {
+        let mut hash = Sha256::new_with_prefix(timestamp_ms.to_be_bytes());
+        for part in [key, value] {
+            hash.update(part.map(Sha256::digest).unwrap_or_default());
+        }
+        hash.finalize().iter().take(4).fold(0, |short, byte| (short << 8) | u32::from(*byte))
+    }
+
     /// Whether a header with this name was added by the dead letter, rather than copied from the
     /// original record.
     pub fn is_header(name: &str) -> bool {
-        [TOPIC, TOPIC_ID, PARTITION, OFFSET, GROUP, DELIVERY_COUNT, MESSAGE].contains(&name)
+        [TOPIC, TOPIC_ID, FINGERPRINT, PARTITION, OFFSET, GROUP, DELIVERY_COUNT, MESSAGE].contains(&name)
     }
 
     /// Reads the headers of a dead letter. Returns `None` for other records. If a name is repeated,
@@ -69,12 +84,15 @@ impl DeadLetterOrigin {
             let found = headers.iter().rev().find(|(known, _)| *known == name);
             found.map(|(_, value)| *value)
         };
-        // An id before the last topic name belongs to the copied record.
-        let mut own = headers.iter().rev().take_while(|(name, _)| *name != TOPIC);
-        let topic_id = own.find(|(name, _)| *name == TOPIC_ID).and_then(|(_, id)| id.parse().ok());
+        // Headers before the last topic name belong to the copied record.
+        let own_value = |name: &str| {
+            let mut own = headers.iter().rev().take_while(|(known, _)| *known != TOPIC);
+            own.find(|(known, _)| *known == name).map(|(_, value)| *value)
+        };
         Some(Self {
             topic: value(TOPIC)?.to_owned(),
-            topic_id: topic_id.map(TopicId),
+            topic_id: own_value(TOPIC_ID).and_then(|id| id.parse().ok()).map(TopicId),
+            fingerprint: own_value(FINGERPRINT).and_then(|hash| hash.parse().ok()),
             partition: value(PARTITION)?.parse().ok()?,
             offset: Offset(value(OFFSET)?.parse().ok()?),
             group_id: value(GROUP)?.to_owned(),
@@ -93,6 +111,7 @@ impl DeadLetterOrigin {
             (MESSAGE, self.message.clone()),
         ];
         headers.extend(self.topic_id.map(|id| (TOPIC_ID, id.0.to_string())));
+        headers.extend(self.fingerprint.map(|hash| (FINGERPRINT, hash.to_string())));
         headers
     }
 
@@ -147,6 +166,14 @@ pub(super) fn build(
 /// Whether the batches have no record at an offset. A record that cannot be read is not missing.
 pub(super) fn is_missing(batches: &[Bytes], offset: Offset) -> bool {
     matches!(with_record(batches, RECORD_BYTES, offset, |_, _| ()), Ok(None))
+}
+
+/// Returns the fingerprint of the record at an offset, unless it is unreadable or too large.
+pub(super) fn fingerprint(batches: &[Bytes], offset: Offset) -> Option<u32> {
+    let found = with_record(batches, RECORD_BYTES, offset, |record, _| {
+        DeadLetterOrigin::fingerprint_of(record.timestamp_ms, record.key, record.value)
+    });
+    found.ok().flatten()
 }
 
 /// Calls a function with the record at an offset and the codec of its batch. Returns `None` if the
@@ -209,6 +236,7 @@ mod tests {
         DeadLetterOrigin {
             topic: "orders".to_owned(),
             topic_id: Some(TopicId(uuid::Uuid::from_u128(7))),
+            fingerprint: None,
             partition: 3,
             offset: Offset(offset),
             group_id: "a:b".to_owned(),

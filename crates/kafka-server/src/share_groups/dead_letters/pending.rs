@@ -9,7 +9,8 @@ use common::PartitionId;
 use coordinator::share_records::SharedTopic;
 use futures_util::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use kafka_wire::ErrorCode;
-use share::StateKey;
+use settings::topic_config::is_read_only;
+use share::{ShareState, StateKey};
 use tokio::time::{Instant, sleep};
 
 use crate::{Server, share_groups::stored_states::state_keys};
@@ -35,7 +36,8 @@ impl Server {
         topics: &[SharedTopic],
         deadline: Instant,
     ) -> BoxFuture<'a, Result<(), (ErrorCode, String)>> {
-        let keys = state_keys(group_id, topics);
+        let mut keys = state_keys(group_id, topics);
+        keys.retain(|key| !self.is_read_only_copy(key));
         let wait_end = deadline.min(Instant::now() + PENDING_WAIT);
         Box::pin(async move {
             let unavailable =
@@ -70,6 +72,35 @@ impl Server {
         });
         let pending: Vec<Option<StateKey>> = reads.buffered(CONCURRENT_READS).try_collect().await?;
         Ok(pending.into_iter().flatten().next())
+    }
+
+    /// Whether the topic of a state and its dead letter topic are both read-only, as during a
+    /// mirror or a restore. Brokers cannot read the keys that identify such copies.
+    fn is_read_only_copy(&self, key: &StateKey) -> bool {
+        let Some(name) = self.dead_letter_topic(&key.group_id) else { return false };
+        self.image.read(|state| {
+            let topics = [state.topic_by_id(key.topic_id), state.topic(&name)];
+            topics.into_iter().all(|topic| topic.is_some_and(|topic| is_read_only(&topic.configs)))
+        })
+    }
+
+    /// Withdraws the rejections in a read-only copy, so that its state can be reset or deleted.
+    pub(in crate::share_groups) fn withdraw_rejections_in_copy<'a>(
+        &'a self,
+        key: &'a StateKey,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<(), ErrorCode>> {
+        Box::pin(async move {
+            if !self.is_read_only_copy(key) {
+                return Ok(());
+            }
+            let stored =
+                self.share_state(&key.group_id, key.topic_id, PartitionId(key.partition), deadline).await?;
+            match stored.filter(ShareState::has_pending_letters) {
+                Some(stored) => self.share_client.write(stored.withdrawal(key.clone())).await,
+                None => Ok(()),
+            }
+        })
     }
 
     fn explain_pending_letter(&self, key: &StateKey) -> String {

@@ -62,6 +62,17 @@ impl GroupPartition {
         Ok(read.take_batches())
     }
 
+    /// Returns the fingerprint of a record. An unreadable record has none, because it must not
+    /// delay a dead letter that needs no copy.
+    pub(super) async fn read_fingerprint(&self, offset: Offset) -> Result<Option<u32>, String> {
+        let batches = self.read_batches(offset).await.unwrap_or_default();
+        let job =
+            DecompressionJob::Read { memory_bytes: letter::memory_bytes(&batches, letter::RECORD_BYTES) };
+        let hash = move || letter::fingerprint(&batches, offset);
+        let found = self.partition.services().decompression().run(job, hash).await;
+        found.map(|(found, _memory)| found).map_err(|busy| busy.to_string())
+    }
+
     async fn has_record(&self, batches: &[Bytes], offset: Offset) -> Result<bool, String> {
         if batches.first().is_some_and(|batch| !Batch::has_gaps(offset, batch)) {
             return Ok(true);

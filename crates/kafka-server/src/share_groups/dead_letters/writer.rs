@@ -142,8 +142,11 @@ impl GroupPartition {
     }
 
     async fn write_letter(&self, topic: &Arc<Topic>, record: DeadRecord) -> Result<(), String> {
-        let origin = self.origin(record);
+        let mut origin = self.origin(record);
         let is_copied = self.settings().copies_dead_records;
+        if !is_copied {
+            origin.fingerprint = self.read_fingerprint(record.offset).await?;
+        }
         let batches = if is_copied { self.read_source(record.offset).await? } else { Vec::new() };
         let origin =
             if is_copied && batches.is_empty() { origin.without_copy(letter::REMOVED) } else { origin };
@@ -182,6 +185,7 @@ impl GroupPartition {
         DeadLetterOrigin {
             topic: name.topic.to_string(),
             topic_id: Some(self.key.topic_id),
+            fingerprint: None,
             partition: name.partition.0,
             offset: record.offset,
             group_id: self.key.group_id.to_string(),
