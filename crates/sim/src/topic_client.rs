@@ -3,7 +3,11 @@
 use std::{cell::RefCell, collections::BTreeMap, error::Error, time::Duration};
 
 use common::{Offset, PartitionId};
-use http_api::{Problem, Retry, TopicInfo, topics::RestoreTopicRequest};
+use http_api::{
+    Problem, Retry, TopicInfo,
+    query::{Consistency, ReadQuery},
+    topics::RestoreTopicRequest,
+};
 use kafka_client::{
     Cluster, ClusterOptions, ConnectionOptions, Consumer, ConsumerOptions, NewRecord, OffsetSpec, Producer,
     ProducerOptions, Record, RecordHeader, StartAt, TopicPartition,
@@ -146,7 +150,9 @@ impl TopicClient {
     }
 
     pub(crate) async fn describe(&self, topic: &str) -> Attempt<TopicInfo> {
-        Ok(self.metadata.call(&api::topic(topic)).await?)
+        // A plain read from a node that was removed from the quorum stays stale forever.
+        let latest = api::topic(topic).query(&ReadQuery { consistency: Consistency::Linearizable });
+        Ok(self.metadata.call(&latest).await?)
     }
 
     /// Deletes a topic, and undoes this after a while. Returns `false` if the deletion is refused.
