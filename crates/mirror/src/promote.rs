@@ -21,7 +21,11 @@ use bytes::Bytes;
 use common::{Offset, PartitionId};
 use explain::text::count;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http_api::{AlterTopicRequest, backups::ImportQuery};
+use http_api::{
+    AlterTopicRequest,
+    backups::ImportQuery,
+    query::{Consistency, ReadQuery},
+};
 use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition, cluster::Metadata};
 use metadata_client::api;
 use settings::{
@@ -356,7 +360,9 @@ impl<'a> Promotion<'a> {
     ) -> Result<(), MirrorError> {
         let Mirror { name: mirror, store, controllers, .. } = self.mirror;
         let metadata = &controllers.metadata;
-        let here = metadata.call(&api::topic(name)).await?;
+        // A stale description could lack partitions, whose imports would never end.
+        let latest = api::topic(name).query(&ReadQuery { consistency: Consistency::Linearizable });
+        let here = metadata.call(&latest).await?;
         let is_importing = is_read_only(&here.configs);
         let found = known.and_then(|known| known.topics.get(topic));
         let partitions = stream::iter(&here.partitions).map(async |partition| {
