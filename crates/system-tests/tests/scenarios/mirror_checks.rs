@@ -210,6 +210,7 @@ async fn dead_letters_move_only_if_a_redrive_stays_correct() {
 async fn data_that_no_mirror_copies_is_named() {
     let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
     command(&old, "topic create mails -p 1").await;
+    source.wait_for_metadata().await;
     command(&new, &format!("mirror start old --from {}", addresses(&source))).await;
     expect(&new, &format!("{PROMOTE} --dry-run"), 0, &["warn  keys"]).await;
     expect(&new, PROMOTE, 0, &[]).await;
