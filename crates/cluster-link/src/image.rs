@@ -11,7 +11,7 @@ use std::{
 };
 
 use common::{
-    BrokerId, ClusterId, Endpoint, MetadataVersion, Partition, PartitionId, TopicId,
+    BrokerId, BrokerStatus, ClusterId, Endpoint, MetadataVersion, Partition, PartitionId, TopicId,
     limits::REPLICATION_FACTOR_MAX,
 };
 use http_api::{AccessImage, ClusterImage, ClusterMetadata, DeltaSet, quotas::QuotaInfo};
@@ -169,6 +169,23 @@ impl MetadataImage {
             }
             changed.await;
         }
+    }
+
+    /// Waits until the controller fences `broker`, or another process registers with its id. If
+    /// the broker is already fenced, only the latter counts.
+    ///
+    /// Stop waiting for a response then. A host that has lost power closes no connections, so the
+    /// request would otherwise last until its timeout.
+    pub async fn wait_for_failure(&self, broker: BrokerId) {
+        let process = |state: &State| {
+            state.broker(broker).map(|it| (it.incarnation_id, it.status == BrokerStatus::Offline))
+        };
+        let (first_id, was_fenced) = self.read(process).unzip();
+        let has_failed = |state: &State| {
+            let (id, is_fenced) = process(state).unzip();
+            id != first_id || (is_fenced == Some(true) && was_fenced == Some(false))
+        };
+        self.wait_for(|state| has_failed(state).then_some(())).await;
     }
 
     /// Subscribes to all changes from now on.

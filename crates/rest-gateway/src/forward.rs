@@ -22,7 +22,7 @@ use common::{BrokerId, MetadataVersion, PartitionId, TopicName, topic_name::CONS
 use coordinator_runtime::CoordinatorTopic;
 use futures_util::{future::BoxFuture, stream};
 use http_api::{ErrorCode, Problem, headers};
-use metadata_client::{HttpError, HttpRequest, OpenResponse, http::HttpResponse};
+use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse, http::HttpResponse};
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -219,7 +219,7 @@ impl<'a> CoordinatorRequest<'a> {
         request.body = self.body.as_ref().map(|body| body());
         let wait = self.deadline.saturating_duration_since(Instant::now());
         let request = request.timeout(COORDINATOR_TIMEOUT + wait);
-        let response = self.context.records.http.open(request).await;
+        let response = self.context.records.exchange(coordinator, request, HttpClient::open).await;
         let response = response.map_err(|error| self.no_response(coordinator, &error))?;
         if response.status != StatusCode::SERVICE_UNAVAILABLE {
             return Ok(relay(response));
@@ -312,7 +312,7 @@ pub(crate) async fn get(
 ) -> Result<HttpResponse, Problem> {
     let request = request(context, coordinator, Method::GET, path, received)?.timeout(COORDINATOR_TIMEOUT);
     let failed = |error| not_available(unreachable(coordinator, &error));
-    context.records.http.send(request).await.map_err(failed)
+    context.records.exchange(coordinator, request, HttpClient::send).await.map_err(failed)
 }
 
 /// Streams the response to the client as it is received.

@@ -204,7 +204,15 @@ impl ShareStateClient {
     /// Returns COORDINATOR_NOT_AVAILABLE if the broker does not respond.
     pub async fn call<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ErrorCode> {
         let connection = self.connection(broker).await.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        connection.call(request).await.map_err(|error| {
+        let response = tokio::select! {
+            biased;
+            response = connection.call(request) => response,
+            () = self.shared.image.wait_for_failure(broker) => {
+                self.shared.connections.lock().await.remove(&broker);
+                return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+            }
+        };
+        response.map_err(|error| {
             tracing::debug!(event = "share.state_request", %broker, "the state request failed: {error}");
             ErrorCode::COORDINATOR_NOT_AVAILABLE
         })

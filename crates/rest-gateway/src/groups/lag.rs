@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 use common::{Offset, PartitionId};
 use http_api::{ErrorCode, Problem, groups::GroupOffset, paths, records::RecordPage};
 use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
-use metadata_client::HttpRequest;
+use metadata_client::{HttpClient, HttpRequest};
 
 use super::{
     lag_table::LagTable,
@@ -101,12 +101,13 @@ pub(crate) async fn fetch_page(
         let topic = state.topic(topic)?;
         Some((topic.partitions.get(index)?.leader?, topic.topic_id))
     });
-    let leader = leader.and_then(|(leader, id)| Some((context.image.url_of(leader)?, id)));
-    let (leader, id) = leader.ok_or_else(|| unreachable(format!("{topic}-{partition} has no leader")))?;
+    let leader = leader.and_then(|(leader, id)| Some((leader, context.image.url_of(leader)?, id)));
+    let (leader, url, id) =
+        leader.ok_or_else(|| unreachable(format!("{topic}-{partition} has no leader")))?;
     let path = paths::partition_records(topic, partition);
-    let mut request = HttpRequest::get(format!("{leader}{path}?{query}")).timeout(timeout);
+    let mut request = HttpRequest::get(format!("{url}{path}?{query}")).timeout(timeout);
     request.headers.extend(id.to_string().parse().ok().map(|id| (crate::records::EXPECTED_TOPIC_ID, id)));
-    let reply = context.records.http.send(request).await;
+    let reply = context.records.exchange(leader, request, HttpClient::send).await;
     let reply = reply.map_err(|error| {
         unreachable(format!("cannot fetch records from the leader of {topic}-{partition}: {error}"))
     })?;

@@ -12,7 +12,7 @@ use std::{
 use axum::http::{HeaderName, HeaderValue, Method};
 use cluster_link::{image::SharedImage, wall_clock::WallClock};
 use common::{BrokerId, MetadataVersion, PartitionId, Topic};
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use http_api::{ErrorCode, Problem, headers, records::Acks};
 use kafka_client::{
     Address, Cluster, ClusterOptions, ConnectionOptions, Leader, Producer, ProducerOptions,
@@ -50,7 +50,7 @@ pub struct RecordGateway {
     pub(super) image: SharedImage,
     pub(super) partitions: Partitions,
     /// Client for requests to other brokers.
-    pub(crate) http: HttpClient,
+    http: HttpClient,
     pub(super) shutdown: Shutdown,
     cluster: OnceLock<Cluster>,
     /// The change count of the image whose leaders `cluster` has received.
@@ -252,12 +252,30 @@ impl RecordGateway {
         broker: BrokerId,
         request: HttpRequest,
     ) -> Result<HttpResponse, HttpError> {
-        let result = self.http.send(request).await;
+        let result = self.exchange(broker, request, HttpClient::send).await;
         match &result {
             Ok(_) => self.record_response(broker),
             Err(_) => self.record_failure(broker),
         }
         result
+    }
+
+    /// Passes a request for `broker` to [`HttpClient::send`] or [`HttpClient::open`]. If the broker
+    /// fails in the meantime, the connection counts as lost.
+    pub(crate) async fn exchange<T>(
+        &self,
+        broker: BrokerId,
+        request: HttpRequest,
+        start: fn(&HttpClient, HttpRequest) -> BoxFuture<'_, Result<T, HttpError>>,
+    ) -> Result<T, HttpError> {
+        let url = request.url.clone();
+        tokio::select! {
+            biased;
+            response = start(&self.http, request) => response,
+            () = self.image.wait_for_failure(broker) => {
+                Err(HttpError::Broken { url, detail: format!("broker {broker} has failed") })
+            }
+        }
     }
 
     /// Creates a request to another broker, which must not forward it again. Returns `None` if the

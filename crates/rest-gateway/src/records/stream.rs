@@ -14,7 +14,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use bytes::Bytes;
-use common::{Offset, PartitionId, Topic};
+use common::{LeaderEpoch, Offset, PartitionId, Topic};
 use futures_util::stream;
 use http_api::{
     ErrorCode, Problem, headers,
@@ -110,12 +110,14 @@ struct EventStream {
     format: RequestedFormat,
     isolation: IsolationLevel,
     consumer: Consumer,
+    /// The leader epochs of all partitions when the consumer was created.
+    leader_epochs: Vec<LeaderEpoch>,
     /// Fetched records that have not all been sent yet.
     rest: Option<FetchedRecords>,
     /// Next offset of each partition, as in the event ids.
     next: BTreeMap<PartitionId, Offset>,
     sent_at: Instant,
-    /// Time of the last check for new partitions.
+    /// Time of the last check for new partitions and leaders.
     checked_at: Instant,
     /// Whether the first event was sent. It contains only an id, so that clients can reconnect
     /// before the first record.
@@ -136,17 +138,9 @@ impl EventStream {
             Isolation::ReadUncommitted => IsolationLevel::ReadUncommitted,
             Isolation::ReadCommitted => IsolationLevel::ReadCommitted,
         };
-        let options = ConsumerOptions {
-            fetch_max_bytes: FETCH_BYTES_MAX,
-            partition_fetch_max_bytes: FETCH_BYTES_MAX,
-            isolation_level: isolation,
-            batch_bytes_max: convert::DECOMPRESSED_BYTES_MAX,
-            record_bytes_max: convert::RECORD_BYTES_MAX,
-            ..ConsumerOptions::default()
-        };
-        let cluster = context.records.cluster()?.clone();
         let mut events = Self {
-            consumer: Consumer::new(cluster, options),
+            consumer: new_consumer(&context, isolation)?,
+            leader_epochs: leader_epochs(topic),
             rest: None,
             context,
             permissions,
@@ -220,7 +214,7 @@ impl EventStream {
             // Run the periodic check even if new records keep arriving.
             let is_check_due = self.checked_at.elapsed() >= PARTITION_CHECK_INTERVAL;
             let checked = match self.check_permission(is_check_due) {
-                Ok(()) if is_check_due => self.add_new_partitions().await,
+                Ok(()) if is_check_due => self.follow_metadata().await,
                 checked => checked,
             };
             match events.and_then(|events| checked.map(|()| events)) {
@@ -348,18 +342,38 @@ impl EventStream {
         Ok(found.into_values().flatten().next().unwrap_or_default())
     }
 
-    /// Adds partitions that were created after the stream started.
-    async fn add_new_partitions(&mut self) -> Result<(), Problem> {
+    /// Adds new partitions, and follows new leaders.
+    async fn follow_metadata(&mut self) -> Result<(), Problem> {
         self.checked_at = Instant::now();
-        let ids = self.context.records.image.read(|state| {
-            let topic = state.topic(&self.topic)?;
-            Some(topic.partitions.iter().map(|partition| partition.id).collect::<Vec<_>>())
-        });
-        let ids = ids.ok_or_else(|| problems::unknown_topic(&self.topic))?;
-        let new = ids.into_iter().filter(|id| self.includes(*id) && !self.next.contains_key(id));
-        let new: Vec<_> = new.map(|id| (id, StartAt::Offset(Offset(0)))).collect();
-        if new.is_empty() { Ok(()) } else { self.assign(new).await }
+        let topic = self.context.records.image.read(|state| state.topic(&self.topic).cloned());
+        let topic = topic.ok_or_else(|| problems::unknown_topic(&self.topic))?;
+        let epochs = leader_epochs(&topic);
+        if epochs == self.leader_epochs {
+            return Ok(());
+        }
+        // The consumer would notice a replaced leader that hangs only after a timeout.
+        (self.consumer, self.rest) = (new_consumer(&self.context, self.isolation)?, None);
+        self.leader_epochs = epochs;
+        let ids = topic.partitions.iter().map(|partition| partition.id).filter(|id| self.includes(*id));
+        let starts = ids.map(|id| (id, StartAt::Offset(self.next.get(&id).copied().unwrap_or_default())));
+        self.assign(starts.collect()).await
     }
+}
+
+fn new_consumer(context: &Context, isolation: IsolationLevel) -> Result<Consumer, Problem> {
+    let options = ConsumerOptions {
+        fetch_max_bytes: FETCH_BYTES_MAX,
+        partition_fetch_max_bytes: FETCH_BYTES_MAX,
+        isolation_level: isolation,
+        batch_bytes_max: convert::DECOMPRESSED_BYTES_MAX,
+        record_bytes_max: convert::RECORD_BYTES_MAX,
+        ..ConsumerOptions::default()
+    };
+    Ok(Consumer::new(context.records.cluster()?.clone(), options))
+}
+
+fn leader_epochs(topic: &Topic) -> Vec<LeaderEpoch> {
+    topic.partitions.iter().map(|partition| partition.leader_epoch).collect()
 }
 
 /// Events with records of one partition.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use common::{BrokerId, Offset, PartitionId, TopicName};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
 use kafka_wire::{ErrorCode, messages::OffsetFetchRequest};
-use metadata_client::api;
+use metadata_client::{HttpClient, HttpOptions, HttpRequest, api};
 use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
@@ -14,7 +14,7 @@ use crate::support::{
     BrokerFixture,
     groups::post_to_group,
     kafka::{Client, fetch_partition, fetch_request, produce_batch},
-    metadata::{PUSH_MS, create_topic},
+    metadata::{PUSH_MS, create_topic, wait_until_offline},
 };
 
 const TOPICS: [&str; 3] = ["orders", "__consumer_offsets", "__jobs"];
@@ -168,5 +168,76 @@ fn rest_writes_do_not_wait_for_a_replaced_leader_that_hangs() {
         .await;
         sleep_ms(PUSH_MS).await;
         assert_eq!(broker.post("/api/v1/topics/orders/records", &records).await.status, 200);
+    });
+}
+
+/// Starts three brokers. Broker 102 leads `orders`, and `__jobs` has these replicas.
+async fn start_with_remote_leader(cluster: &SimCluster, job_replicas: &[i32]) -> BrokerFixture {
+    cluster.start_brokers(&[102, 103], &[]).await;
+    let broker = BrokerFixture::start(cluster, &[]).await;
+    create_topic(cluster, "orders", 1, &[102, 103, 101]).await;
+    assert_eq!(broker.put("/api/v1/queues/mail", b"{}".to_vec()).await.status, 200);
+    // A move keeps a leader that remains a replica.
+    move_topic(cluster, "__jobs", &job_replicas[..1]).await;
+    move_topic(cluster, "__jobs", job_replicas).await;
+    sleep_ms(PUSH_MS).await;
+    broker
+}
+
+/// Lets broker 102 hang while requests wait there. Then sends a request that they must notice, and
+/// returns the time since then.
+async fn hang_and_post(broker: &BrokerFixture, path: &str, body: Value) -> Stopwatch {
+    sleep_ms(2_000).await;
+    broker.cluster.pause(102, 60_000).await;
+    wait_until_offline(&broker.cluster, 102).await;
+    sleep_ms(PUSH_MS).await;
+    assert!(broker.post(path, &body).await.status.is_success());
+    Stopwatch::start()
+}
+
+async fn hang_and_write(broker: &BrokerFixture) -> Stopwatch {
+    hang_and_post(broker, "/api/v1/topics/orders/records", json!({"records": [{"value": "v"}]})).await
+}
+
+#[test]
+fn a_delay_topic_does_not_wait_for_a_replaced_leader_that_hangs() {
+    scenario(async |cluster| {
+        let broker = start_with_remote_leader(cluster, &[101, 103]).await;
+        create_topic(cluster, "due", 1, &[101, 103]).await;
+        sleep_ms(PUSH_MS).await;
+        assert_eq!(
+            broker.put("/api/v1/queues/orders", br#"{"deliverTo": "due"}"#.to_vec()).await.status,
+            200
+        );
+        let written = hang_and_write(&broker).await;
+        let page = broker.get("/api/v1/topics/due/partitions/0/records?offset=0&maxWaitMs=30000").await;
+        assert_eq!(page.json::<Value>().unwrap()["records"][0]["value"], "v");
+        written.assert_ms(0..=1_000);
+    });
+}
+
+#[test]
+fn a_worker_does_not_wait_for_a_replaced_owner_that_hangs() {
+    scenario(async |cluster| {
+        let broker = start_with_remote_leader(cluster, &[102, 103, 101]).await;
+        let (take, jobs) = (json!({"maxWaitMs": 30_000}), json!({"jobs": [{"id": "a", "body": 0}]}));
+        let (taken, enqueued) = tokio::join!(
+            broker.post("/api/v1/queues/mail/take", &take),
+            hang_and_post(&broker, "/api/v1/queues/mail/jobs", jobs),
+        );
+        assert_eq!(taken.json::<Value>().unwrap()["jobs"][0]["id"], "a");
+        enqueued.assert_ms(0..=200);
+    });
+}
+
+#[test]
+fn a_stream_does_not_wait_for_a_replaced_leader_that_hangs() {
+    scenario(async |cluster| {
+        let broker = start_with_remote_leader(cluster, &[101]).await;
+        let request = HttpRequest::get(format!("{}/api/v1/topics/orders/stream?offset=0", broker.url()));
+        let mut stream = HttpClient::new(HttpOptions::default()).open(request).await.unwrap();
+        let written = hang_and_write(&broker).await;
+        while !String::from_utf8_lossy(&stream.next_chunk().await.unwrap().unwrap()).contains("data: ") {}
+        written.assert_ms(0..=1_200);
     });
 }
