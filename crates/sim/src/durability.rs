@@ -112,10 +112,11 @@ impl SyncedRecords {
             synced.map(|copy| copy.broker).collect::<BTreeSet<u16>>().len()
         };
         let record = || format!("offset {offset} of partition {partition} was acknowledged at {at_ms} ms");
-        // Copies on lost disks are counted, so an earlier leader's batch may also have enough
-        // copies.
-        let replicated = kept().filter(|copy| brokers(copy.batch) >= MIN_INSYNC_REPLICAS);
-        let Some(committed) = replicated.max_by_key(|copy| copy.batch) else {
+        // Another leader's batch may also have enough copies: on lost disks, or because it was
+        // never committed. Its epoch can even be higher (Raft, figure 8). Brokers stop copying it
+        // once it has been replaced.
+        let replicated = all.iter().filter(|copy| brokers(copy.batch) >= MIN_INSYNC_REPLICAS);
+        let Some(committed) = replicated.max_by_key(|copy| (copy.synced_ms, copy.batch)) else {
             return Err(format!("{}, but too few brokers had synced it: {all:?}", record()));
         };
         let intact =
@@ -184,6 +185,20 @@ mod tests {
             synced.truncate(103, PARTITION, &batch(1));
             assert_eq!(synced.check(PARTITION, Offset(5), 10).is_ok(), is_allowed);
         }
+    }
+
+    #[test]
+    fn a_later_leader_can_commit_the_batch_of_an_earlier_epoch() {
+        let synced = SyncedRecords::default();
+        for (broker, epoch, at_ms) in [(102, 3, 0), (103, 4, 10), (104, 4, 10), (101, 3, 20)] {
+            synced.set_time(at_ms);
+            synced.add(broker, PARTITION, &batch(epoch));
+        }
+        synced.set_time(40);
+        synced.truncate(104, PARTITION, &batch(4));
+        assert_eq!(synced.check(PARTITION, Offset(5), 30), Ok(()));
+        synced.truncate(101, PARTITION, &batch(3));
+        assert!(synced.check(PARTITION, Offset(5), 30).unwrap_err().contains("101 truncated"));
     }
 
     #[test]
