@@ -22,8 +22,24 @@ const STORE_INTERVAL_MS: u64 = 300_000;
 const FILE_NAME: &str = "last-time";
 const FORMAT_VERSION: u32 = 1;
 
-/// Follows the stored time while [`TrustedTime::was_behind`] is set.
-const BEHIND_SUFFIX: &str = " behind";
+/// The reason for a pause that has not ended. It is stored with the time, so that a restart does
+/// not end the pause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClockPause {
+    /// The clock is ahead of the stored time, and not because of a short outage.
+    Ahead,
+    /// The clock is or was behind.
+    Behind,
+}
+
+impl ClockPause {
+    fn suffix(self) -> &'static str {
+        match self {
+            Self::Ahead => " ahead",
+            Self::Behind => " behind",
+        }
+    }
+}
 
 /// The last wall time that was accepted. All offsets are wall times minus monotonic times, in ms,
 /// so they change only if the wall clock jumps.
@@ -39,9 +55,20 @@ pub(crate) struct TrustedTime {
 }
 
 impl TrustedTime {
-    /// `offset_ms` is that of the stored time, if there is one.
+    /// Continues from a time that is current. Without one, the first time is accepted.
     pub(crate) fn new(offset_ms: Option<i64>) -> Self {
-        Self { offset_ms, step_max_ms: OUTAGE_MAX_MS, jump: None, was_behind: false }
+        Self { offset_ms, step_max_ms: DIFFERENCE_MAX_MS, jump: None, was_behind: false }
+    }
+
+    /// Continues from the time that an earlier process has stored.
+    pub(crate) fn after_restart(offset_ms: i64, pause: Option<ClockPause>) -> Self {
+        let step_max_ms = if pause.is_some() { DIFFERENCE_MAX_MS } else { OUTAGE_MAX_MS };
+        Self { step_max_ms, was_behind: pause == Some(ClockPause::Behind), ..Self::new(Some(offset_ms)) }
+    }
+
+    /// Returns the pause that is in progress.
+    pub(crate) fn pause(&self) -> Option<ClockPause> {
+        if self.was_behind { Some(ClockPause::Behind) } else { self.jump.map(|_| ClockPause::Ahead) }
     }
 
     /// Considers an offset on which the broker and the controllers agree. Returns the trusted one.
@@ -57,12 +84,7 @@ impl TrustedTime {
                 return trusted_ms;
             }
         }
-        *self = Self {
-            offset_ms: Some(offset_ms),
-            step_max_ms: DIFFERENCE_MAX_MS,
-            jump: None,
-            was_behind: false,
-        };
+        *self = Self::new(Some(offset_ms));
         offset_ms
     }
 }
@@ -71,7 +93,7 @@ impl TrustedTime {
 #[derive(Debug)]
 pub(crate) struct TimeFile {
     path: PathBuf,
-    written: Option<(i64, bool)>,
+    written: Option<(i64, Option<ClockPause>)>,
 }
 
 impl TimeFile {
@@ -79,33 +101,33 @@ impl TimeFile {
         Self { path: data_dir.join(FILE_NAME), written: None }
     }
 
-    /// Returns the time and [`TrustedTime::was_behind`], or `None` for a new data directory.
+    /// Returns the time and the pause, or `None` for a new data directory.
     /// A damaged file counts as very old.
-    pub(crate) async fn read(&self) -> Option<(i64, bool)> {
+    pub(crate) async fn read(&self) -> Option<(i64, Option<ClockPause>)> {
         let path = self.path.clone();
         match blocking::run(move || atomic_file::read(&path, FORMAT_VERSION)).await {
             Ok(text) => {
                 let text = String::from_utf8_lossy(&text?).trim().to_owned();
-                let stored_ms = text.trim_end_matches(BEHIND_SUFFIX).parse().unwrap_or(0).max(0);
-                Some((stored_ms, text.ends_with(BEHIND_SUFFIX)))
+                let mut pauses = [ClockPause::Ahead, ClockPause::Behind].into_iter();
+                let pause = pauses.find(|pause| text.ends_with(pause.suffix()));
+                let stored_ms = text.trim_end_matches(pause.map_or("", ClockPause::suffix));
+                Some((stored_ms.parse().unwrap_or(0).max(0), pause))
             }
             Err(error) => {
                 tracing::warn!(event = "clock.not_read", "{error}; assuming a long outage");
-                Some((0, false))
+                Some((0, None))
             }
         }
     }
 
-    /// Stores the time every few minutes, and when `was_behind` changes.
-    pub(crate) async fn update(&mut self, now_ms: i64, was_behind: bool) {
-        if self
-            .written
-            .is_some_and(|(ms, behind)| behind == was_behind && now_ms.abs_diff(ms) < STORE_INTERVAL_MS)
+    /// Stores the time every few minutes, and when a pause begins or ends.
+    pub(crate) async fn update(&mut self, now_ms: i64, pause: Option<ClockPause>) {
+        if self.written.is_some_and(|(ms, stored)| stored == pause && now_ms.abs_diff(ms) < STORE_INTERVAL_MS)
         {
             return;
         }
-        self.written = Some((now_ms, was_behind));
-        let suffix = if was_behind { BEHIND_SUFFIX } else { "" };
+        self.written = Some((now_ms, pause));
+        let suffix = pause.map_or("", ClockPause::suffix);
         let path = self.path.clone();
         let write =
             move || atomic_file::write(&path, FORMAT_VERSION, format!("{now_ms}{suffix}\n").as_bytes());
@@ -131,7 +153,7 @@ mod tests {
 
     #[test]
     fn only_the_first_step_can_be_an_outage() {
-        let mut time = TrustedTime::new(Some(0));
+        let mut time = TrustedTime::after_restart(0, None);
         assert_eq!(time.observe(OUTAGE_MAX_MS + 1, 0, 10), 0);
         assert_eq!(time.observe(OUTAGE_MAX_MS, 1, 10), OUTAGE_MAX_MS);
         assert_eq!(time.observe(2 * OUTAGE_MAX_MS, 2, 10), OUTAGE_MAX_MS);

@@ -292,17 +292,11 @@ impl WallClock {
         peers: &PeerClocks,
         mut file: TimeFile,
     ) {
-        let (stored_ms, was_behind) = file.read().await.unzip();
-        let stored_offset_ms = stored_ms.map(|stored_ms| stored_ms - self.monotonic_ms());
+        let stored = file.read().await.map(|(stored_ms, pause)| (stored_ms - self.monotonic_ms(), pause));
+        let mut trusted = stored.map(|(offset_ms, pause)| TrustedTime::after_restart(offset_ms, pause));
         // Clients can write before the controllers have responded.
-        self.shared.trusted_offset_ms.store(stored_offset_ms.unwrap_or(UNKNOWN), Ordering::Relaxed);
-        let mut trusted = stored_offset_ms.map(|offset_ms| TrustedTime::new(Some(offset_ms)));
-        if let Some(trusted) = &mut trusted
-            && was_behind == Some(true)
-        {
-            trusted.was_behind = true;
-            self.shared.was_behind.store(true, Ordering::Relaxed);
-        }
+        self.shared.trusted_offset_ms.store(stored.map_or(UNKNOWN, |(ms, _)| ms), Ordering::Relaxed);
+        self.shared.was_behind.store(trusted.as_ref().is_some_and(|it| it.was_behind), Ordering::Relaxed);
         let started = tokio::time::Instant::now();
         let mut was_confirmed = None;
         // Before the first responses, the clock is not confirmed. This is normal and not logged.
@@ -331,9 +325,11 @@ impl WallClock {
                 self.report(&mut was_confirmed);
             }
             if let Some(now_ms) = self.now().confirmed_ms() {
-                file.update(now_ms, false).await;
-            } else if let Some(trusted_ms) = self.trusted_ms().filter(|_| self.was_behind()) {
-                file.update(trusted_ms, true).await;
+                file.update(now_ms, None).await;
+            } else if let Some(pause) = trusted.as_ref().and_then(TrustedTime::pause)
+                && let Some(trusted_ms) = self.trusted_ms()
+            {
+                file.update(trusted_ms, Some(pause)).await;
             }
             if stop.or(tokio::time::sleep(TICK)).await.is_none() {
                 return;

@@ -235,6 +235,22 @@ fn deletion_by_age_waits_after_a_start_far_beyond_the_stored_time() {
 }
 
 #[test]
+fn a_restart_does_not_end_the_pause_after_a_short_jump() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &FREQUENT_CHECKS).await;
+        fill(&broker, "orders", &[("retention.ms", "1800000")]).await;
+        sleep_ms(ROUNDS_MS).await;
+        for server in [1, 101] {
+            cluster.move_clock(server, 55 * 60_000).await;
+        }
+        sleep_ms(ROUNDS_MS).await;
+        cluster.restart(101).await;
+        sleep_ms(ROUNDS_MS).await;
+        assert!(has_all_records(&broker, "orders").await && reports(&broker, "clock-jump").await);
+    });
+}
+
+#[test]
 fn writes_during_a_jump_back_survive_the_correction() {
     scenario(async |cluster| {
         let checks = [FREQUENT_CHECKS[0], "offsets.retention.check.interval.ms=500"];
