@@ -1,6 +1,7 @@
 //! DeleteRecords (21), versions 0 to 2: permanently advances log start offsets. The leader responds
-//! with the lowest log start offset among all online replicas. Followers learn the new start offset
-//! with their next fetch. Records of internal topics cannot be deleted, as in Kafka.
+//! with the lowest log start offset among the replicas that are online or can be elected. Followers
+//! learn the new start offset with their next fetch. Records of internal topics cannot be deleted,
+//! as in Kafka.
 
 use std::{sync::Arc, time::Duration};
 
@@ -64,7 +65,7 @@ pub(super) async fn handle(
     response
 }
 
-/// Advances the log start offset, and waits until all available followers have advanced theirs.
+/// Advances the log start offset, and waits until the followers have advanced theirs.
 async fn delete(
     partition: &Arc<Partition>,
     before: Option<Offset>,

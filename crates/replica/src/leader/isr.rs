@@ -120,6 +120,7 @@ impl Leader {
         self.partition_epoch = partition.partition_epoch;
         let previous_isr = std::mem::replace(&mut self.isr, partition.isr);
         self.replicas = partition.replicas;
+        self.eligible_leaders = partition.eligible_leader_replicas;
         // A removed replica can rejoin only after a later fetch. If its earlier progress were kept,
         // it would rejoin immediately.
         for id in previous_isr.iter().filter(|id| !self.isr.contains(id)) {
@@ -175,8 +176,8 @@ impl Leader {
     }
 
     /// Returns the broker epoch of a follower that can join the ISR. It must have all committed
-    /// records and all records from before the election. It must also keep up, or it would be
-    /// removed again at once.
+    /// records and all records from before the election, and none that the leader has deleted. It
+    /// must also keep up, or it would be removed again at once.
     fn epoch_if_joining(
         &self,
         id: BrokerId,
@@ -187,6 +188,7 @@ impl Leader {
         let has_all_below = |offset: Offset| follower.log_end.is_some_and(|end| end >= offset);
         let joins = has_all_below(self.high_watermark)
             && has_all_below(self.epoch_start)
+            && (self.settings.is_tiered || follower.log_start >= log.log_start())
             && self.is_eligible(id, follower)
             && self.is_caught_up(follower, log, now_ms);
         follower.broker_epoch.filter(|_| joins)

@@ -76,6 +76,8 @@ pub struct Leader {
     pub(super) replicas: Vec<BrokerId>,
     /// The controller's ISR in the newest metadata.
     pub(super) isr: Vec<BrokerId>,
+    /// The replicas outside the ISR that the controller can elect (KIP-966).
+    pub(super) eligible_leaders: Vec<BrokerId>,
     /// The brokers that can be in the ISR.
     pub(super) online: BTreeMap<BrokerId, BrokerEpoch>,
     pub(super) change: IsrChange,
@@ -116,6 +118,7 @@ impl Leader {
             epoch_start: log.log_end(),
             replicas: partition.replicas,
             isr: partition.isr,
+            eligible_leaders: partition.eligible_leader_replicas,
             online,
             change: IsrChange::None { not_before_ms: None },
             followers: BTreeMap::new(),
@@ -208,10 +211,12 @@ impl Leader {
         Positions::of(log, self.high_watermark)
     }
 
-    /// The lowest log start of all ONLINE replicas. DeleteRecords returns it as the low watermark.
+    /// The lowest log start of all replicas that are ONLINE or can be elected. DeleteRecords
+    /// returns it as the low watermark, so no clean election brings back the records below it.
     pub fn low_watermark(&self, log: &impl ReplicaLog) -> Offset {
-        let online = self.followers.iter().filter(|(id, _)| self.online.contains_key(id));
-        online.map(|(_, follower)| follower.log_start).fold(log.log_start(), Offset::min)
+        let counts = |id| self.online.contains_key(id) || self.eligible_leaders.contains(id);
+        let counted = self.followers.iter().filter(|(id, _)| counts(*id));
+        counted.map(|(_, follower)| follower.log_start).fold(log.log_start(), Offset::min)
     }
 
     /// Updates the high watermark and the ISR proposal after any state change.

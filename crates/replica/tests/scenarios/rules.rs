@@ -10,6 +10,7 @@ use replica::{
 use crate::support::MemoryLog;
 
 const SETTINGS: ReplicaSettings = ReplicaSettings {
+    is_tiered: false,
     min_insync_replicas: 1,
     replica_lag_time_max_ms: 10_000,
     session_timeout_ms: 3_000,
@@ -504,6 +505,31 @@ fn the_low_watermark_is_the_lowest_log_start_of_online_replicas() {
     without_2.online.remove(&BrokerId(2));
     let _ = leader.update(without_2, &log, 0);
     assert_eq!(leader.low_watermark(&log), Offset(2));
+}
+
+#[test]
+fn the_low_watermark_includes_offline_replicas_that_can_be_elected() {
+    let mut log = MemoryLog::with_epochs(&[0, 0, 0]);
+    let (mut leader, _) = leader(&[1, 2], &log, 3);
+    let mut alone = metadata(1, 5, 1, &[1]);
+    alone.online.retain(|id, _| *id == BrokerId(1));
+    alone.partition.eligible_leader_replicas = vec![BrokerId(2)];
+    let _ = leader.update(alone, &log, 0);
+    log.advance_start(Offset(2));
+    assert_eq!(leader.low_watermark(&log), Offset(0));
+}
+
+#[test]
+fn a_follower_joins_the_isr_after_it_has_deleted_the_same_records() {
+    let mut log = MemoryLog::with_epochs(&[0, 0, 0]);
+    log.advance_start(Offset(2));
+    let (mut leader, _) = leader(&[1], &log, 3);
+    let mut tiered = leader.clone();
+    assert_eq!(proposed_isr(&send_fetch(&mut leader, &fetch(2, 3, 0), &log, 0)), None);
+    let deleted = FollowerFetch { log_start: Offset(2), ..fetch(2, 3, 0) };
+    assert_eq!(proposed_isr(&send_fetch(&mut leader, &deleted, &log, 0)), Some(vec![1, 2]));
+    tiered.set_settings(ReplicaSettings { is_tiered: true, ..SETTINGS });
+    assert_eq!(proposed_isr(&send_fetch(&mut tiered, &fetch(2, 3, 0), &log, 0)), Some(vec![1, 2]));
 }
 
 #[test]
