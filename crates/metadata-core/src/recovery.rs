@@ -51,18 +51,14 @@ pub struct StoredLog {
     pub partition: PartitionId,
     /// Leader epoch of the last record. `null` if the log has never contained a record.
     pub last_epoch: Option<LeaderEpoch>,
+    /// Offset of the first record on the disk.
+    pub log_start: Offset,
+    /// The records below this offset are known to be committed.
+    pub high_watermark: Offset,
     /// Offset after the last record.
     pub log_end: Offset,
     /// Leader epoch in which the replica leads. `null` if it does not lead.
     pub leads_in: Option<LeaderEpoch>,
-}
-
-impl StoredLog {
-    /// The sort key for a partition's replicas. The replica with the highest key has all committed
-    /// records.
-    fn progress(&self) -> (Option<LeaderEpoch>, Offset, Option<LeaderEpoch>) {
-        (self.last_epoch, self.log_end, self.leads_in)
-    }
 }
 
 /// The logs of a broker.
@@ -91,7 +87,7 @@ pub struct RecoveredMetadata {
     pub silent_brokers: BTreeMap<BrokerId, usize>,
     /// The partitions without a log on any known disk.
     pub missing_logs: Vec<(TopicName, PartitionId)>,
-    /// The partitions whose known logs all belong to replicas that were out of sync.
+    /// The partitions whose known logs may all lack committed records.
     pub outdated_logs: Vec<(TopicName, PartitionId)>,
     /// The topics that have logs but are missing from the metadata. Their logs are left on disk.
     pub unknown_topics: BTreeSet<(TopicName, TopicId)>,
@@ -110,6 +106,12 @@ impl RecoveredMetadata {
 }
 
 impl State {
+    /// Whether `log.cleanup.paused` is set for the cluster.
+    pub(crate) fn is_cleanup_paused(&self) -> bool {
+        let value = self.broker_configs().cluster_wide().get(LOG_CLEANUP_PAUSED.name());
+        LOG_CLEANUP_PAUSED.read(value.map(String::as_str))
+    }
+
     /// Creates the state from the records of a metadata copy. The copy may lack users' secrets.
     /// Passwords and tokens without secrets are omitted.
     ///
@@ -137,8 +139,8 @@ impl State {
     /// broker has seen, and `brokers` are those that responded. `first_producer_id` is random,
     /// because the last producer id used is unknown.
     ///
-    /// The replica with the most recent log becomes the only member of each ISR, and leads when its
-    /// broker registers. The others follow it. No replica is removed from a partition.
+    /// The replica with the most committed records becomes the only member of each ISR, and leads
+    /// when its broker registers. The others follow it. No replica is removed from a partition.
     ///
     /// # Errors
     /// Describes the violated invariant if the copy and the logs contradict each other.
@@ -252,15 +254,47 @@ fn new_broker(logs: &BrokerLogs) -> Broker {
 /// Returns the partitions that have logs, but none that is known to have all committed records.
 fn outdated_logs(topic: &Topic, logs: &LogsByPartition<'_>) -> Vec<(TopicName, PartitionId)> {
     let outdated = topic.partitions.iter().filter(|partition| {
+        let Some(found) = logs.get(&(topic.topic_id, partition.id)) else { return false };
         // A later epoch shows that the copy's ISR is obsolete.
         let is_current = |(broker, log): &(BrokerId, &StoredLog)| {
-            partition.isr.contains(broker)
-                || partition.eligible_leader_replicas.contains(broker)
+            is_electable(partition, *broker)
                 || log.last_epoch.max(log.leads_in) > Some(partition.leader_epoch)
         };
-        logs.get(&(topic.topic_id, partition.id)).is_some_and(|found| !found.iter().any(is_current))
+        let lacks_committed =
+            best_log(partition, found).is_some_and(|(_, log)| log.log_end < committed_end(found));
+        lacks_committed || !found.iter().any(is_current)
     });
     outdated.map(|partition| (topic.topic_name.clone(), partition.id)).collect()
+}
+
+/// Whether a replica had all committed records at the time of the copy.
+fn is_electable(partition: &Partition, broker: BrokerId) -> bool {
+    partition.isr.contains(&broker) || partition.eligible_leader_replicas.contains(&broker)
+}
+
+/// Returns an offset below which records were committed. Only committed records are deleted.
+fn committed_end(logs: &[(BrokerId, &StoredLog)]) -> Offset {
+    logs.iter().map(|(_, log)| log.high_watermark.max(log.log_start)).max().unwrap_or_default()
+}
+
+/// Returns the replica that has the most committed records.
+///
+/// The epoch of the last record is not enough to find it: a later leader can commit records of an
+/// earlier epoch without writing any (Raft, figure 8). The epoch in which a replica leads or can be
+/// elected therefore counts too, unless its log is too short, as after the return of an older disk.
+fn best_log<'a>(
+    partition: &Partition,
+    logs: &[(BrokerId, &'a StoredLog)],
+) -> Option<(BrokerId, &'a StoredLog)> {
+    let committed_end = committed_end(logs);
+    let deleted_end = logs.iter().map(|(_, log)| log.log_start).max().unwrap_or_default();
+    logs.iter().copied().max_by_key(|(broker, log)| {
+        let elected_in = is_electable(partition, *broker).then_some(partition.leader_epoch).max(log.leads_in);
+        let epoch = log.last_epoch.max(elected_in.filter(|_| log.log_end >= committed_end));
+        // A replica that was created after all records had been deleted has no epoch.
+        let last_epoch = log.last_epoch.filter(|_| log.log_end > deleted_end);
+        (epoch, last_epoch, log.log_end, log.leads_in, elected_in, log.log_start)
+    })
 }
 
 /// Takes the logs of a topic from `logs`, and adds its partitions without any to `missing_logs`.
@@ -305,6 +339,7 @@ fn with_new_partitions(topic: &Topic, logs: &LogsByPartition<'_>) -> Vec<Partiti
 fn recover_partition(partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> Partition {
     let known_epochs = logs.iter().flat_map(|(_, log)| [log.last_epoch, log.leads_in]).flatten();
     let leader_epoch = known_epochs.fold(partition.leader_epoch, LeaderEpoch::max);
+    let best = best_log(&partition, logs);
     let mut recovered = Partition {
         leader: None,
         leader_epoch: LeaderEpoch(leader_epoch.0.saturating_add(EPOCH_STEP)),
@@ -319,188 +354,12 @@ fn recover_partition(partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> P
             recovered.replicas.push(*broker);
         }
     }
-    if let Some((best, _)) = logs.iter().max_by_key(|(_, log)| log.progress()) {
-        recovered.isr = vec![*best];
+    if let Some((best, _)) = best {
+        recovered.isr = vec![best];
         recovered.eligible_leader_replicas = Vec::new();
     }
     recovered
 }
 
 #[cfg(test)]
-mod tests {
-    use common::ClusterId;
-
-    use super::*;
-    use crate::{Command, Proposal};
-
-    const TOPIC: TopicId = TopicId(Uuid::from_u128(7));
-
-    fn name(topic: &str) -> TopicName {
-        TopicName::new(topic).unwrap()
-    }
-
-    /// A broker with logs of partitions: (id, last epoch, end).
-    fn broker(id: i32, logs: &[(i32, i32, i64)]) -> BrokerLogs {
-        let log = |(partition, epoch, end): &(i32, i32, i64)| StoredLog {
-            topic_name: name("orders"),
-            topic_id: TOPIC,
-            partition: PartitionId(*partition),
-            last_epoch: Some(LeaderEpoch(*epoch)),
-            log_end: Offset(*end),
-            leads_in: None,
-        };
-        let logs = logs.iter().map(log).collect();
-        BrokerLogs { broker_id: BrokerId(id), host: "localhost".to_owned(), port: 8081, logs }
-    }
-
-    /// A copy with the brokers 1 to 3 and the topic `orders`, which has one partition on 1 and 2.
-    fn copy() -> State {
-        let mut state = State::new(ClusterId("test".to_owned()));
-        for id in 1..=3 {
-            let registered = Broker {
-                broker_epoch: BrokerEpoch(id.into()),
-                directory_id: Some(common::DirectoryId(Uuid::from_u128(1))),
-                status: BrokerStatus::Online,
-                ..new_broker(&broker(id, &[]))
-            };
-            state.evolve(MetadataVersion(9), &Event::BrokerRegistered { broker: registered });
-        }
-        let replicas = vec![BrokerId(1), BrokerId(2)];
-        let partition = Partition {
-            leader: Some(BrokerId(1)),
-            leader_epoch: LeaderEpoch(4),
-            isr: replicas.clone(),
-            replicas,
-            ..Partition::default()
-        };
-        let topic = Topic {
-            topic_name: name("orders"),
-            topic_id: TOPIC,
-            replication_factor: 2,
-            configs: BTreeMap::new(),
-            partitions: vec![partition],
-        };
-        state.evolve(MetadataVersion(9), &Event::TopicCreated { topic: Arc::new(topic) });
-        state.check_invariants().unwrap();
-        state
-    }
-
-    /// Registers a broker as a new process with another disk.
-    fn register(state: &mut State, id: i32) {
-        let command = Command::RegisterBroker {
-            broker_id: BrokerId(id),
-            incarnation_id: IncarnationId(Uuid::from_u128(5)),
-            host: "localhost".to_owned(),
-            port: 8081,
-            kafka_port: None,
-            listeners: Vec::new(),
-            rack: None,
-            remote_storage: false,
-            directory_id: Some(common::DirectoryId(Uuid::from_u128(2))),
-            public_key: None,
-            directory_stamps: Vec::new(),
-            previous_is_gone: false,
-        };
-        let proposal =
-            Proposal { time_ms: 1, author: "test".into(), principal: None, request_id: None, command };
-        let index = MetadataVersion(state.version().0 + 1);
-        state.apply(index, &proposal).result.unwrap();
-        state.check_invariants().unwrap();
-    }
-
-    #[test]
-    fn the_replica_with_the_most_recent_log_leads() {
-        let brokers = [broker(1, &[(0, 4, 90)]), broker(2, &[(0, 6, 80)]), broker(3, &[])];
-        let recovered = copy().recover(MetadataVersion(20), 5_000, &brokers).unwrap();
-        assert!(recovered.silent_brokers.is_empty() && recovered.missing_logs.is_empty());
-        let mut state = recovered.state;
-        state.check_invariants().unwrap();
-        assert!(state.version().0 > 100_000_000_000, "brokers that did not respond can have newer versions");
-        register(&mut state, 1);
-        assert_eq!(state.topic("orders").unwrap().partitions[0].leader, None, "it lacks records");
-        register(&mut state, 2);
-        let partition = &state.topic("orders").unwrap().partitions[0];
-        assert_eq!((partition.leader, &partition.isr), (Some(BrokerId(2)), &vec![BrokerId(2)]));
-        assert!(partition.leader_epoch > LeaderEpoch(6), "clients ignore lower epochs");
-    }
-
-    #[test]
-    fn logs_that_the_copy_does_not_know_are_kept() {
-        // Since the copy, the replica on broker 1 has moved to the new broker 4, and the topic has
-        // another partition.
-        let mut newest = broker(4, &[(0, 7, 100), (1, 7, 10)]);
-        let unknown = StoredLog { topic_id: TopicId(Uuid::from_u128(8)), ..newest.logs[0].clone() };
-        newest.logs.push(StoredLog { topic_name: name("new"), ..unknown });
-        let brokers = [broker(1, &[]), broker(2, &[(0, 7, 99)]), newest];
-        let recovered = copy().recover(MetadataVersion(9), 5_000, &brokers).unwrap();
-        let topic = recovered.state.topic("orders").unwrap();
-        assert_eq!(topic.partitions[0].replicas, [BrokerId(1), BrokerId(2), BrokerId(4)]);
-        assert_eq!(topic.partitions[0].isr, [BrokerId(4)]);
-        assert_eq!((topic.partitions.len(), &topic.partitions[1].replicas), (2, &vec![BrokerId(4)]));
-        assert_eq!(recovered.unknown_topics, [(name("new"), TopicId(Uuid::from_u128(8)))].into());
-        recovered.state.check_invariants().unwrap();
-    }
-
-    #[test]
-    fn brokers_that_do_not_respond_are_reported() {
-        let recovered = copy().recover(MetadataVersion(9), 5_000, &[broker(2, &[])]).unwrap();
-        assert_eq!(recovered.silent_brokers, [(BrokerId(1), 1)].into());
-        assert_eq!(recovered.missing_logs, [(name("orders"), PartitionId(0))]);
-    }
-
-    #[test]
-    fn copies_without_secrets_can_be_used() {
-        let state = copy();
-        let records: Vec<Record> = state.records().collect();
-        let copied = State::from_copy(records.clone()).unwrap();
-        assert_eq!(copied.digest(), state.digest());
-        assert!(State::from_copy(records.into_iter().skip(1)).is_err());
-    }
-
-    #[test]
-    fn the_first_quorum_id_survives_snapshots_and_a_recovery() {
-        let [first, second] = [1, 2].map(|id| common::QuorumId(Uuid::from_u128(id)));
-        let mut state = State::new(ClusterId("test".to_owned()));
-        for (index, quorum_id) in [(MetadataVersion(1), first), (MetadataVersion(2), second)] {
-            let (_, events) = state.decide(index, &Command::AssignQuorumId { quorum_id }).unwrap();
-            events.iter().for_each(|event| state.evolve(index, event));
-        }
-        let state = State::from_records(state.records().map(Ok::<_, Infallible>)).unwrap();
-        let recovered = State::from_copy(state.records()).unwrap().recover(MetadataVersion(2), 0, &[]);
-        assert_eq!(recovered.unwrap().state.quorum_id(), Some(first));
-    }
-
-    #[test]
-    fn a_topic_that_was_restored_after_the_copy_keeps_its_new_records() {
-        let recover = |brokers: &[BrokerLogs]| {
-            let mut state = copy();
-            let deleted = Event::TopicDeleted {
-                topic_name: name("orders"),
-                topic_id: TOPIC,
-                restorable_until_ms: Some(50),
-            };
-            state.evolve(MetadataVersion(9), &deleted);
-            let recovered = state.recover(MetadataVersion(9), 5_000, brokers).unwrap();
-            recovered.state.check_invariants().unwrap();
-            assert!(recovered.unknown_topics.is_empty());
-            (recovered.state.deleted_topics().get(TOPIC).unwrap().clone(), recovered.restored_topics)
-        };
-        let (deleted, restored) = recover(&[broker(1, &[(0, 4, 10)])]);
-        assert_eq!((deleted.restorable_until_ms, restored.len()), (50, 0));
-
-        let (deleted, restored) = recover(&[broker(1, &[(0, 4, 10)]), broker(3, &[(0, 7, 90), (1, 0, 5)])]);
-        assert_eq!((deleted.restorable_until_ms, restored.len()), (NEVER_MS, 1));
-        let isrs: Vec<_> = deleted.topic.partitions.iter().map(|partition| partition.isr.clone()).collect();
-        assert_eq!(isrs, [[BrokerId(3)], [BrokerId(3)]]);
-        assert!(deleted.topic.partitions[0].leader_epoch > LeaderEpoch(7));
-    }
-
-    #[test]
-    fn a_partition_without_the_log_of_an_in_sync_replica_is_reported() {
-        for (holder, epoch, outdated) in [(3, 4, 1), (3, 5, 0), (2, 4, 0)] {
-            let brokers = [broker(1, &[]), broker(holder, &[(0, epoch, 2)])];
-            let recovered = copy().recover(MetadataVersion(9), 0, &brokers).unwrap();
-            assert_eq!(recovered.outdated_logs.len(), outdated, "{holder}, {epoch}");
-        }
-    }
-}
+mod tests;

@@ -7,11 +7,11 @@ use std::{
 };
 
 use commit_log::inspect::Inspector;
-use common::{PartitionId, TopicId, TopicName};
+use common::{Offset, PartitionId, TopicId, TopicName};
 use metadata_core::StoredLog;
 
 use super::ReplicaDirs;
-use crate::partition::Partitions;
+use crate::partition::{Partitions, read_high_watermarks};
 
 /// The logs on a disk.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -30,12 +30,16 @@ pub struct StoredLogs {
 pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<StoredLogs> {
     let mut found = StoredLogs::default();
     let dirs = ReplicaDirs::open(roots)?;
+    let high_watermarks = roots.first().map(|root| read_high_watermarks(root)).unwrap_or_default();
     let live = dirs.replicas().map(|(topic, partition, id, dir)| (topic.clone(), partition, id, dir));
     // A topic that is deleted here can exist in the copy of the metadata.
     for (topic, partition, topic_id, dir) in live.chain(dirs.restorable_replicas()) {
         let log = match partitions.get_by_id(topic_id, partition) {
             Some(replica) => replica.stored_log().ok_or_else(|| "the log is not open".to_owned()),
-            None => inspect(&dir, &topic, partition, topic_id),
+            None => {
+                let high_watermark = high_watermarks.get(&(topic_id, partition)).copied().unwrap_or_default();
+                inspect(&dir, &topic, partition, topic_id, high_watermark)
+            }
         };
         match log {
             Ok(log) => found.logs.push(log),
@@ -51,6 +55,7 @@ fn inspect(
     topic: &TopicName,
     partition: PartitionId,
     topic_id: TopicId,
+    high_watermark: Offset,
 ) -> Result<StoredLog, String> {
     let inspection = Inspector::new(dir).inspect().map_err(|error| error.to_string())?;
     Ok(StoredLog {
@@ -58,6 +63,8 @@ fn inspect(
         topic_id,
         partition,
         last_epoch: inspection.knowledge.leader_epochs.last().map(|start| start.epoch),
+        log_start: inspection.recovery.log_start,
+        high_watermark: high_watermark.min(inspection.recovery.log_end),
         log_end: inspection.recovery.log_end,
         leads_in: None,
     })
@@ -73,7 +80,7 @@ mod tests {
         image::MetadataImage,
     };
     use commit_log::{Log, LogOptions, OpenFiles, disk::RealDisk};
-    use common::{BrokerId, ClusterId, LeaderEpoch, Offset};
+    use common::{BrokerId, ClusterId, LeaderEpoch};
     use record_batch::BatchBuilder;
     use uuid::Uuid;
 

@@ -50,6 +50,7 @@ pub mod testing;
 mod tests;
 mod tier;
 
+pub(crate) use durability::high_watermarks::read_high_watermarks;
 pub use error::PartitionError;
 pub use history::{HISTORY_ENTRIES_MAX, PartitionHistory};
 pub use maintenance::{

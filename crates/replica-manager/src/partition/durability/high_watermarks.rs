@@ -28,7 +28,7 @@ const FILE_NAME: &str = "high-watermarks";
 
 const FORMAT_VERSION: u32 = 1;
 
-pub(in crate::partition) type HighWatermarkMap = BTreeMap<(TopicId, PartitionId), Offset>;
+pub(crate) type HighWatermarkMap = BTreeMap<(TopicId, PartitionId), Offset>;
 
 /// The file and its content.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ impl HighWatermarks {
         // If the first directory failed, it is listed after the directories that were in use until
         // the last shutdown.
         let dir = log_dirs.available().into_iter().next();
-        let written = dir.as_deref().map_or_else(HighWatermarkMap::new, read_file);
+        let written = dir.as_deref().map_or_else(HighWatermarkMap::new, read_high_watermarks);
         Self { log_dirs: log_dirs.clone(), first: first.to_owned(), dir, written }
     }
 
@@ -94,7 +94,8 @@ impl HighWatermarks {
     }
 }
 
-fn read_file(dir: &Path) -> HighWatermarkMap {
+/// Reads the file in a data directory. An unreadable file counts as empty.
+pub(crate) fn read_high_watermarks(dir: &Path) -> HighWatermarkMap {
     match atomic_file::read(&dir.join(FILE_NAME), FORMAT_VERSION) {
         Ok(payload) => {
             payload.map_or_else(HighWatermarkMap::new, |payload| parse(&String::from_utf8_lossy(&payload)))

@@ -189,7 +189,8 @@ impl Partition {
 
     /// Deletes the records below `before`, or all committed records if it is `None`
     /// (DeleteRecords). Returns the new start of the log, and the offset at which the log starts on
-    /// all online replicas. Followers apply the deletion with their next fetch. Blocks.
+    /// all replicas that are online or can be elected. Followers apply the deletion with their next
+    /// fetch. Blocks.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -262,9 +263,17 @@ impl Partition {
             Replica::Leader(leader) => Some(leader.leader_epoch()),
             Replica::Follower(_) => None,
         };
-        let (last_epoch, log_end) = (log.latest_epoch(), log.log_end());
         let PartitionName { topic, topic_id, partition } = self.name().clone();
-        Some(StoredLog { topic_name: topic, topic_id, partition, last_epoch, log_end, leads_in })
+        Some(StoredLog {
+            topic_name: topic,
+            topic_id,
+            partition,
+            last_epoch: log.latest_epoch(),
+            log_start: log.log_start(),
+            high_watermark: replica.high_watermark(),
+            log_end: log.log_end(),
+            leads_in,
+        })
     }
 }
 
