@@ -35,7 +35,7 @@ pub(super) fn delete(state: &State, name: &TopicName, time_ms: Option<u64>) -> D
     let restorable_until_ms =
         time_ms.filter(|_| retention_ms > 0).map(|time_ms| time_ms.saturating_add(retention_ms));
     let mut events = match restorable_until_ms {
-        Some(_) => make_room(state, topic.partitions.len()),
+        Some(_) => make_room(state, topic.partitions.len())?,
         None => Vec::new(),
     };
     let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
@@ -75,10 +75,16 @@ fn remove_unused_denials(state: &State, events: &[Event]) -> Option<Event> {
 }
 
 /// Purges the oldest deleted topics if adding one with this many partitions would exceed a limit.
-fn make_room(state: &State, added_partitions: usize) -> Vec<Event> {
+/// While the cleanup is paused, the deletion is refused instead.
+fn make_room(state: &State, added_partitions: usize) -> Result<Vec<Event>, Rejection> {
     let deleted = state.deleted_topics();
     let mut topics = deleted.len() + 1;
     let mut partitions = deleted.partition_count() + added_partitions;
+    if state.is_cleanup_paused() {
+        let advice = "while `log.cleanup.paused` is set (purge some with `dmq topic delete ID --purge`)";
+        check_limit(&format!("deleted topics {advice}"), topics, DELETED_TOPICS_MAX)?;
+        check_limit(&format!("partitions of deleted topics {advice}"), partitions, DELETED_PARTITIONS_MAX)?;
+    }
     let mut events = Vec::new();
     for oldest in deleted.iter() {
         if topics <= DELETED_TOPICS_MAX && partitions <= DELETED_PARTITIONS_MAX {
@@ -88,7 +94,7 @@ fn make_room(state: &State, added_partitions: usize) -> Vec<Event> {
         partitions -= oldest.topic.partitions.len();
         events.push(purged(&oldest.topic));
     }
-    events
+    Ok(events)
 }
 
 /// Restores a deleted topic, optionally under a different name, and increases its leader epochs.

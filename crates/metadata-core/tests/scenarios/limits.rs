@@ -4,13 +4,15 @@ use common::{
     BrokerEpoch, BrokerId, ClusterId, IncarnationId, LeaderEpoch, MetadataVersion, Offset, PartitionEpoch,
     PartitionId, TierPointer, TopicId, TopicName,
     limits::{
-        BROKERS_MAX, ELECTIONS_PER_COMMAND_MAX, GROUPS_WITH_CONFIGS_MAX, ISR_CHANGES_PER_COMMAND_MAX,
-        REASSIGNMENTS_PER_COMMAND_MAX,
+        BROKERS_MAX, DELETED_TOPICS_MAX, ELECTIONS_PER_COMMAND_MAX, GROUPS_WITH_CONFIGS_MAX,
+        ISR_CHANGES_PER_COMMAND_MAX, REASSIGNMENTS_PER_COMMAND_MAX,
     },
 };
 use metadata_core::{
     Command, CommandOutcome, Proposal, Rejection, State,
-    command::{GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove, TIERED_STORAGE_LEVEL, TierChange},
+    command::{
+        GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove, TIERED_STORAGE_LEVEL, TOPIC_RESTORE_LEVEL, TierChange,
+    },
 };
 use uuid::Uuid;
 
@@ -153,4 +155,39 @@ fn uploads_do_not_enlarge_the_metadata() {
     }
     // Only the epochs and the versions get more digits.
     assert!(sizes.iter().all(|size| *size <= sizes[0] + sizes[0] / 20), "{sizes:?}");
+}
+
+#[test]
+fn no_deleted_topic_makes_room_for_another_while_the_cleanup_is_paused() {
+    let mut state = State::new(ClusterId("test".to_owned()));
+    let level = TOPIC_RESTORE_LEVEL.max(TIERED_STORAGE_LEVEL);
+    apply(&mut state, Command::SetFeatureLevel { level, level_max: level }).unwrap();
+    apply(&mut state, register(1)).unwrap();
+    let topic_name = TopicName::new("orders").unwrap();
+    let delete = || Command::DeleteTopic { topic_name: topic_name.clone(), time_ms: Some(1) };
+    let pause = |value: &str| Command::AlterBrokerConfigs {
+        broker_id: None,
+        configs: [("log.cleanup.paused".to_owned(), Some(value.to_owned()))].into(),
+    };
+    apply(&mut state, pause("true")).unwrap();
+    for number in 0..=DELETED_TOPICS_MAX {
+        let create = Command::CreateTopic {
+            topic_name: topic_name.clone(),
+            topic_id: TopicId(Uuid::from_u128(number as u128 + 1)),
+            num_partitions: 1,
+            replication_factor: 1,
+            configs: [].into(),
+            assignments: None,
+            placement_seed: 0,
+            internal: false,
+        };
+        apply(&mut state, create).unwrap();
+        if number < DELETED_TOPICS_MAX {
+            apply(&mut state, delete()).unwrap();
+        }
+    }
+    assert_eq!(value_and_limit(apply(&mut state, delete())), (1_001, 1_000));
+    apply(&mut state, pause("false")).unwrap();
+    apply(&mut state, delete()).unwrap();
+    assert_eq!(state.deleted_topics().len(), DELETED_TOPICS_MAX);
 }
