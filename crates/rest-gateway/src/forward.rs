@@ -186,7 +186,19 @@ impl<'a> CoordinatorRequest<'a> {
             groups::check_name(id)?;
         }
         let deadline = self.deadline.max(Instant::now() + COORDINATOR_TIMEOUT);
-        retry_until(deadline, || self.attempt(local)).await
+        let attempt = || async {
+            let result = self.attempt(local).await;
+            // Only the broker that has forwarded the request can send it to a new coordinator.
+            if self.is_misdirected() { Ok(result) } else { result.map(Ok) }
+        };
+        retry_until(deadline, attempt).await.flatten()
+    }
+
+    /// Whether the request was forwarded to this broker, although another one is the coordinator.
+    fn is_misdirected(&self) -> bool {
+        let coordinator = || self.resource.topic(self.context).coordinator_of(self.resource.id());
+        self.headers.contains_key(headers::FORWARDED_BY)
+            && coordinator().is_some_and(|id| id != self.context.broker_id)
     }
 
     async fn attempt<'f>(&self, local: &(dyn Fn() -> LocalResponse<'f> + Sync)) -> Result<Response, Problem> {

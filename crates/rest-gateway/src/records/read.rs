@@ -27,7 +27,7 @@ use replica_manager::partition::{
     PartitionOffsets, ReadRecords, Reader, ReservedMemory,
 };
 use runtime::{
-    Permissions, blocking,
+    Permissions, blocking, clock,
     http::{PathParams, ProblemResponse, QueryParams},
 };
 use tokio::{sync::Notify, time::Instant};
@@ -82,15 +82,17 @@ pub(crate) async fn read(
     request_headers: HeaderMap,
 ) -> Result<Response, ProblemResponse> {
     let gateway = &context.records;
-    let query = check(query)?;
+    let mut query = check(query)?;
     let filter = filter_of(&query)?;
-    let deadline = Instant::now() + LEADER_TIMEOUT;
+    let wait_end = Instant::now() + Duration::from_millis(query.max_wait_ms);
+    let mut deadline = Instant::now() + LEADER_TIMEOUT;
     let is_forwarded = request_headers.contains_key(headers::FORWARDED_BY);
     loop {
         let topic = gateway.topic(&topic).await?;
         if request_headers.get(EXPECTED_TOPIC_ID).is_some_and(|id| *id != topic.topic_id.to_string()) {
             return Err(replaced_topic(topic.topic_name.as_str()).into());
         }
+        let started = Instant::now();
         let result = match RecordGateway::leader(&topic, partition) {
             Ok(leader) if leader == gateway.broker_id => {
                 read_local(gateway, &topic, partition, &query, &filter)
@@ -98,18 +100,29 @@ pub(crate) async fn read(
                     .map(|(page, memory)| respond(&page, &request_headers, memory))
             }
             Ok(leader) if !is_forwarded => {
+                let uri = with_wait(&uri, query.max_wait_ms);
                 forward(gateway, leader, &uri, &request_headers, query.max_wait_ms).await
             }
+            // Only the broker that has forwarded the request can send it to the new leader.
             Ok(leader) => {
                 let detail = format!("broker {leader} leads the partition, not broker {}", gateway.broker_id);
-                Err(Problem::new(ErrorCode::LeaderNotAvailable, detail).with("brokerId", leader.0))
+                return Err(Problem::new(ErrorCode::LeaderNotAvailable, detail)
+                    .with("brokerId", leader.0)
+                    .into());
             }
             Err(problem) => Err(problem),
         };
+        // Waiting for records does not use up the time to find a leader.
+        deadline += Instant::now().min(wait_end).saturating_duration_since(started);
+        let is_retried = |problem: &Problem| match problem.code {
+            ErrorCode::LeaderUnreachable => has_new_leader(gateway, &topic, partition),
+            code => code == ErrorCode::LeaderNotAvailable,
+        };
         match result {
-            Err(problem) if problem.code == ErrorCode::LeaderNotAvailable && Instant::now() < deadline => {
+            Err(problem) if is_retried(&problem) && Instant::now() < deadline => {
                 // The next attempt uses newer metadata, or finds that the leader is ready.
                 tokio::time::sleep(RETRY_PAUSE).await;
+                query.max_wait_ms = clock::as_ms(wait_end.saturating_duration_since(Instant::now()));
             }
             result => {
                 check_again(&permissions, topic.topic_name.as_str())?;
@@ -117,6 +130,21 @@ pub(crate) async fn read(
             }
         }
     }
+}
+
+/// Whether a partition has had an election since `before` was read from the metadata.
+fn has_new_leader(gateway: &RecordGateway, before: &Topic, partition: PartitionId) -> bool {
+    let epoch = |topic: &Topic| Some(topic.partitions.get(usize::try_from(partition.0).ok()?)?.leader_epoch);
+    gateway.image.read(|state| epoch(state.topic_by_id(before.topic_id)?)) > epoch(before)
+}
+
+/// Replaces the parameter `maxWaitMs`.
+fn with_wait(uri: &Uri, max_wait_ms: u64) -> Uri {
+    let wait = format!("maxWaitMs={max_wait_ms}");
+    let pairs = uri.query().unwrap_or_default().split('&');
+    let pairs: Vec<&str> =
+        pairs.map(|pair| if pair.starts_with("maxWaitMs=") { &wait } else { pair }).collect();
+    format!("{}?{}", uri.path(), pairs.join("&")).parse().unwrap_or_else(|_| uri.clone())
 }
 
 /// Checks Read after the records were read. While a request waits, a topic or its records can
