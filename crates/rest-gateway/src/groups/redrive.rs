@@ -4,7 +4,7 @@
 //! letter. The group then marks the dead letter as finished. If the request fails in between, it
 //! can be retried, because the partition leader recognizes the duplicate.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use access::Operation;
 use axum::{Json, extract::State, http::HeaderMap};
@@ -34,7 +34,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    records::{self, LargeRecord, RecordPart, problems},
+    records::{self, DELIVERY_TIMEOUT, LargeRecord, RecordPart, problems},
 };
 
 /// Keys and values are copied byte for byte.
@@ -160,14 +160,71 @@ async fn send_chunk(
 ) -> Result<Vec<RedrivenLetter>, Problem> {
     // A backup must contain both the records and their marks, or neither.
     let _delivery = sender.context.jobs.delivery_hold.start_delivery().await;
-    let written = stream::iter(letters)
-        .map(|letter| async move { (letter.position, send_back(sender, &queue.topic, letter).await) });
-    let written: Vec<(LetterPosition, RedrivenLetter)> = written.buffered(CONCURRENT_WRITES).collect().await;
+    let is_compacted = |letter: &Letter| {
+        let target = find_target(sender, &letter.origin);
+        target.is_ok_and(|topic| sender.context.records.settings_of(&topic).cleanup_policy.compact)
+    };
+    let sequences = stream::iter(into_sequences(letters, is_compacted));
+    let sequences = sequences.map(|letters| send_sequence(sender, &queue.topic, letters));
+    let mut written = sequences.buffer_unordered(CONCURRENT_WRITES).concat().await;
+    written.sort_by_key(|(position, _)| *position);
     for (position, _) in written.iter().filter(|(_, letter)| letter.problem.is_none()) {
         marks.add(*position);
     }
     marks.store(sender, queue).await?;
     Ok(written.into_iter().map(|(_, letter)| letter).collect())
+}
+
+/// Groups dead letters into sequences that can be written concurrently. In a compacted topic, the
+/// order decides which value of a key remains, so a key's records are in their original order.
+fn into_sequences(letters: Vec<Letter>, is_compacted: impl Fn(&Letter) -> bool) -> Vec<Vec<Letter>> {
+    let (ordered, others): (Vec<_>, Vec<_>) = letters.into_iter().partition(is_compacted);
+    let mut sequences: Vec<Vec<Letter>> = others.into_iter().map(|letter| vec![letter]).collect();
+    let mut partitions: BTreeMap<_, Vec<Letter>> = BTreeMap::new();
+    for letter in ordered {
+        partitions.entry((letter.origin.topic.clone(), letter.origin.partition)).or_default().push(letter);
+    }
+    for mut letters in partitions.into_values() {
+        letters.sort_by_key(|letter| letter.origin.offset);
+        // The key of a large dead letter, or of one without a copy, is read only later.
+        let are_keys_known = letters.iter().all(|letter| letter.record.key.is_some());
+        let mut keys: BTreeMap<_, Vec<Letter>> = BTreeMap::new();
+        for letter in letters {
+            let key = letter.record.key.as_ref().filter(|_| are_keys_known);
+            keys.entry(key.and_then(|key| key.decode().ok().flatten())).or_default().push(letter);
+        }
+        sequences.extend(keys.into_values());
+    }
+    sequences
+}
+
+/// Sends one dead letter after the other. Those after a failed one remain, because its next
+/// redrive would overwrite them.
+async fn send_sequence(
+    sender: &GroupSender,
+    dead_letter_topic: &Topic,
+    letters: Vec<Letter>,
+) -> Vec<(LetterPosition, RedrivenLetter)> {
+    let (mut results, mut blocker) = (Vec::new(), None);
+    for letter in letters {
+        let position = letter.position;
+        if blocker.is_some() {
+            results.push((position, unsent(sender, &letter, blocker.clone())));
+            continue;
+        }
+        let result = send_back(sender, dead_letter_topic, letter).await;
+        // A record that no longer exists cannot be written later either.
+        let problem = result.problem.as_ref().filter(|problem| problem.code != ErrorCode::OffsetOutOfRange);
+        blocker = problem.map(|problem| {
+            let detail = format!(
+                "the topic is compacted, and the earlier dead letter `{position}` was not written; \
+                 redrive that one first, or skip it by naming the others"
+            );
+            Problem::new(problem.code, detail)
+        });
+        results.push((position, result));
+    }
+    results
 }
 
 /// Returns the topic that receives a dead letter's record, if the user may write to it. The name
@@ -252,8 +309,9 @@ async fn write(
         // forge a dead letter that refers to any record.
         sender.permissions.require_topic(Operation::Read, name)?;
         let partition = PartitionId(origin.partition);
-        let (original, turn) =
-            read_original(context, name, partition, origin.offset, record.timestamp).await?;
+        // Without the id of the topic, only the time reveals another topic with the same name.
+        let latest_ms = if origin.topic_id.is_some() { i64::MAX } else { record.timestamp };
+        let (original, turn) = read_original(context, name, partition, origin.offset, latest_ms).await?;
         if origin.topic_id.is_some_and(|id| id != topic.topic_id) {
             check_fingerprint(&origin, &original)?;
         }
@@ -268,8 +326,7 @@ async fn write(
         timestamp: None,
     };
     let key = idempotency_key(dead_letter_topic.topic_id, position);
-    let codec = records::codec_of_copy(large_bytes.unwrap_or(0));
-    let written = records::write_one(&context.records, &topic, &record, key, codec).await?;
+    let written = records::write_copy(&context.records, &topic, &record, key, &|_| DELIVERY_TIMEOUT).await?;
     Ok((written.partition, written.offset))
 }
 
@@ -288,14 +345,14 @@ fn check_fingerprint(origin: &DeadLetterOrigin, record: &ReadRecord) -> Result<(
     Err(Problem::new(ErrorCode::OffsetOutOfRange, detail))
 }
 
-/// Reads the original record of a dead letter that contains no copy of it. `died_ms` is the dead
-/// letter's timestamp.
+/// Reads the original record of a dead letter that contains no copy of it. A record with a
+/// timestamp after `latest_ms` is another one.
 async fn read_original<'a>(
     context: &'a Context,
     topic: &str,
     partition: PartitionId,
     offset: Offset,
-    died_ms: i64,
+    latest_ms: i64,
 ) -> Result<(ReadRecord, Option<MutexGuard<'a, ()>>), Problem> {
     let query = format!("offset={offset}&maxRecords=1&format=base64");
     let found = lag::fetch_page(context, topic, partition, &query, lag::LEADER_TIMEOUT).await;
@@ -309,8 +366,7 @@ async fn read_original<'a>(
             (vec![record], Some(turn))
         }
     };
-    // A record newer than the dead letter must belong to a different topic with the same name.
-    let is_original = |record: &ReadRecord| record.offset == offset && record.timestamp <= died_ms;
+    let is_original = |record: &ReadRecord| record.offset == offset && record.timestamp <= latest_ms;
     let original = records.into_iter().find(is_original).ok_or_else(|| {
         let detail = format!(
             "the dead letter has no copy of the record, and {topic}-{partition} no longer has offset {offset}"

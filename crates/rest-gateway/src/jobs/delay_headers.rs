@@ -72,6 +72,21 @@ pub(super) fn due_ms(record: &ReadRecord, now_ms: i64) -> Result<i64, String> {
     }
 }
 
+/// Sorts records that are read at `now_ms` as if each had been read when it was written. The queue
+/// delivers overdue records in the order in which it receives them.
+///
+/// Records that were due when they were written keep their order, whatever their timestamps.
+pub(super) fn in_due_order(records: Vec<ReadRecord>, now_ms: i64) -> impl Iterator<Item = ReadRecord> {
+    let mut written_ms = 0;
+    let with_time = |record: ReadRecord| {
+        written_ms = record.timestamp.min(now_ms).max(written_ms);
+        (due_ms(&record, now_ms).unwrap_or(0).max(written_ms), record)
+    };
+    let mut records: Vec<_> = records.into_iter().map(with_time).collect();
+    records.sort_by_key(|(due_ms, _)| *due_ms);
+    records.into_iter().map(|(_, record)| record)
+}
+
 fn resembles_time(name: &str) -> bool {
     let mut letters = name.to_ascii_lowercase();
     letters.retain(|letter| letter.is_ascii_alphabetic());
@@ -105,6 +120,19 @@ mod tests {
         assert_eq!(due(both), 900_000_000_000);
         // `NTAw` is `500` in base64.
         assert_eq!(due(r#"[{"key": "dmq-delay-ms", "value": {"base64": "NTAw"}}]"#), 1_500);
+    }
+
+    #[test]
+    fn overdue_records_are_ordered_by_their_due_time() {
+        let delayed = |ms: u32| record(&format!(r#"[{{"key": "dmq-delay-ms", "value": "{ms}"}}]"#));
+        let immediate = |timestamp| ReadRecord { timestamp, ..record("[]") };
+        let records = [delayed(4_000), delayed(3_000), immediate(1_200), immediate(900), immediate(4_500)];
+        let records = records
+            .into_iter()
+            .zip(0..)
+            .map(|(it, offset)| ReadRecord { offset: common::Offset(offset), ..it });
+        let offsets: Vec<i64> = in_due_order(records.collect(), 9_000).map(|it| it.offset.0).collect();
+        assert_eq!(offsets, [2, 3, 1, 4, 0]);
     }
 
     #[test]

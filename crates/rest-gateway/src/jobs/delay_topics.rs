@@ -34,7 +34,7 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
-    delay_headers::{due_ms, is_time, job_id},
+    delay_headers::{due_ms, in_due_order, is_time, job_id},
     delayed_record::DelayedRecord,
     due_records::DueRecords,
     placement::Placement,
@@ -184,9 +184,20 @@ impl Delivery {
         }
     }
 
+    /// Mirrors and restores fill read-only topics with records that another queue has delivered.
+    fn is_read_only(&self) -> bool {
+        self.context.image.read(|state| {
+            let topic = state.topic(self.topic.name.as_str());
+            topic.is_some_and(|topic| settings::topic_config::is_read_only(&topic.configs))
+        })
+    }
+
     /// Enqueues the records of a partition until the task ends.
     async fn read_partition(&self, partition: i32) {
         loop {
+            while self.is_read_only() {
+                sleep(CHECK_INTERVAL).await;
+            }
             let Err(problem) = self.read_records(partition).await else { continue };
             let topic = &self.topic.name;
             tracing::warn!(event = "jobs.delay_topic", %topic, partition, "cannot read a delay topic: {problem}");
@@ -220,12 +231,16 @@ impl Delivery {
                         None => Err(problem),
                     },
                 )?;
+            if self.is_read_only() {
+                return Ok(());
+            }
             if from == Some(page.next) {
                 self.pause_if_stopping().await;
                 continue;
             }
             let mut jobs = Vec::with_capacity(page.records.len());
-            for record in page.records {
+            let now_ms = self.context.partitions.services().wall_clock().now().ms;
+            for record in in_due_order(page.records, now_ms) {
                 jobs.push(self.new_job(record).await?);
             }
             if let error @ Some(_) = page.undecodable {

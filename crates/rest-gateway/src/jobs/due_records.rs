@@ -89,8 +89,8 @@ impl DueRecords<'_> {
         jobs.sort_by_key(|job| job.due);
         let bodies = join_all(jobs.iter().map(|job| self.body(&job.id, &job.body))).await;
         let target = self.context.image.read(|state| state.topic(self.target.as_str()).cloned());
-        let defaults = self.context.partitions.services().config().topic_defaults();
-        let is_compacted = target.is_none_or(|target| defaults.apply_to(&target).cleanup_policy.compact);
+        let records = &self.context.records;
+        let is_compacted = target.is_none_or(|target| records.settings_of(&target).cleanup_policy.compact);
         let (mut sequences, mut first_of_key) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
         for (job, body) in jobs.into_iter().zip(bodies) {
             let key = job.order_key.filter(|_| is_compacted);
@@ -129,8 +129,8 @@ impl DueRecords<'_> {
         record.partition = delayed.partition(first, partitions);
         let time_limit = |partition| self.failures.time_limit(partition);
         let key = delayed.idempotency_key;
-        let codec = records::codec_of_copy(u64::try_from(body.len()).unwrap_or(u64::MAX));
-        let written = records::write_record(gateway, target, &record, key, codec, &time_limit).await;
+        let written = records::write_copy(gateway, &topic, &record, key, &time_limit).await;
+        let written = written.map(|written| written.partition);
         self.failures.update(&written);
         written.map(drop)
     }

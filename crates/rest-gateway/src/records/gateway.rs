@@ -22,6 +22,7 @@ use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse};
 use replica_manager::partition::Partitions;
 use runtime::{Shutdown, clock, quotas::BROKER_CLIENT_IDS};
 use serde::de::DeserializeOwned;
+use settings::topic_config::TopicConfig;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::Instant,
@@ -129,6 +130,11 @@ impl RecordGateway {
                 problems::unknown_topic(name)
             }
         })
+    }
+
+    /// Returns the settings of a topic, with the defaults of this broker.
+    pub(crate) fn settings_of(&self, topic: &Topic) -> TopicConfig {
+        self.partitions.services().config().topic_defaults().apply_to(topic)
     }
 
     /// Returns an error if the topic does not have this partition.

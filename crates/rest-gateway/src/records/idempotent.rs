@@ -34,7 +34,7 @@ use uuid::Uuid;
 use super::{decoded_record::DecodedRecord, gateway::RecordGateway, problems};
 
 /// How long to try to write a batch.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -47,6 +47,9 @@ const VERSION_WITH_NAMES: i16 = 12;
 
 /// An upper bound for the bytes of a request around its batch.
 const REQUEST_OVERHEAD_BYTES: usize = 400;
+
+/// A copy of at least this size, in bytes, is compressed even if its topic would accept it.
+const COMPRESSED_BYTES_MIN: u32 = 1 << 20;
 
 /// All in-sync replicas must acknowledge the batch.
 const ACKS_ALL: i16 = -1;
@@ -61,29 +64,30 @@ pub(crate) async fn write(
     records: &[NewRecord],
     key: Uuid,
 ) -> Vec<RecordOutcome> {
-    write_within(gateway, topic, records, key, Compression::None, &|_| DELIVERY_TIMEOUT).await
+    let identity = ProducerIdentity::new(key, topic, &to_json(records));
+    write_within(gateway, topic, records, identity, Compression::None, &|_| DELIVERY_TIMEOUT).await
 }
 
-/// Writes one record with an idempotency key.
-pub(crate) async fn write_one(
+/// Writes the copy of a record from another topic. A repeated call with the same key and record
+/// does not write it again.
+///
+/// The original may have been compressed, so a copy that the topic could refuse is compressed too.
+pub(crate) async fn write_copy(
     gateway: &RecordGateway,
     topic: &Topic,
     record: &NewRecord,
     key: Uuid,
-    codec: Compression,
-) -> Result<WrittenRecord, Problem> {
-    write_one_within(gateway, topic, record, key, codec, &|_| DELIVERY_TIMEOUT).await
-}
-
-async fn write_one_within(
-    gateway: &RecordGateway,
-    topic: &Topic,
-    record: &NewRecord,
-    key: Uuid,
-    codec: Compression,
     time_limit: TimeLimit<'_>,
 ) -> Result<WrittenRecord, Problem> {
-    match write_within(gateway, topic, std::slice::from_ref(record), key, codec, time_limit).await.pop() {
+    let records = std::slice::from_ref(record);
+    let json = to_json(records);
+    // The JSON is at least as large as the record.
+    let (identity, bytes) = (ProducerIdentity::new(key, topic, &json), json.len() + REQUEST_OVERHEAD_BYTES);
+    drop(json);
+    let bytes_max = gateway.settings_of(topic).max_message_bytes.min(COMPRESSED_BYTES_MIN);
+    let is_large = u32::try_from(bytes).unwrap_or(u32::MAX) >= bytes_max;
+    let codec = if is_large { Compression::Zstd } else { Compression::None };
+    match write_within(gateway, topic, records, identity, codec, time_limit).await.pop() {
         Some(RecordOutcome::Written(written)) => Ok(written),
         Some(RecordOutcome::Problem { problem }) => Err(*problem),
         None => Err(Problem::new(ErrorCode::Internal, "the write returned no result for the record")),
@@ -94,11 +98,10 @@ async fn write_within(
     gateway: &RecordGateway,
     topic: &Topic,
     records: &[NewRecord],
-    key: Uuid,
+    identity: ProducerIdentity,
     codec: Compression,
     time_limit: TimeLimit<'_>,
 ) -> Vec<RecordOutcome> {
-    let identity = ProducerIdentity::new(key, topic, records);
     let mut batches: BTreeMap<PartitionId, BatchBuilder> = BTreeMap::new();
     // The partition of each record, and its index in the batch.
     let mut positions = Vec::with_capacity(records.len());
@@ -125,19 +128,9 @@ async fn write_within(
     outcomes.collect()
 }
 
-/// Writes one record, and returns its partition. A repeated call with the same key and record does
-/// not write it again.
-pub(crate) async fn write_record(
-    gateway: &RecordGateway,
-    topic: &str,
-    record: &NewRecord,
-    key: Uuid,
-    codec: Compression,
-    time_limit: TimeLimit<'_>,
-) -> Result<PartitionId, Problem> {
-    let topic = gateway.topic(topic).await?;
-    let written = write_one_within(gateway, &topic, record, key, codec, time_limit).await?;
-    Ok(written.partition)
+/// Serializing the API's own types cannot fail.
+fn to_json(records: &[NewRecord]) -> Vec<u8> {
+    serde_json::to_vec(records).unwrap_or_default()
 }
 
 /// Adds a record to the batch of its partition. Returns the partition and the index in the batch.
@@ -165,11 +158,9 @@ struct ProducerIdentity(u64);
 impl ProducerIdentity {
     /// Hashes key, topic and records. The result must be the same on every broker and in every
     /// version.
-    fn new(key: Uuid, topic: &Topic, records: &[NewRecord]) -> Self {
-        // Serializing the API's own types cannot fail.
-        let records = serde_json::to_vec(records).unwrap_or_default();
+    fn new(key: Uuid, topic: &Topic, records_json: &[u8]) -> Self {
         let hash = Fnv1a::default().bytes(key.as_bytes()).bytes(topic.topic_id.0.as_bytes());
-        Self(hash.bytes(&records).value())
+        Self(hash.bytes(records_json).value())
     }
 
     fn stamp(self) -> ProducerStamp {
@@ -278,7 +269,16 @@ impl<'a> Delivery<'a> {
             let pending = connection.start(request, VERSION_WITH_NAMES, REPLICATION_TIMEOUT).await?;
             pending.response().await
         };
-        match exchange.await {
+        let response = tokio::select! {
+            biased;
+            response = exchange => response,
+            () = self.gateway.image.wait_for_failure(leader) => {
+                self.in_doubt = true;
+                let detail = format!("the leader (broker {leader}) has failed");
+                return Err(DeliveryError::Retry(Problem::new(ErrorCode::LeaderUnreachable, detail)));
+            }
+        };
+        match response {
             Ok(response) => {
                 self.gateway.record_response(leader);
                 self.check_response(&response)

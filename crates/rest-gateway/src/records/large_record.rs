@@ -7,7 +7,7 @@ use http_api::{
     ErrorCode, Problem,
     records::{ReadRecord, RequestedFormat},
 };
-use kafka_client::{Compression, Consumer, ConsumerOptions, Record, StartAt, TopicPartition};
+use kafka_client::{Consumer, ConsumerOptions, Record, StartAt, TopicPartition};
 use runtime::blocking;
 use tokio::{sync::MutexGuard, time::timeout};
 
@@ -15,15 +15,6 @@ use super::{convert, gateway::RecordGateway, stream::from_consume_error};
 
 /// The timeout for reading from the leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A record of at least this size, in bytes, is compressed when it is copied to another topic. The
-/// original may have been compressed, and the topic may otherwise reject the copy.
-const COMPRESSED_BYTES_MIN: u64 = 1 << 20;
-
-/// Returns the codec for a copy of a record with about this size.
-pub(crate) fn codec_of_copy(size_bytes: u64) -> Compression {
-    if size_bytes < COMPRESSED_BYTES_MIN { Compression::None } else { Compression::Zstd }
-}
 
 /// A record that is too large for a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -42,9 +42,9 @@ mod transactional_producers;
 mod writers;
 
 pub use gateway::RecordGateway;
-pub(super) use idempotent::{write_one, write_record};
+pub(super) use idempotent::{DELIVERY_TIMEOUT, write_copy};
 pub(super) use import::{__path_import, import};
-pub(super) use large_record::{LargeRecord, RecordPart, codec_of_copy};
+pub(super) use large_record::{LargeRecord, RecordPart};
 pub(super) use leased::{ConversionError, LeasedRange, RecordMemory, convert_leased};
 pub(super) use problems::offset_after_undecodable;
 pub(super) use produce::{__path_produce, produce};

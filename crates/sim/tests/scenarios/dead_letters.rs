@@ -12,13 +12,16 @@ use kafka_wire::{
 use metadata_client::api;
 use record_batch::{BatchBuilder, Compression};
 use serde_json::{Value, json};
-use sim::{SimCluster, eventually, scenario};
+use sim::{SimCluster, eventually, scenario, sleep_ms};
 
-use crate::support::{
-    BrokerFixture,
-    groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
-    kafka::{batch, produce_request, produce_undecodable},
-    metadata::{create_topic, delete_topic, find_topic, id_of_topic},
+use crate::{
+    support::{
+        BrokerFixture,
+        groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
+        kafka::{batch, produce_request, produce_undecodable},
+        metadata::{PUSH_MS, create_topic, delete_topic, find_topic, id_of_topic},
+    },
+    waiting_records::configure,
 };
 
 const SETTINGS: &[&str] =
@@ -445,4 +448,65 @@ fn only_dead_letters_with_a_copy_are_redriven_to_the_successor_of_a_purged_topic
             dead_letters(&broker, remaining).await;
         });
     }
+}
+
+/// Writes records to the empty topic `states`, and rejects them from the last to the first.
+async fn reject_backwards(broker: &BrokerFixture, records: Value) {
+    let count = records.as_array().unwrap().len();
+    let written = broker.post("/api/v1/topics/states/records", &json!({"records": records})).await;
+    assert_eq!(written.status, 200);
+    let poll = json!({"topics": ["states"], "maxWaitMs": 20_000, "leaseMs": 60_000});
+    let polled = post_to_group(broker, "poll", poll).await;
+    for offset in (0..count).rev() {
+        let record = json!([{"topic": "states", "partition": 0, "offset": offset}]);
+        post_to_group(broker, "ack", json!({"lease": polled["lease"], "records": record, "reject": true}))
+            .await;
+    }
+    dead_letters(broker, count).await;
+}
+
+/// Returns the offsets to which a redrive writes the dead letters.
+async fn redrive(broker: &BrokerFixture) -> Value {
+    let sent = post_to_group(broker, "redrive", json!({"dryRun": false})).await;
+    sent["deadLetters"].as_array().unwrap().iter().map(|letter| letter["offset"].clone()).collect()
+}
+
+#[test]
+fn a_redrive_keeps_the_order_of_a_key_in_a_compacted_topic() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        create_topic(cluster, "states", 1, &[101]).await;
+        configure(cluster, "states", ("cleanup.policy", "compact")).await;
+        // Random bytes do not fit into the lower limit, even when they are compressed.
+        let value: String = std::iter::repeat_with(fastrand::alphanumeric).take(4_000).collect();
+        reject_backwards(&broker, json!([{"key": "k", "value": value}, {"key": "k", "value": null}])).await;
+        configure(cluster, "states", ("max.message.bytes", "1000")).await;
+        assert_eq!(redrive(&broker).await, json!([null, null]), "the tombstone waits for the value");
+        configure(cluster, "states", ("max.message.bytes", "10000")).await;
+        assert_eq!(redrive(&broker).await, json!([3, 2]));
+    });
+}
+
+#[test]
+fn a_redrive_compresses_a_record_that_does_not_fit_otherwise() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        create_topic(cluster, "states", 1, &[101]).await;
+        sleep_ms(PUSH_MS).await;
+        reject_backwards(&broker, json!([{"value": "x".repeat(4_000)}])).await;
+        configure(cluster, "states", ("max.message.bytes", "1000")).await;
+        assert_eq!(redrive(&broker).await, json!([1]));
+    });
+}
+
+#[test]
+fn a_dead_letter_without_a_copy_is_redriven_if_the_clock_of_its_producer_was_ahead() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        create_topic(cluster, "states", 1, &[101]).await;
+        set_group_config(&broker, "errors.deadletterqueue.copy.record.enable", "false").await;
+        let timestamp = runtime::clock::timestamp_ms() + 60_000;
+        reject_backwards(&broker, json!([{"value": "v", "timestamp": timestamp}])).await;
+        assert_eq!(redrive(&broker).await, json!([1]));
+    });
 }

@@ -1,6 +1,8 @@
 //! A leader that is replaced during its session has no sign of it. It still sends no stale
 //! responses.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use common::{BrokerId, Offset, PartitionId, TopicName};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
@@ -184,19 +186,16 @@ async fn start_with_remote_leader(cluster: &SimCluster, job_replicas: &[i32]) ->
     broker
 }
 
-/// Lets broker 102 hang while requests wait there. Then sends a request that they must notice, and
-/// returns the time since then.
-async fn hang_and_post(broker: &BrokerFixture, path: &str, body: Value) -> Stopwatch {
+/// Lets broker 102 hang while requests wait there, and writes a record to its successor. Returns
+/// the time since then.
+async fn hang_and_write(broker: &BrokerFixture) -> Stopwatch {
     sleep_ms(2_000).await;
     broker.cluster.pause(102, 60_000).await;
     wait_until_offline(&broker.cluster, 102).await;
     sleep_ms(PUSH_MS).await;
-    assert!(broker.post(path, &body).await.status.is_success());
+    let records = json!({"records": [{"value": "v"}]});
+    assert_eq!(broker.post("/api/v1/topics/orders/records", &records).await.status, 200);
     Stopwatch::start()
-}
-
-async fn hang_and_write(broker: &BrokerFixture) -> Stopwatch {
-    hang_and_post(broker, "/api/v1/topics/orders/records", json!({"records": [{"value": "v"}]})).await
 }
 
 #[test]
@@ -217,20 +216,6 @@ fn a_delay_topic_does_not_wait_for_a_replaced_leader_that_hangs() {
 }
 
 #[test]
-fn a_worker_does_not_wait_for_a_replaced_owner_that_hangs() {
-    scenario(async |cluster| {
-        let broker = start_with_remote_leader(cluster, &[102, 103, 101]).await;
-        let (take, jobs) = (json!({"maxWaitMs": 30_000}), json!({"jobs": [{"id": "a", "body": 0}]}));
-        let (taken, enqueued) = tokio::join!(
-            broker.post("/api/v1/queues/mail/take", &take),
-            hang_and_post(&broker, "/api/v1/queues/mail/jobs", jobs),
-        );
-        assert_eq!(taken.json::<Value>().unwrap()["jobs"][0]["id"], "a");
-        enqueued.assert_ms(0..=200);
-    });
-}
-
-#[test]
 fn a_stream_does_not_wait_for_a_replaced_leader_that_hangs() {
     scenario(async |cluster| {
         let broker = start_with_remote_leader(cluster, &[101]).await;
@@ -240,4 +225,56 @@ fn a_stream_does_not_wait_for_a_replaced_leader_that_hangs() {
         while !String::from_utf8_lossy(&stream.next_chunk().await.unwrap().unwrap()).contains("data: ") {}
         written.assert_ms(0..=1_200);
     });
+}
+
+#[test]
+fn a_write_with_an_idempotency_key_moves_to_the_successor_of_a_leader_that_hangs() {
+    scenario(async |cluster| {
+        let broker = start_with_remote_leader(cluster, &[101]).await;
+        let (path, records) = ("/api/v1/topics/orders/records", json!({"records": [{"value": "v"}]}));
+        let write = async |key: u128| {
+            let mut request = HttpRequest::post_json(format!("{}{path}", broker.url()), &records);
+            let key = uuid::Uuid::from_u128(key).to_string().parse().unwrap();
+            request.headers.push((http::HeaderName::from_static("idempotency-key"), key));
+            let request = request.timeout(Duration::from_secs(60));
+            HttpClient::new(HttpOptions::default()).send(request).await.unwrap().status
+        };
+        assert_eq!(write(1).await, 200);
+        cluster.pause(102, 60_000).await;
+        let paused = Stopwatch::start();
+        assert_eq!(write(2).await, 200);
+        paused.assert_ms(2_500..=4_000);
+    });
+}
+
+#[test]
+fn long_polls_continue_at_a_new_leader() {
+    for is_hanging in [false, true] {
+        scenario(async move |cluster| {
+            let broker = start_with_remote_leader(cluster, &[102, 103, 101]).await;
+            let take = json!({"maxWaitMs": 30_000});
+            let change = async {
+                sleep_ms(8_000).await;
+                if is_hanging {
+                    cluster.pause(102, 60_000).await;
+                    wait_until_offline(cluster, 102).await;
+                } else {
+                    move_topic(cluster, "orders", &[103, 101]).await;
+                    move_topic(cluster, "__jobs", &[103, 101]).await;
+                }
+                sleep_ms(PUSH_MS).await;
+                broker.post("/api/v1/topics/orders/records", &json!({"records": [{"value": "v"}]})).await;
+                broker.post("/api/v1/queues/mail/jobs", &json!({"jobs": [{"id": "a", "body": 0}]})).await;
+                Stopwatch::start()
+            };
+            let (page, taken, written) = tokio::join!(
+                broker.get("/api/v1/topics/orders/partitions/0/records?offset=0&maxWaitMs=30000"),
+                broker.post("/api/v1/queues/mail/take", &take),
+                change,
+            );
+            assert_eq!(page.json::<Value>().unwrap()["records"][0]["value"], "v");
+            assert_eq!(taken.json::<Value>().unwrap()["jobs"][0]["id"], "a");
+            written.assert_ms(0..=200);
+        });
+    }
 }

@@ -107,6 +107,29 @@ fn each_delay_topic_of_one_name_is_delivered_once() {
     });
 }
 
+#[test]
+fn a_queue_reads_its_topic_only_while_it_is_writable() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        for topic in ["orders", "later"] {
+            create_topic(cluster, topic, 1, &[101]).await;
+        }
+        write_each(&broker, "later", "ab").await;
+        let set_read_only = async |value: &str| {
+            let change = serde_json::from_value(json!({"configs": {"read.only": value}})).unwrap();
+            cluster.call(api::alter_topic("later", &change)).await;
+            sleep_ms(5_000).await;
+        };
+        set_read_only("true").await;
+        let queue = broker.put("/api/v1/queues/later", br#"{"deliverTo": "orders"}"#.to_vec()).await;
+        assert_eq!(queue.status, 200);
+        sleep_ms(5_000).await;
+        assert_eq!(read_all(&broker, "orders").await, "");
+        set_read_only("false").await;
+        assert_eq!(read_all(&broker, "orders").await, "ab");
+    });
+}
+
 /// Writes each character in its own request.
 async fn write_each(broker: &BrokerFixture, topic: &str, values: &str) {
     sleep_ms(PUSH_MS).await;
