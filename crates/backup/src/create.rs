@@ -38,6 +38,8 @@ pub struct CreateOptions {
     pub key: Option<MetadataKey>,
     /// Whether to copy all records, including those that are already in earlier backups.
     pub full: bool,
+    /// Whether to create an incomplete backup if groups cannot be read, instead of failing.
+    pub allow_missing_groups: bool,
     /// The current time, in Unix milliseconds.
     pub now_ms: u64,
 }
@@ -49,6 +51,8 @@ pub struct CreatedBackup {
     pub manifest: Manifest,
     /// The total size of the objects that this backup added.
     pub new_bytes: u64,
+    /// The share groups of another broker that may receive finished records again after a restore.
+    pub inexact_groups: Vec<String>,
 }
 
 /// A group's committed offset for one partition, stored as one line of the group offsets file.
@@ -124,9 +128,10 @@ async fn write(
     let mut attempts = Attempts::default();
     for _ in 0..ATTEMPTS {
         if let Some((cut, topics)) = attempts.copy(source, storage, options).await? {
+            let inexact_groups = cut.inexact_share_groups();
             let manifest = describe(storage, options, id, cut, topics).await?;
             manifest.store(storage).await?;
-            return Ok(CreatedBackup { manifest, new_bytes: attempts.new_bytes });
+            return Ok(CreatedBackup { manifest, new_bytes: attempts.new_bytes, inexact_groups });
         }
     }
     let topics: Vec<&str> = attempts.at_risk.iter().map(String::as_str).collect();
@@ -161,7 +166,7 @@ impl Attempts {
         let needs_pause =
             |topic: &CutTopic| topic.config.cleanup_policy.compact || at_risk.contains(&topic.name);
         let copy_compacted = async {
-            let cut = source.cut(&options.topics).await?;
+            let cut = source.cut(&options.topics, options.allow_missing_groups).await?;
             let mut previous = if options.full { BTreeMap::new() } else { previous(storage, &cut).await? };
             previous.extend(self.copied.clone());
             let stored = storage.list(OBJECTS).await?.into_iter().map(|it| (it.name, it.bytes)).collect();
@@ -404,6 +409,7 @@ async fn describe(
         retention_defaults: cut.metadata.as_deref().map(retention_defaults).unwrap_or_default(),
         broker_defaults: cut.broker_defaults,
         groups,
+        missing_groups: cut.missing_groups,
         keys,
         topics,
     })
@@ -456,6 +462,7 @@ mod tests {
             cluster_id: None,
             partial,
             has_whole_transactions: true,
+            missing_groups: None,
             metadata: None,
             retention_defaults: BTreeMap::new(),
             broker_defaults: BTreeMap::new(),
@@ -479,6 +486,7 @@ mod tests {
         Cut {
             cluster_id: None,
             has_whole_transactions: true,
+            missing_groups: None,
             metadata: None,
             broker_defaults: BTreeMap::new(),
             keys: None,
@@ -487,6 +495,20 @@ mod tests {
             finished: Vec::new(),
             topics: topics.iter().map(topic).collect(),
         }
+    }
+
+    #[test]
+    fn share_groups_of_other_brokers_are_exact_only_at_the_end() {
+        let mut cut = cut(&["a"]);
+        cut.topics[0].partitions = vec![Some((Offset(0), Offset(10)))];
+        for (group, topic, offset) in [("behind", "a", 5), ("finished", "a", 10), ("other", "b", 5)] {
+            let start = kafka_client::CommittedOffset { offset: Offset(offset), metadata: String::new() };
+            let offsets = [(TopicPartition::new(topic, PartitionId(0)), start)];
+            cut.share_groups.insert(group.to_owned(), offsets.into());
+        }
+        assert_eq!(cut.inexact_share_groups(), ["behind"]);
+        cut.metadata = Some(Vec::new());
+        assert!(cut.inexact_share_groups().is_empty());
     }
 
     #[tokio::test]

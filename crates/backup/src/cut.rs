@@ -17,7 +17,7 @@ use std::{
 };
 
 use common::{
-    Offset, PartitionId,
+    Offset, PartitionId, TopicName,
     topic_name::{INTERNAL_TOPICS, JOBS_TOPIC},
 };
 use futures_util::{
@@ -31,8 +31,9 @@ use http_api::{
     kv::KeyList,
 };
 use kafka_client::{
-    Address, Cluster, ClusterError, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, ErrorCode,
-    IsolationLevel, Leader, OffsetSpec, TopicConfigs, TopicPartition, cluster::Metadata,
+    Address, Cluster, ClusterError, ClusterOptions, CommittedOffset, CommittedOffsets, ConfigSource,
+    ConfigValue, ErrorCode, IsolationLevel, Leader, OffsetSpec, TopicConfigs, TopicPartition,
+    cluster::Metadata,
 };
 use metadata_client::{Call, CallError, HttpClient, MetadataClient, api};
 use metadata_core::Record;
@@ -115,6 +116,23 @@ impl Controllers {
         )))
     }
 
+    /// Returns the targets of the queues that read delay topics, by the name of the queue. A queue
+    /// outlives its topic, and reads any other topic with that name from the start.
+    ///
+    /// # Errors
+    /// Returns an error if the controllers or the owners of queues do not respond.
+    pub async fn delay_queues(&self) -> Result<BTreeMap<String, TopicName>, BackupError> {
+        // A read-only `__jobs` is being restored, and gets the positions in the restored topics.
+        let has_queues = self.metadata.call(&api::latest_topics()).await?.iter().any(|topic| {
+            topic.topic_name.as_str() == JOBS_TOPIC && !topic_config::is_read_only(&topic.configs)
+        });
+        if !has_queues {
+            return Ok(BTreeMap::new());
+        }
+        let queues = self.call_any_broker(&api::queues::list()).await?;
+        Ok(queues.into_iter().filter_map(|queue| Some((queue.name, queue.deliver_to?))).collect())
+    }
+
     /// Sends a read to one broker after another, until one of them can process it.
     pub(crate) async fn call_any_broker<T: DeserializeOwned>(
         &self,
@@ -148,7 +166,24 @@ pub(crate) struct Cut {
     pub(crate) share_groups: BTreeMap<String, CommittedOffsets>,
     /// The progress of share groups beyond their offsets.
     pub(crate) finished: Vec<GroupOffset>,
+    /// Why some groups or their progress could not be read.
+    pub(crate) missing_groups: Option<String>,
     pub(crate) topics: Vec<CutTopic>,
+}
+
+impl Cut {
+    /// Returns the share groups that may have finished records after their stored offsets. Only
+    /// the controllers of a DistributedMQ cluster report these records.
+    pub(crate) fn inexact_share_groups(&self) -> Vec<String> {
+        let is_behind = |(partition, start): (&TopicPartition, &CommittedOffset)| {
+            let topic = self.topics.iter().find(|topic| topic.name == partition.topic);
+            let index = usize::try_from(partition.partition.0).ok();
+            let range = topic.zip(index).and_then(|(topic, index)| *topic.partitions.get(index)?);
+            range.is_some_and(|(first, end)| start.offset.max(first) < end)
+        };
+        let groups = self.share_groups.iter().filter(|_| self.metadata.is_none());
+        groups.filter(|(_, offsets)| offsets.iter().any(is_behind)).map(|(id, _)| id.clone()).collect()
+    }
 }
 
 /// A topic at the time of the cut.
@@ -174,6 +209,25 @@ struct Selection {
     partitions: BTreeMap<TopicPartition, Uuid>,
 }
 
+/// Records the first failure to read groups, if the backup may be incomplete.
+struct MissingGroups {
+    is_allowed: bool,
+    reason: Option<String>,
+}
+
+impl MissingGroups {
+    /// Replaces an allowed failure with an empty result.
+    fn tolerate<T: Default>(&mut self, read: Result<T, impl Into<BackupError>>) -> Result<T, BackupError> {
+        match read.map_err(Into::into) {
+            Err(error) if self.is_allowed => {
+                self.reason.get_or_insert_with(|| error.to_string());
+                Ok(T::default())
+            }
+            read => read,
+        }
+    }
+}
+
 type Ends = BTreeMap<TopicPartition, Option<Offset>>;
 
 impl Source {
@@ -189,13 +243,17 @@ impl Source {
     }
 
     /// Takes a cut of the topics in `only`, or of all topics if `only` is empty.
-    pub(crate) async fn cut(&self, only: &BTreeSet<String>) -> Result<Cut, BackupError> {
+    pub(crate) async fn cut(
+        &self,
+        only: &BTreeSet<String>,
+        allow_missing_groups: bool,
+    ) -> Result<Cut, BackupError> {
         for _ in 1..ATTEMPTS {
-            if let (cut, false) = Box::pin(self.try_cut(only)).await? {
+            if let (cut, false) = Box::pin(self.try_cut(only, allow_missing_groups)).await? {
                 return Ok(cut);
             }
         }
-        Ok(Box::pin(self.try_cut(only)).await?.0)
+        Ok(Box::pin(self.try_cut(only, allow_missing_groups)).await?.0)
     }
 
     async fn select(&self, only: &BTreeSet<String>) -> Result<Selection, BackupError> {
@@ -250,7 +308,11 @@ impl Source {
     }
 
     /// Returns a cut, and whether some of its end offsets were read after the hold.
-    async fn try_cut(&self, only: &BTreeSet<String>) -> Result<(Cut, bool), BackupError> {
+    async fn try_cut(
+        &self,
+        only: &BTreeSet<String>,
+        allow_missing: bool,
+    ) -> Result<(Cut, bool), BackupError> {
         let mut selection = self.select(only).await?;
         let broker_defaults = self.broker_defaults(&selection.cluster, selection.metadata.as_deref()).await?;
         let leaders = selection.cluster.topics.values().map(|topic| {
@@ -266,9 +328,10 @@ impl Source {
             None => None,
         };
         // Share groups can be read before the hold, since acknowledgements are never transactional.
-        let share_groups = self.share_groups().await?;
-        let mut progress = ShareProgress::read(self, selection.metadata.as_deref(), &share_groups).await?;
-        let (groups, mut ends, is_whole) = self.read_offsets(&partitions, &mut progress).await?;
+        let mut missing = MissingGroups { is_allowed: allow_missing, reason: None };
+        let (share_groups, mut progress) = self.read_share_groups(&selection, &mut missing).await?;
+        let (groups, mut ends, is_whole) =
+            self.read_offsets(&partitions, &mut progress, &mut missing).await?;
         let is_late = self.add_new_partitions(only, &mut selection, &mut ends).await?;
         let Selection { cluster, metadata, partitions } = selection;
         let partitions: Vec<TopicPartition> = partitions.into_keys().collect();
@@ -309,6 +372,7 @@ impl Source {
             groups,
             finished: progress.into_lines(&share_groups),
             share_groups,
+            missing_groups: missing.reason,
             topics,
         };
         Ok((cut, is_late))
@@ -356,12 +420,28 @@ impl Source {
         Ok(defaults.differences(&topic_defaults(metadata)))
     }
 
+    /// Reads the offsets and the progress of all share groups.
+    async fn read_share_groups(
+        &self,
+        selection: &Selection,
+        missing: &mut MissingGroups,
+    ) -> Result<(BTreeMap<String, CommittedOffsets>, ShareProgress), BackupError> {
+        let mut ids = missing.tolerate(self.cluster.share_group_ids().await)?;
+        if missing.reason.is_some() {
+            ids = missing.tolerate(self.cluster.available_group_ids(true).await)?;
+        }
+        let groups = missing.tolerate(self.share_group_offsets(ids).await)?;
+        let progress = ShareProgress::read(self, selection.metadata.as_deref(), &groups).await;
+        Ok((groups, missing.tolerate(progress)?))
+    }
+
     /// Reads all groups' committed offsets, then the high watermarks. The returned flag is true if
     /// no transaction marker was written in the meantime.
     async fn read_offsets(
         &self,
         partitions: &[TopicPartition],
         progress: &mut ShareProgress,
+        missing: &mut MissingGroups,
     ) -> Result<(BTreeMap<String, CommittedOffsets>, Ends, bool), BackupError> {
         let (jobs, others): (Vec<_>, Vec<_>) =
             partitions.iter().cloned().partition(|partition| partition.topic == JOBS_TOPIC);
@@ -375,7 +455,14 @@ impl Source {
                     progress.refresh_redrives(self).await;
                 }
             };
-            let (groups, ()) = join(self.groups(), marks).await;
+            let groups = async {
+                // Waiting for a coordinator that is known to be missing would outlast the hold.
+                match missing.reason {
+                    Some(_) => self.group_offsets(self.cluster.available_group_ids(false).await?).await,
+                    None => self.groups().await,
+                }
+            };
+            let (groups, ()) = join(Box::pin(groups), marks).await;
             let mut ends = self.offsets(&jobs, OffsetSpec::Latest).await;
             ends.extend(self.offsets(&others, OffsetSpec::Latest).await);
             let in_time = since.elapsed() < Duration::from_millis(HOLD_MS_MAX);
@@ -386,7 +473,7 @@ impl Source {
                 partitions.iter().all(|partition| ends.get(partition).copied().flatten().is_some());
             let is_good = groups.is_ok() && has_ends && (is_whole || self.controllers.is_none());
             if is_good || attempt == ATTEMPTS {
-                return Ok((groups?, ends, is_whole));
+                return Ok((missing.tolerate(groups)?, ends, is_whole));
             }
             attempt += 1;
             sleep(RETRY_PAUSE).await;
@@ -423,11 +510,7 @@ impl Source {
         &self,
         ids: BTreeSet<String>,
     ) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
-        let read = stream::iter(ids).map(async |id| {
-            let offsets = self.cluster.committed_offsets(&id).await?;
-            Ok::<_, BackupError>((id, offsets))
-        });
-        let groups: Vec<_> = read.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await?;
+        let groups = Box::pin(self.cluster.committed_offsets_of(ids)).await?;
         Ok(groups.into_iter().filter(|(_, offsets)| !offsets.is_empty()).collect())
     }
 
@@ -459,7 +542,14 @@ impl Source {
             for committed in offsets.values_mut() {
                 committed.metadata.clear();
             }
-            offsets.extend(self.cluster.share_offsets(&id).await?);
+            if self.controllers.is_some() {
+                offsets.extend(self.cluster.share_offsets(&id).await?);
+            } else {
+                // Other brokers can report a start offset before the first unfinished one.
+                for (partition, (offset, _)) in self.cluster.share_lags(&id).await? {
+                    offsets.insert(partition, CommittedOffset { offset, metadata: String::new() });
+                }
+            }
             Ok::<_, BackupError>((id, offsets))
         });
         read.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await

@@ -73,7 +73,7 @@ struct NewestBackups {
     complete: BTreeMap<usize, BackupScope>,
     /// The topics in each cluster's newest whole-cluster backup.
     current: BTreeMap<usize, BTreeSet<String>>,
-    /// Whether the newest backup of each topic has all of its records.
+    /// Whether the newest backup of each topic has all of its records and groups.
     topics: BTreeMap<(usize, String), bool>,
 }
 
@@ -111,7 +111,8 @@ impl NewestBackups {
         for topic in &manifest.topics {
             let is_deleted = current.is_some_and(|current| !current.contains(&topic.name));
             let key = (cluster, topic.name.clone());
-            let is_complete = topic.partitions.iter().all(|partition| partition.missing.is_empty());
+            let is_complete = manifest.missing_groups.is_none()
+                && topic.partitions.iter().all(|partition| partition.missing.is_empty());
             let is_newest = self.topics.get(&key).is_none_or(|has_all| !has_all && is_complete);
             if is_newest && (manifest.partial || !is_deleted) {
                 self.topics.insert(key, is_complete);
@@ -302,6 +303,20 @@ mod tests {
         assert_eq!(left(&storage).await, [2, 3, 5], "the last backup of `a` is not complete");
         store(&storage, 6, false, &["a", "c"]).await;
         assert_eq!(left(&storage).await, [3, 6]);
+    }
+
+    #[tokio::test]
+    async fn a_backup_without_some_groups_replaces_no_complete_one() {
+        for partial in [false, true] {
+            let storage = ObjectStorage::from(SimulatedStorage::new());
+            store(&storage, 1, partial, &["a"]).await;
+            let mut manifest = Manifest::read(&storage, &names::backup_id(1, 0)).await.unwrap();
+            (manifest.id, manifest.created_ms) = (names::backup_id(2, 0), 2);
+            manifest.missing_groups = Some("no coordinator".to_owned());
+            manifest.store(&storage).await.unwrap();
+            assert!(!manifest.is_complete());
+            assert_eq!(left(&storage).await, [1, 2]);
+        }
     }
 
     #[tokio::test]

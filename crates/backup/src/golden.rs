@@ -59,6 +59,7 @@ fn manifest(files: [StoredFile; 3], object_bytes: u64) -> Manifest {
         cluster_id: Some("demo".to_owned()),
         partial: true,
         has_whole_transactions: true,
+        missing_groups: None,
         metadata: Some(metadata),
         retention_defaults: [("retention.ms".to_owned(), "-1".to_owned())].into(),
         broker_defaults: [("retention.bytes".to_owned(), "-1".to_owned())].into(),

@@ -50,6 +50,9 @@ pub struct Manifest {
     pub broker_defaults: BTreeMap<String, String>,
     /// The offsets of all groups.
     pub groups: StoredFile,
+    /// Why `groups` may lack some groups or their progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_groups: Option<String>,
     /// The key-value store. Absent if it was never used or if the backup is partial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<StoredKeys>,
@@ -176,9 +179,9 @@ pub struct MissingRange {
 impl Manifest {
     pub(crate) const FORMAT: u16 = FORMAT;
 
-    /// Whether the backup contains all records that existed at its cut.
+    /// Whether the backup contains all records and groups that existed at its cut.
     pub fn is_complete(&self) -> bool {
-        self.partitions().all(|partition| partition.missing.is_empty())
+        self.missing_groups.is_none() && self.partitions().all(|partition| partition.missing.is_empty())
     }
 
     /// Whether the backup can replace a lost cluster. A backup of a new, empty cluster cannot.

@@ -68,6 +68,7 @@ async fn store_with(storage: &ObjectStorage, day: u64, objects: &[u8], partial: 
         cluster_id: None,
         partial,
         has_whole_transactions: true,
+        missing_groups: None,
         metadata: None,
         groups: StoredFile { name: groups, bytes: 1, crc32c: 0, encrypted: false },
         keys: None,

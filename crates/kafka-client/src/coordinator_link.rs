@@ -1,6 +1,6 @@
 //! Finds the coordinator of a group or of a transactional id and keeps a connection to it.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use common::BrokerId;
 use futures_util::future::BoxFuture;
@@ -119,6 +119,23 @@ impl CoordinatorLink {
 }
 
 impl Cluster {
+    /// Sorts groups by their coordinators with one request. Omits those that the broker does not
+    /// find, and all of them if it looks up only single groups.
+    pub(crate) async fn coordinators(&self, group_ids: Vec<String>) -> BTreeMap<BrokerId, Vec<String>> {
+        let request = |versions: &ApiVersions| {
+            let version = versions.highest_common::<FindCoordinatorRequest>(i16::MAX);
+            let coordinator_keys =
+                if version >= Some(MULTIPLE_KEYS) { group_ids.clone() } else { Vec::new() };
+            FindCoordinatorRequest { coordinator_keys, ..FindCoordinatorRequest::default() }
+        };
+        let found = self.call_any(request, |_| true).await.map(|response| response.coordinators);
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for coordinator in found.into_iter().flatten().filter(|it| it.error_code.is_none()) {
+            groups.entry(BrokerId(coordinator.node_id)).or_default().push(coordinator.key);
+        }
+        groups
+    }
+
     /// Returns the coordinator of a group. Does not retry.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 //! A group marks a redriven dead letter as finished, but does not list that topic among its
 //! offsets. The Kafka protocol shows the first unfinished offset, and counts later finished ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::{Offset, PartitionId, hex, topic_name::TOPIC_NAME_LENGTH_MAX};
 use http_api::group_reading::FinishedRecords;
@@ -14,10 +14,13 @@ use kafka_wire::messages::{
         DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
     },
 };
+use metadata_client::api;
+use settings::TopicConfig;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
     Mirror, MirrorError,
+    checks::is_distributed_mq,
     groups::LogEnds,
     record_scan::{offset, scan, unreadable},
 };
@@ -31,7 +34,7 @@ const GROUP_HEADER: &[u8] = b"__dlq.errors.group";
 /// The dead-letter topic of a group.
 pub(crate) struct DeadLetters<'a> {
     cluster: &'a Cluster,
-    group: &'a str,
+    pub(crate) group: String,
     pub(crate) topic: String,
     partitions: Vec<PartitionId>,
 }
@@ -91,12 +94,53 @@ impl<'a> DeadLetters<'a> {
     pub(crate) async fn find(
         cluster: &'a Cluster,
         known: &Metadata,
-        group: &'a str,
+        group: &str,
     ) -> Result<Option<Self>, MirrorError> {
-        Ok(topic_name(cluster, group).await?.and_then(|topic| {
-            let partitions = known.topics.get(topic.as_str())?.partition_ids().collect();
-            Some(Self { cluster, group, topic, partitions })
-        }))
+        Ok(topic_name(cluster, group).await?.and_then(|topic| Self::new(cluster, known, group, &topic)))
+    }
+
+    /// Returns `None` if the topic does not exist.
+    pub(crate) fn new(cluster: &'a Cluster, known: &Metadata, group: &str, topic: &str) -> Option<Self> {
+        let partitions = known.topics.get(topic)?.partition_ids().collect();
+        Some(Self { cluster, group: group.to_owned(), topic: topic.to_owned(), partitions })
+    }
+
+    /// Finds the dead letters of groups that were deleted, or have another dead-letter topic now.
+    /// `names` maps the names of the topics in `cluster` to local names.
+    pub(crate) async fn of_former_groups(
+        mirror: &Mirror,
+        cluster: &'a Cluster,
+        known: &Metadata,
+        names: &BTreeMap<String, String>,
+    ) -> Result<Vec<Self>, MirrorError> {
+        let mut here = mirror.controllers.metadata.call(&api::latest_topics()).await?;
+        here.retain(|topic| TopicConfig::new(&topic.configs).accepts_dead_letters);
+        let mut found = Vec::new();
+        for (topic, name) in names {
+            let Some(existing) = known.topics.get(topic.as_str()) else { continue };
+            // Other brokers have no redrives.
+            if here.iter().all(|it| it.topic_name.as_str() != name)
+                || !is_distributed_mq(cluster, topic).await?
+            {
+                continue;
+            }
+            let mut groups = BTreeSet::new();
+            for id in existing.partition_ids() {
+                scan(cluster, &TopicPartition::new(topic.clone(), id), Offset(0), &mut |record| {
+                    let values =
+                        record.headers.iter().filter(|it| it.key == GROUP_HEADER).filter_map(|it| it.value);
+                    groups.extend(values.filter_map(|value| String::from_utf8(value.to_vec()).ok()));
+                })
+                .await?;
+            }
+            let listed = cluster.share_group_ids().await?;
+            for group in groups.iter().filter(|group| !group.is_empty()) {
+                if !listed.contains(group) || topic_name(cluster, group).await?.as_ref() != Some(topic) {
+                    found.extend(Self::new(cluster, known, group, topic));
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// Returns the progress in the partitions that have records.
@@ -106,7 +150,7 @@ impl<'a> DeadLetters<'a> {
             topic_name: topic.clone(),
             partitions: partitions.iter().map(|id| id.0).collect(),
         }]);
-        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: (*group).to_owned(), topics }];
+        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: group.clone(), topics }];
         let coordinator = cluster.connection(cluster.coordinator(group).await?).await?;
         let response = coordinator.call(&DescribeShareGroupOffsetsRequest { groups }).await;
         let groups = response.map_err(ClusterError::from)?.groups;
@@ -154,13 +198,18 @@ pub(crate) async fn copy_progress(
 ) -> Result<(), MirrorError> {
     let source = &mirror.source.cluster;
     let known = source.refresh_all().await?;
+    let mut all = match DeadLetters::of_former_groups(mirror, source, &known, names).await {
+        // The checks have reported this, and the operator has accepted it.
+        Err(error) if crate::groups::is_refusal(&error) => Vec::new(),
+        found => found?,
+    };
     for group in source.share_group_ids().await? {
-        let letters = match DeadLetters::find(source, &known, &group).await {
-            // The checks have reported this, and the operator has accepted it.
-            Err(error) if crate::groups::is_refusal(&error) => None,
-            found => found?,
-        };
-        let Some(letters) = letters else { continue };
+        match DeadLetters::find(source, &known, &group).await {
+            Err(error) if crate::groups::is_refusal(&error) => {}
+            found => all.extend(found?),
+        }
+    }
+    for letters in all {
         let Some(name) = names.get(&letters.topic) else { continue };
         for RedriveProgress { partition, start, .. } in letters.progress().await? {
             let end = ends.get(&TopicPartition::new(name.clone(), partition)).copied().flatten();
@@ -168,7 +217,7 @@ pub(crate) async fn copy_progress(
                 let ranges = vec![[Offset(0), Offset(next - 1)]];
                 let records =
                     FinishedRecords { topic: name.clone(), partition, ranges, unfinished: Vec::new() };
-                backup::restore::groups::finish(&mirror.controllers, &group, records).await?;
+                backup::restore::groups::finish(&mirror.controllers, &letters.group, records).await?;
             }
         }
     }

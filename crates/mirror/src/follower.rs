@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use backup::defaults::BrokerDefaults;
+use backup::{cut::is_internal_topic, defaults::BrokerDefaults};
 use common::{LeaderEpoch, Revision};
 use http_api::TopicInfo;
 use kafka_client::{
@@ -216,6 +216,9 @@ impl<'a> Follower<'a> {
             let existing = existing.get(name.as_str()).copied();
             let result = match known.topics.get(topic.as_str()) {
                 None => Err("the topic does not exist at the source".to_owned()),
+                Some(_) if is_internal_topic(&name) => {
+                    Err(format!("`{name}` is an internal topic; use a mirror with another --prefix"))
+                }
                 Some(found) => {
                     let configs = configs.remove(&topic).unwrap_or_default();
                     let mut desired = DesiredTopic::new(definition, found, &configs, brokers);

@@ -4,11 +4,11 @@
 //! A group can start using the receiving cluster at any time, and its offsets there must then be
 //! left alone. The mirror detects this when the group's offset differs from the last one that the
 //! mirror wrote. The written offsets are kept in the key-value store, where all of a mirror's
-//! processes can see them.
+//! processes can see them. For a switch back, the promotion stores the source's offsets instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{Offset, Revision, hex};
+use common::{Offset, PartitionId, Revision, hex};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_client::{
     Cluster, ClusterError, CommittedOffset, CommittedOffsets, ErrorCode, RequestError, TopicPartition,
@@ -42,6 +42,8 @@ pub(crate) struct CopiedGroups {
     pub(crate) skipped: BTreeSet<String>,
     /// The share groups that the receiving cluster does not support.
     pub(crate) unsupported: BTreeSet<String>,
+    /// The groups whose offsets the source has refused, with the reasons.
+    pub(crate) refused: BTreeMap<String, String>,
 }
 
 /// Copies the offsets of all groups that are not already using the receiving cluster.
@@ -82,7 +84,7 @@ impl<'a> GroupCopier<'a> {
 
     /// Writes the offsets that have changed since the last call. `translate` maps a group's offsets
     /// to their equivalents in the receiving cluster. If that cluster rejects a group, the
-    /// remaining groups are still copied before the error is returned.
+    /// remaining groups are still copied. Only a rejection by this cluster is an error.
     pub(crate) async fn copy(
         &mut self,
         translate: &dyn Fn(CommittedOffsets) -> CommittedOffsets,
@@ -92,6 +94,7 @@ impl<'a> GroupCopier<'a> {
         all.copied += shares.copied;
         all.skipped.extend(shares.skipped);
         all.unsupported = shares.unsupported;
+        all.refused.extend(shares.refused);
         Ok(all)
     }
 }
@@ -146,7 +149,7 @@ impl<'a> OffsetCopier<'a> {
         };
         let mut groups: BTreeMap<String, CommittedOffsets> =
             groups.into_iter().map(|(group, offsets)| (group, translate(offsets))).collect();
-        let mut known = match self.known.take() {
+        let known = match self.known.take() {
             Some(known) => known,
             None => store.written_offsets(name, self.side).await?,
         };
@@ -154,21 +157,42 @@ impl<'a> OffsetCopier<'a> {
         self.copied.retain(|group, offsets| groups.get(group) == Some(&*offsets));
         self.forget_deleted_groups().await?;
         groups.retain(|group, _| !self.copied.contains_key(group));
+        // A poll over REST has converted these groups here, so the source has the other type.
+        let converted = if self.kind == GroupKind::Share && self.side == Side::Source && !groups.is_empty() {
+            source.cluster.available_group_ids(false).await?
+        } else {
+            BTreeSet::new()
+        };
         let (copier, before) = (&*self, &known);
         let copies = stream::iter(groups).map(async |(group, offsets)| {
-            let copy = match copier.copy_group(&group, &offsets, before).await {
+            let kind = if converted.contains(&group) { GroupKind::Consumer } else { copier.kind };
+            let copy = match copier.copy_group(&group, kind, &offsets, before).await {
                 Err(error) if !is_refusal(&error) && !is_unsupported(&error) => return Err(error),
                 copy => copy,
             };
             Ok::<_, MirrorError>((group, offsets, copy))
         });
         let copies: Vec<_> = copies.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await?;
+        self.apply(known, copies)
+    }
+
+    /// Updates the cached state with the results of the groups.
+    fn apply(
+        &mut self,
+        mut known: KnownOffsets,
+        copies: Vec<(String, CommittedOffsets, Result<GroupCopy, MirrorError>)>,
+    ) -> Result<CopiedGroups, MirrorError> {
         let (mut skipped, mut unsupported, mut refusal) = (BTreeSet::new(), BTreeSet::new(), None);
+        let mut refused = BTreeMap::new();
         for (group, offsets, copy) in copies {
             let copy = match copy {
                 Ok(copy) => copy,
                 Err(error) if self.kind == GroupKind::Share && is_unsupported(&error) => {
                     unsupported.insert(group);
+                    continue;
+                }
+                Err(error) if self.side == Side::Source => {
+                    refused.insert(group, error.to_string());
                     continue;
                 }
                 Err(error) => {
@@ -188,8 +212,8 @@ impl<'a> OffsetCopier<'a> {
             return Err(error);
         }
         // A failed copy may have changed the stored offsets.
-        self.known = unsupported.is_empty().then_some(known);
-        Ok(CopiedGroups { copied: self.copied.len(), skipped, unsupported })
+        self.known = (unsupported.is_empty() && refused.is_empty()).then_some(known);
+        Ok(CopiedGroups { copied: self.copied.len(), skipped, unsupported, refused })
     }
 
     /// Operators delete a group in the receiving cluster to have its offsets copied again.
@@ -205,11 +229,12 @@ impl<'a> OffsetCopier<'a> {
     async fn copy_group(
         &self,
         group: &str,
+        kind: GroupKind,
         offsets: &CommittedOffsets,
         before: &KnownOffsets,
     ) -> Result<GroupCopy, MirrorError> {
         let (cluster, prefix) = self.receiver();
-        let current = match self.kind {
+        let current = match kind {
             GroupKind::Consumer => cluster.committed_offsets(group).await?,
             GroupKind::Share => cluster.share_offsets(group).await?,
         };
@@ -226,7 +251,7 @@ impl<'a> OffsetCopier<'a> {
         if plan.offsets.is_empty() {
             return Ok(copy);
         }
-        let written = match self.kind {
+        let written = match kind {
             GroupKind::Consumer => cluster.set_committed_offsets(group, &plan.offsets).await,
             GroupKind::Share => cluster.set_share_offsets(group, &plan.offsets).await,
         };
@@ -272,6 +297,50 @@ impl<'a> OffsetCopier<'a> {
     }
 }
 
+/// Stores the offsets that all groups have at the source in these topics. A switch back replaces
+/// only these, also for groups whose offsets were not copied because they moved earlier.
+pub(crate) async fn store_source_offsets(
+    mirror: &Mirror,
+    topics: &BTreeMap<String, String>,
+) -> Result<(), MirrorError> {
+    let Mirror { name, store, source, .. } = mirror;
+    let mut groups: Vec<_> = source.groups().await?.into_iter().collect();
+    for (group, offsets) in source.share_groups().await? {
+        // The reported start offsets can be lower than the copied ones, and can reach them later.
+        groups.push((group.clone(), source.cluster.share_offsets(&group).await?));
+        groups.push((group, offsets));
+    }
+    let mut ranges: BTreeMap<String, WrittenOffsets> = BTreeMap::new();
+    for (group, offsets) in groups {
+        let hash = group_hash(&group);
+        for (it, committed) in offsets.iter().filter(|(it, _)| topics.contains_key(&it.topic)) {
+            let range = ranges.entry(range_name(&hash, &it.topic, it.partition)).or_default();
+            let possible = range.entry(it.partition).or_default();
+            if !possible.contains(&committed.offset) {
+                possible.push(committed.offset);
+            }
+        }
+    }
+    let known = store.written_offsets(name, Side::Source).await?;
+    ranges.retain(|range, value| known.get(range).is_none_or(|stored| stored.value != *value));
+    let writes = stream::iter(ranges).map(async |(range, value)| {
+        let revision = known.get(&range).map_or(Revision(0), |stored| stored.revision);
+        store.put_written_offsets(name, Side::Source, &range, &value, revision).await.map(drop)
+    });
+    writes.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await
+}
+
+/// Keys contain a hash, since a group id may exceed their maximum length.
+fn group_hash(group: &str) -> String {
+    let hash: [u8; 32] = Sha256::digest(group).into();
+    hex::encode(&hash)
+}
+
+/// `topic` is the name at the source.
+fn range_name(group_hash: &str, topic: &str, partition: PartitionId) -> String {
+    format!("{group_hash}/{topic}/{}", partition.0 / RANGE_PARTITIONS)
+}
+
 /// Whether the error is a permanent rejection of one group, which need not affect the others.
 pub(crate) fn is_refusal(error: &MirrorError) -> bool {
     matches!(error, MirrorError::Cluster(ClusterError::Refused { code, .. }) if !code.is_retriable())
@@ -309,14 +378,12 @@ impl GroupPlan {
         current: &CommittedOffsets,
         known: &KnownOffsets,
     ) -> Self {
-        // Hash the group id, since it may exceed the maximum key length.
-        let hash: [u8; 32] = Sha256::digest(group).into();
-        let group = hex::encode(&hash);
+        let hash = group_hash(group);
         let mut plan = Self::default();
         for (partition, committed) in offsets {
             let id = partition.partition;
             let topic = partition.topic.strip_prefix(prefix).unwrap_or(&partition.topic);
-            let range = format!("{group}/{topic}/{}", id.0 / RANGE_PARTITIONS);
+            let range = range_name(&hash, topic, id);
             let stored = || known.get(&range).map(|stored| stored.value.clone()).unwrap_or_default();
             let written = plan.written.entry(range.clone()).or_insert_with(stored);
             let current = current.get(partition);
@@ -366,8 +433,6 @@ pub(crate) fn positions(
 
 #[cfg(test)]
 mod tests {
-    use common::PartitionId;
-
     use super::*;
 
     fn partition(topic: &str, id: i32) -> TopicPartition {

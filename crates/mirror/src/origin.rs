@@ -5,18 +5,24 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
+use backup::import::ImportTarget;
 use common::{LeaderEpoch, Offset, PartitionId};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::TopicInfo;
 use kafka_client::{Cluster, OffsetSpec, TopicPartition, cluster::TopicMetadata};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
     Mirror, MirrorError,
+    partition_copy::{CopyError, check_epoch},
     record_scan::{offset, scan_range},
 };
 
 /// The number of offsets that are compared at the end of each partition.
 const COMPARED_OFFSETS: i64 = 100;
+
+/// The number of partitions whose epochs are compared concurrently.
+const CONCURRENT_REQUESTS: usize = 16;
 
 /// The error for a partition that [has its own records](has_own_records).
 pub(crate) const OWN_RECORDS: &str = "its last records were written in this cluster; keep them with `dmq mirror \
@@ -28,6 +34,31 @@ pub(crate) fn has_own_records(source: &TopicMetadata, id: PartitionId, last: Opt
     let partition = usize::try_from(id.0).ok().and_then(|index| source.partitions.get(index));
     let epoch = partition.and_then(|partition| partition.leader).map(|leader| leader.epoch);
     epoch.zip(last).is_some_and(|(epoch, last)| epoch.0 >= 0 && last > epoch)
+}
+
+/// Returns a reason if a partition of the read-only topic `copy` ends with a batch that `source`
+/// lacks. Equal end offsets do not show this: a promotion's marker takes the offset of a record.
+pub(crate) async fn check_epochs(
+    mirror: &Mirror,
+    source: &TopicMetadata,
+    copy: &TopicInfo,
+) -> Result<Option<String>, MirrorError> {
+    let ids = copy.partitions.iter().map(|it| it.id).filter(|id| source.partition(*id).is_some());
+    let reasons = stream::iter(ids).map(async |id| {
+        let log = ImportTarget::new(&mirror.controllers, copy.topic_name.as_str(), id).log_end().await?;
+        if has_own_records(source, id, log.leader_epoch) {
+            return Ok(Some(format!("partition {id}: {OWN_RECORDS}")));
+        }
+        let partition = TopicPartition::new(&*source.name, id);
+        let epoch = log.leader_epoch.filter(|_| log.log_end > Offset(0));
+        match check_epoch(&mirror.source.cluster, &partition, epoch, log.log_end).await {
+            Ok(()) => Ok(None),
+            Err(CopyError::Permanent(reason)) => Ok(Some(format!("partition {id}: {reason}"))),
+            Err(CopyError::Temporary(reason)) => Err(MirrorError::Request(reason)),
+        }
+    });
+    let reasons: Vec<Option<String>> = reasons.buffered(CONCURRENT_REQUESTS).try_collect().await?;
+    Ok(reasons.into_iter().flatten().next())
 }
 
 /// Compares the last records of `existing` with those of `topic` at the source. Returns the reason

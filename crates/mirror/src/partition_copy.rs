@@ -125,7 +125,7 @@ async fn offset(source: &Cluster, partition: &TopicPartition, spec: OffsetSpec) 
 
 /// Checks that the source has all records of `epoch` up to `end`. After an unclean election, the
 /// source may have different records at the same offsets.
-async fn check_epoch(
+pub(crate) async fn check_epoch(
     source: &Cluster,
     partition: &TopicPartition,
     epoch: Option<LeaderEpoch>,

@@ -5,7 +5,7 @@ use std::{
     path::PathBuf,
 };
 
-use backup::replicas::ReplicaPolicy;
+use backup::{cut::is_internal_topic, replicas::ReplicaPolicy};
 use common::{Revision, TopicName};
 use http_api::TopicInfo;
 use kafka_client::TopicPartition;
@@ -97,6 +97,7 @@ impl MirrorPlan {
         let replicas = ReplicaPolicy::read(&target.cluster, brokers).await?;
         plan.conflicts.extend(replicas.conflict(definition.replication_factor));
         plan.warnings.extend(Box::pin(checks::missing_features(mirror, &known)).await);
+        let queues = controllers.delay_queues().await?;
         for (topic, state) in included {
             let Some(found) = known.topics.get(topic.as_str()) else { continue };
             let desired =
@@ -104,8 +105,13 @@ impl MirrorPlan {
             let existing = existing.iter().find(|existing| existing.topic_name.as_str() == state.name);
             plan.check(&state.name, &desired, existing, own.get(&topic));
             if let Some(existing) = existing.filter(|it| is_read_only(&it.configs)) {
-                plan.conflicts.extend(Box::pin(origin::check(mirror, &topic, existing)).await.err());
+                let records = Box::pin(origin::check(mirror, &topic, existing)).await.err();
+                let epochs = Box::pin(origin::check_epochs(mirror, found, existing)).await?;
+                let epochs = epochs.map(|reason| format!("topic `{}`, {reason}", state.name));
+                plan.conflicts.extend(records.or(epochs));
             }
+            let queue = queues.get(&state.name).filter(|_| existing.is_none());
+            plan.conflicts.extend(queue.map(|target| queue_conflict(&state.name, target)));
             if mirrored.contains(&state.name) {
                 plan.conflicts.push(format!("another mirror copies to topic `{}`", state.name));
             }
@@ -134,6 +140,9 @@ impl MirrorPlan {
     ) {
         if TopicName::new(name).is_err() {
             self.conflicts.push(format!("`{name}` is not a valid topic name"));
+        }
+        if is_internal_topic(name) {
+            self.conflicts.push(format!("`{name}` is an internal topic; use another --prefix"));
         }
         let is_promoted = own.is_some_and(|own| own.value.phase == Phase::Promoted);
         if existing.is_some_and(|existing| !is_read_only(&existing.configs)) && !is_promoted {
@@ -219,4 +228,11 @@ pub async fn set_stopped(mirror: &Mirror, stopped: bool, external: bool) -> Resu
     }
     (found.value.stopped, found.value.external) = (stopped, external);
     mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
+}
+
+fn queue_conflict(name: &str, target: &TopicName) -> String {
+    format!(
+        "queue `{name}` of this cluster would deliver the copied records to `{target}`; use --prefix, or run \
+         `dmq job delete-queue {name}`"
+    )
 }

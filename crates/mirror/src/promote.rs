@@ -40,7 +40,7 @@ use crate::{
     checks::{self, Selection},
     dead_letters,
     definition::{MirroredTopic, Phase, matches_pattern},
-    groups::{GroupCopier, positions},
+    groups::{GroupCopier, positions, store_source_offsets},
     offsets::{MirrorOffsets, read},
     origin::has_own_records,
     partition_copy::raise_epochs,
@@ -281,6 +281,7 @@ impl<'a> Promotion<'a> {
             ))),
             None => {
                 Box::pin(dead_letters::copy_progress(self.mirror, &self.names, &offsets.target_ends)).await?;
+                Box::pin(store_source_offsets(self.mirror, &self.names)).await?;
                 Ok(copied.skipped)
             }
         }

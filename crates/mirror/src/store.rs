@@ -198,8 +198,8 @@ impl MirrorStore {
         let mut found: BTreeMap<String, Stored<WrittenOffsets>> =
             self.list(&written_prefix(mirror, Side::Target), consistency).await?;
         if side == Side::Source {
-            // Until a group switches back, the source still has the offsets that were copied from
-            // it.
+            // A promotion stores the source's offsets only if they differ from the copied ones, and
+            // only if the source responds.
             found.values_mut().for_each(|copied| copied.revision = Revision(0));
             let prefix = written_prefix(mirror, Side::Source);
             found.extend(self.list::<WrittenOffsets>(&prefix, consistency).await?);

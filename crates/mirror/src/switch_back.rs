@@ -62,6 +62,10 @@ pub struct ReturnedRecords {
     /// The share groups whose offsets are not copied back, because the source does not support
     /// share groups.
     pub unsupported_groups: BTreeSet<String>,
+    /// The groups whose offsets the source has refused, with the reasons.
+    pub refused_groups: BTreeMap<String, String>,
+    /// Whether the copy has ended early because more topics were promoted. Start another one.
+    pub has_new_topics: bool,
 }
 
 /// A partition that is copied back.
@@ -95,6 +99,8 @@ pub struct SwitchBack<'a> {
     topics: ReturnedTopics<'a>,
     /// The copied topics, keyed by their names at the source.
     promoted: BTreeMap<String, MirroredTopic>,
+    /// The operator's patterns; empty means all promoted topics.
+    patterns: &'a [String],
     /// The subjects of the checks that may fail.
     accepted: &'a [String],
     consumer: Consumer,
@@ -114,7 +120,7 @@ impl<'a> SwitchBack<'a> {
     /// if a check fails, or if one of the clusters does not respond.
     pub async fn new(
         mirror: &'a Mirror,
-        patterns: &[String],
+        patterns: &'a [String],
         accepted: &'a [String],
     ) -> Result<Self, MirrorError> {
         let mut promoted = select_topics(mirror, patterns).await?;
@@ -150,6 +156,7 @@ impl<'a> SwitchBack<'a> {
             partitions,
             topics,
             promoted,
+            patterns,
             accepted,
             consumer,
             writer,
@@ -190,7 +197,8 @@ impl<'a> SwitchBack<'a> {
     }
 
     /// Copies new records and the committed offsets of the groups. `report` is called regularly.
-    /// Returns when the source has all records, or never if `follow` is set.
+    /// Returns when the source has all records, unless `follow` is set. Also returns as soon as
+    /// there are [new topics](ReturnedRecords::has_new_topics).
     ///
     /// # Errors
     /// Returns an error if another client writes to the source, or if one of the clusters does not
@@ -214,6 +222,9 @@ impl<'a> SwitchBack<'a> {
                 self.copy_groups().await?;
                 next_groups = Instant::now() + GROUPS_INTERVAL;
                 report(self.returned.clone());
+                if self.has_new_topics().await? {
+                    return Ok(ReturnedRecords { has_new_topics: true, ..self.returned });
+                }
             }
             if is_idle && !follow && self.is_complete().await {
                 let failures = Box::pin(self.check()).await?;
@@ -224,6 +235,16 @@ impl<'a> SwitchBack<'a> {
                 }
             }
         }
+    }
+
+    /// Whether a matching topic was promoted after this copy had begun.
+    async fn has_new_topics(&self) -> Result<bool, MirrorError> {
+        let states = self.mirror.store.topics(&self.mirror.name).await?;
+        Ok(states.iter().any(|(topic, state)| {
+            is_selected(self.patterns, topic, &state.value)
+                && !self.promoted.contains_key(topic)
+                && !self.topics.delay_topics.contains(&state.value.name)
+        }))
     }
 
     /// Fails if a topic has new partitions, whose records this process does not read.
@@ -241,6 +262,11 @@ impl<'a> SwitchBack<'a> {
     /// Returns the reasons why the source differs, although all readable records are copied.
     async fn check(&self) -> Result<Vec<Check>, MirrorError> {
         let mut failures = self.topics.check().await?;
+        for (group, reason) in &self.returned.refused_groups {
+            let advice = "allow Read on the group there, or delete it there if it has another type";
+            let detail = format!("the source refuses its offsets: {reason}; {advice}");
+            failures.push(Check::failure(&format!("group {group}"), detail));
+        }
         let cluster = &self.mirror.target.cluster;
         let specs = || self.partitions.keys().map(|here| (here.clone(), OffsetSpec::Latest));
         let ends = cluster.offsets_as(IsolationLevel::ReadUncommitted, specs()).await?;
@@ -341,6 +367,7 @@ impl<'a> SwitchBack<'a> {
         };
         let copied = self.groups.copy(&translate).await?;
         self.returned.unsupported_groups = copied.unsupported;
+        self.returned.refused_groups = copied.refused;
         (self.returned.groups, self.returned.skipped_groups) = (copied.copied, copied.skipped);
         Ok(())
     }
@@ -357,6 +384,11 @@ impl<'a> SwitchBack<'a> {
     }
 }
 
+fn is_selected(patterns: &[String], topic: &str, state: &MirroredTopic) -> bool {
+    state.phase == Phase::Promoted
+        && (patterns.is_empty() || patterns.iter().any(|pattern| matches_pattern(pattern, topic)))
+}
+
 /// Returns the promoted topics that match `patterns`, keyed by their names at the source.
 async fn select_topics(
     mirror: &Mirror,
@@ -364,8 +396,7 @@ async fn select_topics(
 ) -> Result<BTreeMap<String, MirroredTopic>, MirrorError> {
     let mut promoted = BTreeMap::new();
     for (topic, state) in mirror.store.topics(&mirror.name).await? {
-        let is_selected = patterns.iter().any(|pattern| matches_pattern(pattern, &topic));
-        if state.value.phase == Phase::Promoted && (patterns.is_empty() || is_selected) {
+        if is_selected(patterns, &topic, &state.value) {
             promoted.insert(topic, state.value);
         }
     }

@@ -1,8 +1,8 @@
 //! Adapts a restore to a cluster that is smaller than the original one, has no object storage, or
 //! already has queues.
 
-use common::{BrokerStatus, topic_name::JOBS_TOPIC};
-use http_api::{BrokerInfo, TopicInfo};
+use common::BrokerStatus;
+use http_api::BrokerInfo;
 use metadata_client::api;
 use settings::{Configs, TopicConfig, topic_config};
 
@@ -19,7 +19,6 @@ pub(super) async fn plan(
     controllers: &Controllers,
     manifest: &Manifest,
     options: &RestoreOptions,
-    existing: &[TopicInfo],
     plan: &mut RestorePlan,
 ) -> Result<(), BackupError> {
     let brokers = controllers.metadata.call(&api::brokers()).await?;
@@ -32,17 +31,8 @@ pub(super) async fn plan(
         }
         plan.warnings.extend(notes.into_iter().map(|note| format!("topic `{}`: {note}", topic.name)));
     }
-    // A read-only `__jobs` is being restored, and gets the positions in the restored topics.
-    let has_queues = existing
-        .iter()
-        .any(|topic| topic.topic_name.as_str() == JOBS_TOPIC && !topic_config::is_read_only(&topic.configs));
-    if !has_queues {
-        return Ok(());
-    }
-    for queue in controllers.call_any_broker(&api::queues::list()).await? {
-        let is_created = plan.topics.iter().any(|topic| !topic.exists && topic.name == queue.name);
-        if let Some(target) = queue.deliver_to.filter(|_| is_created) {
-            let name = queue.name;
+    for (name, target) in controllers.delay_queues().await? {
+        if plan.topics.iter().any(|topic| !topic.exists && topic.name == name) {
             plan.conflicts.push(format!(
                 "queue `{name}` would deliver all records of the restored topic `{name}` to `{target}` \
                  again; it still has the waiting ones, so create an empty topic, or use another name \

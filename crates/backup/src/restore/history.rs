@@ -9,8 +9,12 @@ use metadata_client::api;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 
-use super::{RestoreOptions, marks};
-use crate::{BackupError, cut::Controllers, manifest::Manifest};
+use super::{RestoreOptions, marks, plan::PlannedTopic};
+use crate::{
+    BackupError,
+    cut::{Controllers, is_internal_topic},
+    manifest::Manifest,
+};
 
 /// A part of a backup that a cluster receives only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +53,10 @@ pub(crate) struct RestoreHistory {
     /// The quorum id of the backup's cluster, or else the id of the backup.
     origin: String,
     skipped: BTreeSet<BackupPart>,
+    /// The backup's cluster-wide broker settings, as `name=value`.
+    broker_settings: Vec<String>,
+    /// A topic of this cluster that is not from the backup, unless the settings are revived.
+    foreign_topic: Option<String>,
 }
 
 impl RestoreHistory {
@@ -58,12 +66,20 @@ impl RestoreHistory {
         manifest: &Manifest,
         options: &RestoreOptions,
         existing: &[TopicInfo],
+        planned: &[PlannedTopic],
     ) -> Result<Self, BackupError> {
         let quorum_of = |record| match record {
             Record::Quorum { quorum_id } => Some(quorum_id),
             _ => None,
         };
-        let quorum = manifest.metadata(storage, options.key.as_ref()).await?.into_iter().find_map(quorum_of);
+        let records = manifest.metadata(storage, options.key.as_ref()).await?;
+        let broker_settings = records.iter().filter_map(|record| match record {
+            Record::BrokerConfigs { broker_id: None, configs } => Some(configs),
+            _ => None,
+        });
+        let broker_settings =
+            broker_settings.flatten().map(|(name, value)| format!("{name}={value}")).collect();
+        let quorum = records.into_iter().find_map(quorum_of);
         let snapshot = controllers.metadata.call(&api::snapshot()).await?;
         let own = snapshot.iter().find_map(|it| quorum_of(Record::from_json(it.get().as_bytes()).ok()?));
         let ids: BTreeSet<_> = existing.iter().map(|topic| topic.topic_id.0).collect();
@@ -79,7 +95,27 @@ impl RestoreHistory {
                 skipped.insert(part);
             }
         }
-        Ok(Self { origin, skipped })
+        let foreign_topic = find_foreign_topic(controllers, manifest, existing, planned).await?;
+        let foreign_topic = foreign_topic.filter(|_| !options.revive.contains(&BackupPart::Settings));
+        Ok(Self { origin, skipped, broker_settings, foreign_topic })
+    }
+
+    /// Whether the cluster-wide broker settings stay unchanged. In a cluster with other topics, the
+    /// retention of the backup's cluster could delete their records.
+    pub(crate) fn skips_broker_settings(&self) -> bool {
+        self.skips(BackupPart::Settings) || self.foreign_topic.is_some()
+    }
+
+    /// Names the cluster-wide broker settings that are skipped because of other topics.
+    pub(super) fn broker_settings_warning(&self) -> Option<String> {
+        let topic = self.foreign_topic.as_ref().filter(|_| !self.skips(BackupPart::Settings))?;
+        let settings = self.broker_settings.join(", ");
+        (!settings.is_empty()).then(|| {
+            format!(
+                "skipping the cluster-wide settings {settings}: they would also apply to existing topics \
+                 such as `{topic}`; to restore them anyway, add `--revive settings`"
+            )
+        })
     }
 
     pub(crate) fn skips(&self, part: BackupPart) -> bool {
@@ -100,4 +136,25 @@ impl RestoreHistory {
     pub(crate) async fn add(&self, controllers: &Controllers, part: BackupPart) -> Result<(), BackupError> {
         marks::write_part(controllers, &self.origin, part).await
     }
+}
+
+/// Returns the name of a topic that no restore of this backup's topics has created.
+async fn find_foreign_topic(
+    controllers: &Controllers,
+    manifest: &Manifest,
+    existing: &[TopicInfo],
+    planned: &[PlannedTopic],
+) -> Result<Option<String>, BackupError> {
+    let planned: BTreeSet<&str> = planned.iter().map(|topic| topic.name.as_str()).collect();
+    let is_unplanned = |name: &str| !is_internal_topic(name) && !planned.contains(name);
+    let others: Vec<_> = existing.iter().filter(|topic| is_unplanned(topic.topic_name.as_str())).collect();
+    if others.is_empty() {
+        return Ok(None);
+    }
+    let origins = marks::read_origins(controllers).await?;
+    let ids: BTreeSet<_> = manifest.topics.iter().map(|topic| topic.id).collect();
+    let is_restored = |topic: &TopicInfo| {
+        origins.get(&topic.topic_id.0).is_some_and(|origin| ids.contains(&origin.original_id))
+    };
+    Ok(others.into_iter().find(|topic| !is_restored(topic)).map(|topic| topic.topic_name.to_string()))
 }

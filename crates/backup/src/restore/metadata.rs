@@ -43,7 +43,10 @@ pub(super) async fn restore(
         return Ok(());
     }
     let mut target = MetadataTarget::new(controllers, restored).await?;
-    for record in records {
+    let is_skipped = |record: &Record| {
+        history.skips_broker_settings() && matches!(record, Record::BrokerConfigs { broker_id: None, .. })
+    };
+    for record in records.into_iter().filter(|record| !is_skipped(record)) {
         target.restore(record).await?;
     }
     if restored.failures.is_empty() {

@@ -10,14 +10,12 @@ use object_storage::ObjectStorage;
 use settings::{Configs, TopicConfig, broker_config, topic_config};
 
 use super::{
-    RestoreOptions, dead_letters, denials, fit,
-    history::{BackupPart, RestoreHistory},
-    jobs::DelayTopics,
+    RestoreOptions, dead_letters, denials, fit, history::RestoreHistory, jobs::DelayTopics,
     marks::TopicOwners,
 };
 use crate::{
     BackupError,
-    cut::Source,
+    cut::{Source, is_internal_topic},
     defaults::{BrokerDefaults, of_protected_topic},
     manifest::{Manifest, PartitionBackup, TopicBackup},
     replicas::ReplicaPolicy,
@@ -96,17 +94,19 @@ impl RestorePlan {
         let is_encrypted = manifest.metadata.as_ref().is_some_and(|metadata| metadata.encrypted);
         let is_full = options.topics.is_empty() && (!is_encrypted || options.key.is_some());
         if is_full {
-            plan.history =
-                Box::pin(RestoreHistory::read(controllers, storage, manifest, options, &existing)).await?;
-            plan.warnings.extend(plan.history.warning());
+            let history =
+                RestoreHistory::read(controllers, storage, manifest, options, &existing, &plan.topics);
+            plan.history = Box::pin(history).await?;
+            plan.warnings
+                .extend(plan.history.warning().into_iter().chain(plan.history.broker_settings_warning()));
         }
-        let restores_settings = is_full && !plan.history.skips(BackupPart::Settings);
+        let restores_settings = is_full && !plan.history.skips_broker_settings();
         let current = controllers.metadata.call(&api::broker_configs(None)).await?.configs;
         let current = broker_config::topic_defaults(&[&current]);
         let known = target.cluster.refresh_all().await?;
         let defaults = BrokerDefaults::read(&target.cluster, &known).await?;
         plan.keep_retention(manifest, defaults, current, restores_settings);
-        Box::pin(fit::plan(controllers, manifest, options, &existing, &mut plan)).await?;
+        Box::pin(fit::plan(controllers, manifest, options, &mut plan)).await?;
         Box::pin(dead_letters::plan(storage, manifest, options, &existing, &mut plan)).await?;
         if options.resume && plan.topics.iter().any(|topic| topic.name == JOBS_TOPIC) {
             let conflicts = DelayTopics::conflicts(controllers, storage, manifest, &existing, &owners);
@@ -118,6 +118,8 @@ impl RestorePlan {
                 "users, ACLs, quotas, settings and keys are encrypted and will be missing without --key-file";
             plan.warnings.push(warning.to_owned());
         }
+        let missing_groups = manifest.missing_groups.iter();
+        plan.warnings.extend(missing_groups.map(|reason| format!("the backup may lack groups: {reason}")));
         if !manifest.has_whole_transactions {
             let warning =
                 "a transaction that ended during the backup may be restored in only some of its partitions";
@@ -173,6 +175,10 @@ impl RestorePlan {
             let objects = topic.partitions.iter().flat_map(|partition| &partition.objects);
             plan.conflicts.extend(protection_conflict(manifest, topic, &options.configs));
             let configs = plan.supported_configs(topic, &options.configs);
+            if !options.configs.is_empty() {
+                topic_config::validate(&configs)
+                    .map_err(|error| BackupError::Request(format!("topic `{name}`: {error}")))?;
+            }
             plan.topics.push(PlannedTopic {
                 original_name: topic.name.clone(),
                 name,
@@ -275,6 +281,9 @@ fn selected_topics<'a>(
         let reason = "job queues cannot be restored separately; replace --topic with --resume";
         return Err(BackupError::Request(reason.to_owned()));
     }
+    if let Some(name) = options.new_name.as_ref().filter(|name| is_internal_topic(name)) {
+        return Err(BackupError::Request(format!("`{name}` is an internal topic; give --as another name")));
+    }
     if options.new_name.is_some() && topics.len() != 1 {
         return Err(BackupError::Request(
             "exactly one topic must be selected to restore it under a new name".to_owned(),
@@ -315,6 +324,7 @@ mod tests {
             cluster_id: None,
             partial: false,
             has_whole_transactions: true,
+            missing_groups: None,
             metadata: None,
             retention_defaults: BTreeMap::new(),
             broker_defaults: BTreeMap::new(),
@@ -428,6 +438,24 @@ mod tests {
         assert_eq!(plan.warnings, ["topic `a`: setting `made.up=1` is not supported"]);
         options.topics = vec!["none".to_owned()];
         assert!(RestorePlan::of(&manifest(), &options, &[], &none, 2).is_err());
+    }
+
+    #[test]
+    fn a_mistyped_override_is_refused_before_anything_changes() {
+        let configs = [("retension.ms".to_owned(), "-1".to_owned())].into();
+        let options = RestoreOptions { configs, ..RestoreOptions::default() };
+        let error = RestorePlan::of(&manifest(), &options, &[], &TopicOwners::default(), 2).unwrap_err();
+        assert!(error.to_string().contains("retension.ms"), "{error}");
+    }
+
+    #[test]
+    fn a_topic_cannot_get_an_internal_name() {
+        for name in common::topic_name::INTERNAL_TOPICS {
+            let (topics, new_name) = (vec!["a".to_owned()], Some(name.to_owned()));
+            let options = RestoreOptions { topics, new_name, ..RestoreOptions::default() };
+            let error = RestorePlan::of(&manifest(), &options, &[], &TopicOwners::default(), 2).unwrap_err();
+            assert!(error.to_string().contains("is an internal topic"), "{error}");
+        }
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub(crate) enum BackupCommand {
         /// Copy all records again, for example after `verify` has found damage
         #[arg(long)]
         full: bool,
-        /// Succeed even if some records could not be copied
+        /// Succeed even if some records or groups could not be copied
         #[arg(long)]
         allow_missing: bool,
     },
@@ -215,9 +215,22 @@ impl BackupCommand {
                     foreign_cluster(bootstrap, source_config).await?
                 };
                 let topics: BTreeSet<String> = topics.into_iter().collect();
-                let options = CreateOptions { topics, key: storage.key()?, full, now_ms: clock::unix_ms() };
+                let (key, now_ms) = (storage.key()?, clock::unix_ms());
+                let options =
+                    CreateOptions { topics, key, full, allow_missing_groups: allow_missing, now_ms };
                 let created =
                     create(&source, &open_storage(&storage.url)?, &options).await.map_err(failure)?;
+                for group in &created.inexact_groups {
+                    let risk = "after a restore, it can also receive some that it has finished";
+                    say!("warning: share group `{group}` has unfinished records; {risk}");
+                }
+                if !created.manifest.has_whole_transactions && source.controllers.is_some() {
+                    say!(
+                        "warning: the brokers did not hold back transaction markers for long enough, so a \
+                         transaction that ended during the backup may be in only some of its partitions; \
+                         check `dmq cluster status`, and create another backup"
+                    );
+                }
                 let report = BackupReport::new(&created.manifest, Some(created.new_bytes));
                 connection.output.emit(&BackupList(vec![report]))?;
                 report_missing(&created.manifest, allow_missing)
@@ -371,6 +384,9 @@ fn report_missing(manifest: &Manifest, allow_missing: bool) -> Result<(), Failur
                 }
             }
         }
+    }
+    if let Some(reason) = &manifest.missing_groups {
+        say!("groups may be missing: {reason}");
     }
     if allow_missing { Ok(()) } else { Err(Failure::failed("the backup is not complete")) }
 }

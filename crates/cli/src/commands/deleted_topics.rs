@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use backup::cut::Controllers;
 use clap::Args;
 use common::{BrokerStatus, TopicId};
 use http_api::{
@@ -130,6 +131,15 @@ impl RestoreArgs {
                 "no deleted topic `{name}` can be restored; `dmq topic deleted` lists those that can"
             )));
         };
+        if let Some(name) = self.new_name.as_ref().filter(|name| *name != found.topic.topic_name.as_str()) {
+            let controllers = Controllers { metadata: client.clone(), http: connection.http() };
+            if let Some(target) = controllers.delay_queues().await.map_err(Failure::failed)?.get(name) {
+                return Err(Failure::failed(format!(
+                    "queue `{name}` would deliver all records of the restored topic to `{target}`; \
+                     choose another name with --as"
+                )));
+            }
+        }
         let request = RestoreTopicRequest { topic_name: self.new_name };
         let topic = match client.call(&api::restore_topic(found.topic.topic_id, &request)).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {

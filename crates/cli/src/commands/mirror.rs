@@ -335,11 +335,27 @@ async fn switch_back(
     accepted: &[String],
     follow: bool,
 ) -> Result<(), Failure> {
-    let back = SwitchBack::new(mirror, topics, accepted).await.map_err(failure)?;
+    let mut records = 0;
+    loop {
+        let back = SwitchBack::new(mirror, topics, accepted).await.map_err(failure)?;
+        let which =
+            if back.deleted().is_empty() { "all records" } else { "all records except the deleted ones" };
+        let returned = Box::pin(copy_back(back, follow)).await?;
+        records += returned.records;
+        if !returned.has_new_topics {
+            let limit = if accepted.is_empty() { "" } else { ", apart from the accepted differences" };
+            say!("the source has {which}{limit}; this command wrote {}", count(records, "record"));
+            return Ok(());
+        }
+        say!("more topics were promoted; copying them too");
+    }
+}
+
+/// Copies one set of promoted topics, and prints the warnings and the progress.
+async fn copy_back(back: SwitchBack<'_>, follow: bool) -> Result<ReturnedRecords, Failure> {
     for (TopicPartition { topic, partition }, Range { start, end }) in back.source_only() {
         say!("{topic}-{partition}: offsets {start} to {end} exist only at the source; groups skip them");
     }
-    let which = if back.deleted().is_empty() { "all records" } else { "all records except the deleted ones" };
     for (TopicPartition { topic, partition }, Range { start, end }) in back.deleted() {
         let name = format!("{topic}-{partition}");
         say!("warning: {name}: offsets {start} to {end} were deleted here before they were copied back");
@@ -350,10 +366,7 @@ async fn switch_back(
         print_progress(&last, &returned);
         last = returned;
     };
-    let returned = back.run(follow, report).await.map_err(failure)?;
-    let limit = if accepted.is_empty() { "" } else { ", apart from the accepted differences" };
-    say!("the source has {which}{limit}; this command wrote {}", count(returned.records, "record"));
-    Ok(())
+    back.run(follow, report).await.map_err(failure)
 }
 
 /// Copies the ACLs and quotas that this cluster lacks, unless the mirror leaves them out.
@@ -407,6 +420,10 @@ fn print_progress(last: &ReturnedRecords, returned: &ReturnedRecords) {
     }
     for group in returned.unsupported_groups.difference(&last.unsupported_groups) {
         say!("the source does not support share groups, so the offsets of `{group}` are not copied back");
+    }
+    for (group, reason) in returned.refused_groups.iter().filter(|it| !last.refused_groups.contains_key(it.0))
+    {
+        say!("warning: the source refuses the offsets of group `{group}`: {reason}");
     }
 }
 

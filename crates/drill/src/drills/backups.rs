@@ -114,7 +114,7 @@ impl TopicBackups {
 
     async fn create(&self) -> Result<Manifest, BackupError> {
         let topics = [self.topic.clone()].into();
-        let options = CreateOptions { topics, key: None, full: false, now_ms: clock::unix_ms() };
+        let options = CreateOptions { topics, now_ms: clock::unix_ms(), ..CreateOptions::default() };
         Ok(create(&self.cluster, &self.storage, &options).await?.manifest)
     }
 

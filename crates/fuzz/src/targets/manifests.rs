@@ -61,6 +61,7 @@ fn backup_manifests() -> Vec<Vec<u8>> {
         cluster_id: None,
         partial: false,
         has_whole_transactions: true,
+        missing_groups: None,
         metadata: Some(file.clone()),
         retention_defaults: [("retention.bytes".to_owned(), "1".to_owned())].into(),
         broker_defaults: [("retention.bytes".to_owned(), "1".to_owned())].into(),

@@ -28,7 +28,7 @@ pub enum RequestError {
         reason: Arc<str>,
     },
     /// The response is larger than the limit.
-    #[error("broker {address}: the response is {size_bytes} bytes long; the maximum is {response_bytes_max}")]
+    #[error("broker {address}: {}", describe_size(*.size_bytes, *.response_bytes_max))]
     ResponseTooLarge {
         /// The broker.
         address: Address,
@@ -68,6 +68,14 @@ pub enum RequestError {
     Encode(#[from] EncodeError),
 }
 
+/// A TLS alert begins with the bytes 21 and 3 (RFC 8446, section 5.1), which look like a size.
+fn describe_size(size_bytes: usize, bytes_max: usize) -> String {
+    if size_bytes >> 16 == 0x1503 {
+        return "the port expects TLS, but this connection is not encrypted".to_owned();
+    }
+    format!("the response is {size_bytes} bytes long; the maximum is {bytes_max}")
+}
+
 impl RequestError {
     /// Whether it is certain that the broker did not receive the request.
     pub fn was_not_received(&self) -> bool {
@@ -87,5 +95,16 @@ impl RequestError {
             | Self::Login { .. }
             | Self::Encode(_) => false,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tls_alert_is_not_reported_as_a_size() {
+        assert!(describe_size(0x1503_0300, 1_000).contains("expects TLS"));
+        assert!(describe_size(2_000, 1_000).contains("2000 bytes"));
     }
 }

@@ -6,13 +6,14 @@ use std::{
 };
 
 use common::{Offset, PartitionId, topic_name::CONSUMER_OFFSETS_TOPIC};
+use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use kafka_wire::{
     ErrorCode,
     messages::{
         ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest,
         list_groups::ListedGroup,
         offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-        offset_fetch::OffsetFetchRequestGroup,
+        offset_fetch::{OffsetFetchRequestGroup, OffsetFetchResponseGroup},
     },
 };
 use tokio::time::Instant;
@@ -29,6 +30,11 @@ use crate::{
 
 /// How long a complete listing waits for the election of coordinators.
 const ELECTION_WAIT: Duration = Duration::from_secs(10);
+
+/// Keeps the responses small, even if each group reads thousands of partitions.
+const GROUPS_PER_REQUEST: usize = 200;
+
+const CONCURRENT_REQUESTS: usize = 16;
 
 /// A group's committed offset for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,25 +138,49 @@ impl Cluster {
     /// # Errors
     /// Returns an error if the coordinator does not respond or refuses.
     pub async fn committed_offsets(&self, group_id: &str) -> Result<CommittedOffsets, ClusterError> {
-        let group = OffsetFetchRequestGroup {
-            group_id: group_id.to_owned(),
-            topics: None,
-            ..OffsetFetchRequestGroup::default()
-        };
-        let request = OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() };
+        let request = fetch_request([group_id.to_owned()]);
         let action = format!("reading the offsets of group `{group_id}`");
         let link = CoordinatorLink::new(self.clone(), CoordinatorKey::Group(group_id.to_owned()));
         let response = link.call_with_retries(&action, &request, FETCH_BY_NAME, fetch_code).await?;
-        let mut offsets = CommittedOffsets::new();
-        for topic in response.groups.into_iter().flat_map(|group| group.topics) {
-            for result in topic.partitions.into_iter().filter(|result| result.committed_offset >= 0) {
-                let partition = TopicPartition::new(topic.name.clone(), PartitionId(result.partition_index));
-                let offset = Offset(result.committed_offset);
-                let metadata = result.metadata.unwrap_or_default();
-                offsets.insert(partition, CommittedOffset { offset, metadata });
-            }
-        }
+        Ok(response.groups.into_iter().flat_map(offsets_of).collect())
+    }
+
+    /// Like [`committed_offsets`](Self::committed_offsets), but with few requests for many groups
+    /// (KIP-699, KIP-709).
+    ///
+    /// # Errors
+    /// Returns an error if a coordinator does not respond or refuses.
+    pub async fn committed_offsets_of(
+        &self,
+        mut group_ids: BTreeSet<String>,
+    ) -> Result<BTreeMap<String, CommittedOffsets>, ClusterError> {
+        let chunks: Vec<Vec<String>> =
+            Vec::from_iter(group_ids.clone()).chunks(GROUPS_PER_REQUEST).map(<[_]>::to_vec).collect();
+        let reads = stream::iter(chunks).map(|ids| self.try_committed_offsets(ids));
+        let groups = reads.buffer_unordered(CONCURRENT_REQUESTS).concat().await;
+        let requested = groups.into_iter().filter(|group| group_ids.remove(&group.group_id));
+        let mut offsets: BTreeMap<_, _> = requested.map(|it| (it.group_id.clone(), offsets_of(it))).collect();
+        // These requests retry, and explain each refusal.
+        let reads = stream::iter(group_ids).map(|id| async move {
+            let committed = self.committed_offsets(&id).await?;
+            Ok::<_, ClusterError>((id, committed))
+        });
+        offsets.extend(reads.buffer_unordered(CONCURRENT_REQUESTS).try_collect::<Vec<_>>().await?);
         Ok(offsets)
+    }
+
+    /// Omits the groups for which anything fails.
+    async fn try_committed_offsets(&self, group_ids: Vec<String>) -> Vec<OffsetFetchResponseGroup> {
+        let reads = self.coordinators(group_ids).await.into_iter().map(|(broker, ids)| async move {
+            let (connection, request) = (self.connection(broker).await.ok()?, fetch_request(ids));
+            connection.start(&request, FETCH_BY_NAME, Duration::ZERO).await.ok()?.response().await.ok()
+        });
+        let groups = join_all(reads).await.into_iter().flatten().flat_map(|response| response.groups);
+        let is_complete = |group: &OffsetFetchResponseGroup| {
+            let mut partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
+            group.error_code.is_none() && partitions.all(|partition| partition.error_code.is_none())
+        };
+        groups.filter(is_complete).collect()
     }
 
     /// Sets the committed offsets of a group that has no members.
@@ -187,6 +217,24 @@ impl Cluster {
         link.call_with_retries(&action, &request, COMMIT_BY_NAME, commit_code).await?;
         Ok(())
     }
+}
+
+fn fetch_request(group_ids: impl IntoIterator<Item = String>) -> OffsetFetchRequest {
+    let group = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
+    OffsetFetchRequest { groups: group_ids.into_iter().map(group).collect(), ..OffsetFetchRequest::default() }
+}
+
+fn offsets_of(group: OffsetFetchResponseGroup) -> CommittedOffsets {
+    let mut offsets = CommittedOffsets::new();
+    for topic in group.topics {
+        for result in topic.partitions.into_iter().filter(|result| result.committed_offset >= 0) {
+            let partition = TopicPartition::new(topic.name.clone(), PartitionId(result.partition_index));
+            let offset = Offset(result.committed_offset);
+            let metadata = result.metadata.unwrap_or_default();
+            offsets.insert(partition, CommittedOffset { offset, metadata });
+        }
+    }
+    offsets
 }
 
 fn select_ids(mut groups: Vec<ListedGroup>, is_share: bool) -> BTreeSet<String> {

@@ -19,8 +19,9 @@ use kafka_wire::{
 use super::{CommittedOffset, CommittedOffsets};
 use crate::{
     cluster::{Cluster, ClusterError},
+    consumer::IsolationLevel,
     coordinator_link::{CoordinatorKey, CoordinatorLink},
-    offsets::TopicPartition,
+    offsets::{OffsetSpec, TopicPartition},
 };
 
 /// The version used for both offset requests. Later versions only add the lag.
@@ -44,7 +45,7 @@ impl Cluster {
         Ok(members.map(|member| member.subscribed_topic_names).collect())
     }
 
-    /// Returns a share group's first unfinished offset in each partition that it reads. Later
+    /// Returns the start offset that a share group reports for each partition that it reads. Later
     /// records may already be finished. The result is empty if the group does not exist.
     ///
     /// # Errors
@@ -55,13 +56,29 @@ impl Cluster {
         Ok(progress.map(|(partition, (start, _))| (partition, committed(start))).collect())
     }
 
-    /// Returns a share group's first unfinished offset in each partition, and the number of
-    /// unfinished offsets if the broker reports it.
+    /// Returns a share group's start offset in each partition, and the number of unfinished offsets
+    /// if the broker reports it.
+    ///
+    /// The start offset that Apache Kafka reports trails the last acknowledgement. For a partition
+    /// without lag, this returns the end offset instead.
     ///
     /// # Errors
-    /// Returns an error if the coordinator does not respond or refuses.
+    /// Returns an error if the coordinator or a leader does not respond or refuses.
     pub async fn share_lags(&self, group_id: &str) -> Result<ShareProgress, ClusterError> {
-        self.share_progress(group_id, i16::MAX).await
+        let progress = self.share_progress(group_id, i16::MAX).await?;
+        let finished = progress.iter().filter(|(_, (_, lag))| *lag == Some(0));
+        let specs: Vec<_> = finished.map(|(partition, _)| (partition.clone(), OffsetSpec::Latest)).collect();
+        let ends = self.offsets_as(IsolationLevel::ReadCommitted, specs).await?;
+        let end = |partition: &TopicPartition| ends.get(partition).copied().flatten();
+        if progress.iter().all(|(partition, (start, _))| end(partition) <= Some(*start)) {
+            return Ok(progress);
+        }
+        // Only a lag that is read after the end shows that all earlier records are finished.
+        let mut progress = self.share_progress(group_id, i16::MAX).await?;
+        for (partition, (start, _)) in progress.iter_mut().filter(|(_, (_, lag))| *lag == Some(0)) {
+            *start = end(partition).map_or(*start, |end| end.max(*start));
+        }
+        Ok(progress)
     }
 
     async fn share_progress(&self, group_id: &str, version: i16) -> Result<ShareProgress, ClusterError> {
@@ -132,4 +149,94 @@ fn alter_code(response: &AlterShareGroupOffsetsResponse) -> ErrorCode {
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let mut codes = [response.error_code].into_iter().chain(partitions.map(|partition| partition.error_code));
     codes.find(|code| !code.is_none()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        future::ready,
+        sync::atomic::{AtomicBool, Ordering},
+    };
+
+    use kafka_wire::{
+        ApiKey,
+        messages::{
+            FindCoordinatorResponse, ListOffsetsResponse,
+            describe_share_group_offsets::{
+                DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
+                DescribeShareGroupOffsetsResponseTopic,
+            },
+            find_coordinator::Coordinator,
+            list_offsets::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
+        },
+    };
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::{
+        ClusterOptions,
+        mock_broker::{MockBroker, MockResponse, ReceivedRequest, metadata},
+    };
+
+    /// All partitions report the start offset 5, and end at 10.
+    fn respond(request: &ReceivedRequest, lags: [i64; 3]) -> MockResponse {
+        match request.header.key {
+            ApiKey::ApiVersions => request.respond_versions(&[
+                (ApiKey::Metadata, 12),
+                (ApiKey::FindCoordinator, 4),
+                (ApiKey::ListOffsets, 7),
+                (ApiKey::DescribeShareGroupOffsets, 1),
+            ]),
+            ApiKey::Metadata => {
+                let brokers = std::slice::from_ref(&request.broker);
+                request.respond(&metadata(brokers, ("t", Uuid::from_u128(1)), &[(1, 0); 3]))
+            }
+            ApiKey::FindCoordinator => {
+                let (host, port) = (request.broker.host.clone(), i32::from(request.broker.port));
+                let found = Coordinator { key: "g".into(), node_id: 1, host, port, ..Default::default() };
+                request.respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
+            }
+            ApiKey::ListOffsets => {
+                let partitions = (0..3).map(|partition_index| ListOffsetsPartitionResponse {
+                    partition_index,
+                    offset: 10,
+                    ..Default::default()
+                });
+                let topic = ListOffsetsTopicResponse { name: "t".into(), partitions: partitions.collect() };
+                request.respond(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
+            }
+            _ => {
+                let partitions = (0..).zip(lags).map(|(partition_index, lag)| {
+                    DescribeShareGroupOffsetsResponsePartition {
+                        partition_index,
+                        start_offset: 5,
+                        lag,
+                        ..Default::default()
+                    }
+                });
+                let topics = vec![DescribeShareGroupOffsetsResponseTopic {
+                    topic_name: "t".into(),
+                    partitions: partitions.collect(),
+                    ..Default::default()
+                }];
+                let groups = vec![DescribeShareGroupOffsetsResponseGroup { topics, ..Default::default() }];
+                request.respond(&DescribeShareGroupOffsetsResponse { groups, ..Default::default() })
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_group_without_lag_starts_at_the_end() {
+        let has_grown = AtomicBool::new(false);
+        let broker = MockBroker::start(move |request| {
+            // Partition 2 gets a record just before its end is read.
+            let is_listed = request.header.key == ApiKey::ListOffsets;
+            let lag = i64::from(has_grown.fetch_or(is_listed, Ordering::Relaxed));
+            ready(respond(&request, [0, 2, lag]))
+        })
+        .await;
+        let cluster = Cluster::new([broker.address.clone()], ClusterOptions::default());
+        let found: Vec<_> = cluster.share_lags("g").await.unwrap().into_values().collect();
+        assert_eq!(found, [(Offset(10), Some(0)), (Offset(5), Some(2)), (Offset(5), Some(1))]);
+    }
 }

@@ -15,6 +15,7 @@ use kafka_wire::{
         },
     },
 };
+use settings::TopicConfig;
 use share::StateKey;
 
 use super::shared::{
@@ -41,6 +42,10 @@ async fn describe_group(
     let group_id = request.group_id;
     let known = match context.share_group(&group_id).await {
         Ok(group) => group.topics,
+        // The marks of redriven dead letters outlive their group, and mirrors copy them.
+        Err((ErrorCode::GROUP_ID_NOT_FOUND, _)) if has_dead_letters(context, request.topics.as_deref()) => {
+            Vec::new()
+        }
         Err((error_code, error_message)) => {
             return DescribeShareGroupOffsetsResponseGroup {
                 group_id,
@@ -71,6 +76,19 @@ async fn describe_group(
         topics,
         ..DescribeShareGroupOffsetsResponseGroup::default()
     }
+}
+
+/// Whether a request names topics, and all of them are dead-letter topics.
+fn has_dead_letters(
+    context: &RequestContext,
+    topics: Option<&[DescribeShareGroupOffsetsRequestTopic]>,
+) -> bool {
+    let accepts = |it: &DescribeShareGroupOffsetsRequestTopic| {
+        context
+            .topic_named(&it.topic_name)
+            .is_some_and(|it| TopicConfig::new(&it.configs).accepts_dead_letters)
+    };
+    topics.is_some_and(|topics| !topics.is_empty() && topics.iter().all(accepts))
 }
 
 async fn describe_topic(

@@ -11,6 +11,7 @@ use coordinator::{
     api::{FetchedPartition, FetchedTopic, OffsetFetch, OffsetFetchTopic},
     records::OffsetCommitValue,
 };
+use futures_util::future::join_all;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -36,6 +37,10 @@ const GROUPS_SINCE: i16 = 8;
 /// First version that identifies topics by id.
 const TOPIC_IDS_SINCE: i16 = 10;
 
+/// Each group waits for a confirmation of its coordinator's leadership. Groups that wait together
+/// share the confirmations.
+const CONCURRENT_GROUPS: usize = 30;
+
 /// The sentinel for a missing offset.
 const NO_OFFSET: i64 = -1;
 
@@ -43,8 +48,10 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: OffsetFetchReq
     let require_stable = request.require_stable;
     if context.version() >= GROUPS_SINCE {
         let mut groups = Vec::with_capacity(request.groups.len());
-        for group in request.groups {
-            groups.push(fetch(&context, group, require_stable).await);
+        let mut requested = request.groups.into_iter();
+        while requested.len() > 0 {
+            let fetches = requested.by_ref().take(CONCURRENT_GROUPS);
+            groups.extend(join_all(fetches.map(|group| fetch(&context, group, require_stable))).await);
         }
         return OffsetFetchResponse { groups, ..OffsetFetchResponse::default() };
     }

@@ -121,7 +121,7 @@ async fn check_share_group(
     let mut checks = Vec::new();
     let letters = DeadLetters::find(&source.cluster, &current.known, group).await?;
     if let Some(letters) = letters.as_ref().filter(|it| selection.names.contains_key(&it.topic)) {
-        checks.extend(Box::pin(check_redrives(selection.mirror, letters, group)).await?);
+        checks.extend(Box::pin(check_redrives(selection.mirror, letters)).await?);
     }
     if progress.is_empty() {
         return Ok(checks);
@@ -177,12 +177,23 @@ async fn expect_dead_letter_topic(
     Ok(())
 }
 
+/// Dead letters can be listed and redriven after their group is deleted.
+pub(super) async fn check_former_groups(
+    selection: &Selection<'_>,
+    current: &CurrentTopics,
+) -> Result<Vec<Check>, MirrorError> {
+    let Selection { mirror, names, .. } = selection;
+    let mut checks = Vec::new();
+    for letters in
+        DeadLetters::of_former_groups(mirror, &mirror.source.cluster, &current.known, names).await?
+    {
+        checks.extend(check_redrives(mirror, &letters).await?);
+    }
+    Ok(checks)
+}
+
 /// Fails if a redrive in this cluster would repeat records, or write them to the wrong topic.
-async fn check_redrives(
-    mirror: &Mirror,
-    letters: &DeadLetters<'_>,
-    group: &str,
-) -> Result<Option<Check>, MirrorError> {
+async fn check_redrives(mirror: &Mirror, letters: &DeadLetters<'_>) -> Result<Option<Check>, MirrorError> {
     let risk = if !mirror.definition.prefix.is_empty() && letters.has_waiting().await? {
         "they name their topics without the prefix, so a redrive here would write to other topics"
     } else if letters.progress().await?.iter().any(|progress| progress.later > 0) {
@@ -190,7 +201,7 @@ async fn check_redrives(
     } else {
         return Ok(None);
     };
-    let subject = format!("dead-letters {group}");
+    let subject = format!("dead-letters {}", letters.group);
     let advice = format!("redrive all of `{}` at the source, or add --accept '{subject}'", letters.topic);
     Ok(Some(Check::failure(&subject, format!("{risk}; {advice}"))))
 }

@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use kafka_client::cluster::Metadata;
 
 pub(crate) use self::{
-    left_behind::in_this_cluster, permissions::of_permissions, topics::of_state, way_back::ReturnedTopics,
+    left_behind::in_this_cluster, permissions::of_permissions, queues::is_distributed_mq, topics::of_state,
+    way_back::ReturnedTopics,
 };
 use crate::{
     Mirror, MirrorError,
@@ -94,6 +95,7 @@ impl Selection<'_> {
             topics,
             offsets,
             or_failure("settings", settings),
+            or_failure("dead-letters", Box::pin(groups::check_former_groups(self, &current)).await),
             or_failure("groups", groups),
             or_failure("queues", queues),
             or_failure("keys", Box::pin(left_behind::at_source(self, &current)).await),

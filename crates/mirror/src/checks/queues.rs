@@ -24,7 +24,7 @@ pub(super) async fn check(
         .topics
         .keys()
         .all(|topic| backup::cut::is_internal_topic(topic) || !selection.leaves_behind(topic, current));
-    let mut checks = Vec::new();
+    let mut checks = check_local_queues(selection).await?;
     for (name, queue) in job_log::read(&source.cluster, &current.known).await? {
         let subject = format!("queue {name}");
         let is_selected = |topic: &String| selection.names.contains_key(topic);
@@ -60,6 +60,25 @@ pub(super) async fn check(
     Ok(checks)
 }
 
+/// A queue of this cluster reads the copy with its name as soon as the copy is writable.
+async fn check_local_queues(selection: &Selection<'_>) -> Result<Vec<Check>, MirrorError> {
+    let Mirror { target, controllers, .. } = selection.mirror;
+    let mut queues = controllers.delay_queues().await?;
+    queues.retain(|name, _| selection.names.values().any(|copy| copy == name));
+    let mut checks = Vec::new();
+    for (name, deliver_to) in queues {
+        let here = target.cluster.refresh_all().await?;
+        if has_unread_records(&target.cluster, &here, &name, &QueueSummary::default()).await? {
+            let detail = format!(
+                "this cluster's queue would deliver the copied records to `{deliver_to}`; delete the queue, \
+                 or trim the topic at the source"
+            );
+            checks.push(Check::failure(&format!("queue {name}"), detail));
+        }
+    }
+    Ok(checks)
+}
+
 /// Fails if this is a DistributedMQ cluster that hides its queues from the user.
 pub(super) async fn check_visibility<'a>(
     cluster: &Cluster,
@@ -81,7 +100,7 @@ pub(super) async fn check_visibility<'a>(
 }
 
 /// Recognizes DistributedMQ by a setting of `topic` that other brokers do not have.
-pub(super) async fn is_distributed_mq(cluster: &Cluster, topic: &str) -> Result<bool, MirrorError> {
+pub(crate) async fn is_distributed_mq(cluster: &Cluster, topic: &str) -> Result<bool, MirrorError> {
     Ok(cluster.topic_configs(topic).await?.values.contains_key("flush.policy"))
 }
 

@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use backup::{defaults::BrokerDefaults, replicas::ReplicaPolicy};
 use explain::text::count;
 use http_api::TopicInfo;
-use kafka_client::ErrorCode;
+use kafka_client::{ErrorCode, cluster::TopicMetadata};
 use metadata_client::api;
 use settings::{TopicConfig, topic_config::is_read_only};
 
-use super::{Check, CurrentTopics, Selection};
+use super::{Check, CurrentTopics, Selection, or_failure};
 use crate::{
     Mirror, MirrorError,
     definition::{MirroredTopic, REPLACED_TOPIC, matches_pattern},
+    origin::check_epochs,
     topic_settings::DesiredTopic,
 };
 
@@ -103,6 +104,7 @@ pub(super) async fn check_settings(
         desired.keep_protection(here);
         if let Some(state) = current.states.get(topic) {
             checks.extend(check_copy(selection, topic, &state.value, here, &desired));
+            checks.extend(Box::pin(check_ends(selection.mirror, found, &state.value, here)).await);
         }
         if is_read_only(configs) && desired.stricter_override.is_none() {
             let detail =
@@ -128,6 +130,23 @@ pub(super) async fn check_settings(
         checks.extend(warning.map(|warning| Check::warning("replicas", warning)));
     }
     Ok(checks)
+}
+
+/// The copying process stores a difference of the logs only after several attempts.
+async fn check_ends(
+    mirror: &Mirror,
+    source: &TopicMetadata,
+    state: &MirroredTopic,
+    here: &TopicInfo,
+) -> Vec<Check> {
+    let is_reported = !state.failures.is_empty() || source.id != state.source_id;
+    // An interrupted promotion may have written its marker, which the lag does not count.
+    if is_reported || !state.promoted_at.is_empty() || !is_read_only(&here.configs) {
+        return Vec::new();
+    }
+    let subject = format!("topic {}", source.name);
+    let reason = check_epochs(mirror, source, here).await;
+    or_failure(&subject, reason.map(|it| it.into_iter().map(|it| Check::failure(&subject, it)).collect()))
 }
 
 /// Finds the problems that the copying process has not seen, because it is stopped or slow.

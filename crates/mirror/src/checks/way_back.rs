@@ -6,7 +6,7 @@ use kafka_client::{OffsetSpec, cluster::Metadata};
 
 use super::{
     Check, job_log, or_failure,
-    queues::{check_visibility, has_unread_records},
+    queues::{check_visibility, has_unread_records, is_distributed_mq},
 };
 use crate::{
     Mirror, MirrorError,
@@ -59,6 +59,20 @@ impl<'a> ReturnedTopics<'a> {
             let failures =
                 problems.map(|all| all.into_iter().map(|it| Check::failure(&subject, it)).collect());
             checks.extend(or_failure(&subject, failures));
+        }
+        checks.extend(or_failure("dead-letters", Box::pin(self.check_former_groups(&known)).await));
+        Ok(checks)
+    }
+
+    /// Dead letters can be listed and redriven after their group is deleted.
+    async fn check_former_groups(&self, known: &Metadata) -> Result<Vec<Check>, MirrorError> {
+        let names = self.names.iter().map(|name| (name.clone(), name.clone())).collect();
+        let mut checks = Vec::new();
+        for letters in
+            DeadLetters::of_former_groups(self.mirror, &self.mirror.target.cluster, known, &names).await?
+        {
+            let problem = self.redrive_problem(&letters).await?;
+            checks.extend(problem.map(|it| Check::failure(&format!("group {}", letters.group), it)));
         }
         Ok(checks)
     }
@@ -118,22 +132,35 @@ impl<'a> ReturnedTopics<'a> {
             problems
                 .push(format!("the source cannot redrive the dead letters in `{topic}`; redrive them here"));
         }
-        if is_returned && self.has_new_redrives(&letters, group).await? {
-            problems.push(format!(
-                "the source lists dead letters of `{topic}` that were redriven here; redrive the others \
-                 here too, and empty the topic at the source with `dmq topic trim`"
-            ));
+        if is_returned {
+            problems.extend(self.redrive_problem(&letters).await?);
         }
         Ok(problems)
     }
 
-    async fn has_new_redrives(&self, here: &DeadLetters<'_>, group: &str) -> Result<bool, MirrorError> {
-        let here: BTreeMap<_, _> = here.progress().await?.into_iter().map(|it| (it.partition, it)).collect();
+    /// Returns a problem if the source lists dead letters that were redriven here.
+    async fn redrive_problem(&self, letters: &DeadLetters<'_>) -> Result<Option<String>, MirrorError> {
+        let DeadLetters { group, topic, .. } = letters;
+        let here: BTreeMap<_, _> =
+            letters.progress().await?.into_iter().map(|it| (it.partition, it)).collect();
         let source = &self.mirror.source.cluster;
         let known = source.refresh_all().await?;
-        let Some(there) = DeadLetters::find(source, &known, group).await? else { return Ok(false) };
-        Ok(there.progress().await?.iter().any(|there| {
+        let name = topic.strip_prefix(&self.mirror.definition.prefix).unwrap_or(topic);
+        let Some(there) = DeadLetters::new(source, &known, group, name) else { return Ok(None) };
+        // DistributedMQ also keeps the marks in a topic that the group no longer uses.
+        if DeadLetters::find(source, &known, group).await?.is_none()
+            && !is_distributed_mq(source, name).await?
+        {
+            return Ok(None);
+        }
+        let has_new_redrives = there.progress().await?.iter().any(|there| {
             here.get(&there.partition).is_some_and(|here| here.start > there.start || here.later > 0)
+        });
+        Ok(has_new_redrives.then(|| {
+            format!(
+                "the source lists dead letters of `{topic}` that were redriven here; redrive the others \
+                 here too, and empty the topic at the source with `dmq topic trim`"
+            )
         }))
     }
 }

@@ -6,9 +6,14 @@ use backup::{
     create::{CreateOptions, create},
     cut::{Controllers, Source},
     manifest::Manifest,
-    restore::{RestoreOptions, plan::RestorePlan, restore},
+    restore::{RestoreOptions, history::BackupPart, plan::RestorePlan, restore},
 };
-use http_api::topics::RestoreTopicRequest;
+use futures_util::{StreamExt as _, stream};
+use http_api::{broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
+use kafka_wire::messages::{
+    OffsetCommitRequest,
+    offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+};
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
 use object_storage::SimulatedStorage;
 use runtime::clock::unix_ms;
@@ -423,5 +428,63 @@ fn a_backup_fails_while_groups_have_no_coordinator() {
         let error = create(&source, &storage, &options).await.unwrap_err().to_string();
         assert!(error.contains("__consumer_offsets-0 has no leader"), "{error}");
         assert!(source.groups().await.is_err());
+
+        create_topic(cluster, "solo", 1, &[102]).await;
+        let topics = ["solo".to_owned()].into();
+        let options = CreateOptions { topics, allow_missing_groups: true, ..options };
+        let manifest = create(&source, &storage, &options).await.unwrap().manifest;
+        assert!(manifest.topic("solo").is_some() && !manifest.is_complete(), "{manifest:?}");
+        assert!(manifest.missing_groups.unwrap().contains("__consumer_offsets-0 has no leader"));
+    });
+}
+
+#[test]
+fn the_retention_of_a_backup_does_not_reach_the_other_topics_of_a_cluster() {
+    scenario(async |cluster| {
+        start_with_records(cluster, &["scratch"], 1).await;
+        let configs = [("log.retention.ms".to_owned(), Some("3600000".to_owned()))].into();
+        cluster.call(api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await;
+        sleep_ms(1_000).await;
+        let recovery = Recovery::begin(cluster).await;
+        create_topic(cluster, "live", 1, &[102]).await;
+        sleep_ms(1_000).await;
+        recovery.restore(RestoreOptions::default()).await;
+        assert!(cluster.call(api::broker_configs(None)).await.configs.is_empty());
+        assert_eq!(cluster.call(api::topic("scratch")).await.configs["retention.ms"], "3600000");
+
+        let revive = [BackupPart::Settings].into();
+        recovery.restore(RestoreOptions { resume: true, revive, ..RestoreOptions::default() }).await;
+        assert_eq!(cluster.call(api::broker_configs(None)).await.configs["log.retention.ms"], "3600000");
+    });
+}
+
+#[test]
+fn a_backup_of_many_groups_has_whole_transactions() {
+    const GROUPS: usize = 3_000;
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["orders"], 1).await;
+        let reset = json!({"to": "latest", "topics": [{"topic": "orders"}], "dryRun": false});
+        post_to_group(&broker, "offsets", reset).await;
+        let partitions = vec![OffsetCommitRequestPartition { committed_offset: 1, ..Default::default() }];
+        let topics =
+            vec![OffsetCommitRequestTopic { name: "orders".into(), partitions, ..Default::default() }];
+        let source = source(cluster).await;
+        let coordinator = source.cluster.coordinator("g").await.unwrap();
+        source.cluster.refresh_all().await.unwrap();
+        let connection = source.cluster.connection(coordinator).await.unwrap();
+        let commits =
+            stream::iter(1..GROUPS).map(|number| {
+                let (group_id, topics) = (format!("group-{number}"), topics.clone());
+                let request = OffsetCommitRequest { group_id, topics, ..Default::default() };
+                let connection = &connection;
+                async move {
+                    connection.start(&request, 8, Duration::ZERO).await.unwrap().response().await.unwrap()
+                }
+            });
+        commits.buffer_unordered(100).count().await;
+        assert_eq!(source.groups().await.unwrap().len(), GROUPS);
+        let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
+        let created = create(&source, &SimulatedStorage::new().into(), &options).await.unwrap();
+        assert!(created.manifest.has_whole_transactions);
     });
 }

@@ -4,6 +4,8 @@ use std::{fs::OpenOptions, io::Write as _, os::unix::fs::OpenOptionsExt as _};
 
 use common::{Offset, PartitionId};
 use kafka_client::{ForeignCluster, TopicPartition};
+use metadata_client::HttpClient;
+use mirror::{Controllers, Mirror, definition::MirrorDefinition};
 use serde_json::json;
 use settings::services_json::{AuthorizationMode, SecurityMode};
 use testkit::{Cluster, DEADLINE, Storage, eventually, wait_until};
@@ -174,8 +176,30 @@ async fn a_mirror_removes_no_records_by_mistake() {
     let start = format!("mirror start old --from {}", addresses(&source));
     expect(&new, &start, 1, &["the source lacks the last records"]).await;
     expect(&new, &format!("{start} --prefix old. -c retenton.ms=1d"), 1, &["retenton.ms"]).await;
+    command(&old, "topic create jobs -p 1").await;
+    expect(&new, &format!("{start} --prefix __ --dry-run"), 1, &["`__jobs` is an internal topic"]).await;
+
+    // A queue outlives its delay topic.
+    for line in [
+        "topic create due -p 1",
+        "topic create old.archive -p 1",
+        "job queue old.archive --deliver-to due",
+        "topic delete old.archive --purge",
+        "topic create other -p 1",
+        "topic delete other",
+    ] {
+        expect(&new, line, 0, &[]).await;
+    }
+    expect(&new, &format!("{start} --prefix old. --dry-run"), 1, &["queue `old.archive` of this"]).await;
+    expect(&new, "topic restore other --as old.archive", 1, &["would deliver all records"]).await;
+    command(&new, "job delete-queue old.archive --force").await;
+
     command(&new, &format!("{start} --prefix old. -c retention.ms=30")).await;
     expect(&new, &format!("{PROMOTE} --dry-run"), 1, &["FAIL  retention"]).await;
+    expect(&new, "consume old.archive", 0, &["theirs"]).await;
+    command(&new, "job queue old.archive --deliver-to due --force").await;
+    expect(&new, &format!("{PROMOTE} --dry-run"), 1, &["FAIL  queue old.archive"]).await;
+    assert_eq!(command(&new, "consume due").await, "");
     assert_eq!(command(&new, "consume archive").await, "ours\n");
 }
 
@@ -191,6 +215,14 @@ async fn dead_letters_move_only_if_a_redrive_stays_correct() {
     rest.post(0, "groups/a_b/ack", &json!({"lease": lease, "reject": true})).await;
     expect(&old, "group dead list a_b", 0, &["0:2 "]).await;
     command(&old, "group dead redrive a_b 0:1 --execute").await;
+    // The marks of this group outlive it.
+    command(&old, "topic create notes -p 1").await;
+    produce(&old, "notes", "note\n").await;
+    let poll = json!({"topics": ["notes"], "maxWaitMs": 20_000});
+    let lease = &rest.post(0, "groups/gone/poll", &poll).await["lease"];
+    rest.post(0, "groups/gone/ack", &json!({"lease": lease, "reject": true})).await;
+    expect(&old, "group dead list gone", 0, &["0:0 "]).await;
+    command(&old, "group dead redrive gone --execute").await;
     let from = addresses(&source);
     command(&new, &format!("mirror start old --from {from}")).await;
     command(&new, &format!("mirror start eu --from {from} --prefix eu.")).await;
@@ -199,7 +231,9 @@ async fn dead_letters_move_only_if_a_redrive_stays_correct() {
     expect(&new, PROMOTE, 1, &["FAIL  dead-letters a_b", "listed again"]).await;
     expect(&new, "group dead redrive a_b --execute", 1, &["unfinished copy"]).await;
     command(&old, "group dead redrive a_b 0:0 --execute").await;
+    expect(&old, "group delete gone", 0, &[]).await;
     expect(&new, PROMOTE, 0, &[]).await;
+    assert!(!command(&new, "group dead list gone").await.contains("0:0 "));
     command(&new, "group dead redrive a_b --execute").await;
     let mails = command(&new, "consume mails").await;
     assert_eq!(["first", "second", "third"].map(|mail| mails.matches(mail).count()), [2; 3], "{mails}");
@@ -208,7 +242,7 @@ async fn dead_letters_move_only_if_a_redrive_stays_correct() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_that_no_mirror_copies_is_named() {
-    let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    let ((source, old), (target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
     command(&old, "topic create mails -p 1").await;
     source.wait_for_metadata().await;
     command(&new, &format!("mirror start old --from {}", addresses(&source))).await;
@@ -219,6 +253,20 @@ async fn data_that_no_mirror_copies_is_named() {
     command(&new, "topic create fresh -p 1").await;
     command(&new, "kv put flag 1").await;
     expect(&new, "mirror back old", 0, &["not copied back: `fresh`\n", "keys such as `flag`"]).await;
+
+    // The migration is repeated. The marker of the promotion has the offset of this record.
+    produce(&old, "mails", "late\n").await;
+    command(&new, "mirror stop old --delete").await;
+    command(&new, "topic config mails -c read.only=true").await;
+    let start = format!("mirror start old --from {} --dry-run", addresses(&source));
+    expect(&new, &start, 1, &["were written in this cluster"]).await;
+    // The promotion does not rely on the plan.
+    let (source, topics) = (vec![addresses(&source)], vec!["mails".to_owned()]);
+    let definition = MirrorDefinition { source, topics, ..MirrorDefinition::default() };
+    let controllers = Controllers { metadata: target.client().clone(), http: HttpClient::default() };
+    let again = Box::pin(Mirror::connect("old".to_owned(), definition, controllers)).await.unwrap();
+    mirror::plan::create(&again).await.unwrap();
+    expect(&new, PROMOTE, 1, &["FAIL  topic mails", "were written in this cluster"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -284,6 +332,15 @@ async fn no_record_overtakes_one_that_the_source_refuses() {
     command(&old, "topic config mails --reset max.message.bytes").await;
     expect(&new, "mirror back old", 0, &[]).await;
     assert!(command(&old, "consume mails").await == format!("old\n{all}"));
+
+    // A running command also copies a topic that is promoted later.
+    command(&old, "topic create notes -p 1").await;
+    let _follower = new.start(&words("mirror back old --follow"));
+    produce(&new, "mails", "followed\n").await;
+    expect(&old, "consume mails --tail 1", 0, &["followed"]).await;
+    expect(&new, &format!("{PROMOTE} --topic notes"), 0, &[]).await;
+    produce(&new, "notes", "later\n").await;
+    expect(&old, "consume notes", 0, &["later"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -344,11 +401,25 @@ async fn groups_keep_their_positions_when_offsets_are_copied_again() {
     command(&source, "group delete gone").await;
     command(&target, &format!("group delete {GROUP}")).await;
     wait_until("the group is copied again", DEADLINE, async || is_copied(GROUP).await).await;
+    // One group moves before the promotion. Two others change their type after it.
+    here.set_committed_offsets("early", &position("orders", 2)).await.unwrap();
+    for group in ["early", "converted"] {
+        there.set_committed_offsets(group, &position("orders", 1)).await.unwrap();
+    }
     expect(&target, PROMOTE, 0, &["group gone"]).await;
 
     // Offset 2 has ended the import.
     produce(&target, "orders", "c\nd\ne\nf\n").await;
     here.set_committed_offsets(GROUP, &position("orders", 6)).await.unwrap();
+    here.set_committed_offsets("early", &position("orders", 6)).await.unwrap();
+    command(&target, "group delete converted").await;
+    here.set_share_offsets("converted", &share_position("orders", 6)).await.unwrap();
+    here.set_committed_offsets("refused", &position("orders", 6)).await.unwrap();
+    there.set_share_offsets("refused", &share_position("orders", 0)).await.unwrap();
+    expect(&target, "mirror back old", 1, &["FAIL  group refused"]).await;
+    assert_eq!(there.committed_offsets("early").await.unwrap(), position("orders", 5));
+    assert_eq!(there.committed_offsets("converted").await.unwrap(), share_position("orders", 5));
+    command(&source, "group delete refused").await;
     command(&target, "mirror back old").await;
     command(&target, "topic trim orders --before-offset 6 --execute").await;
     command(&target, "mirror back old").await;
