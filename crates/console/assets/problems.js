@@ -12,7 +12,7 @@ function problemPath({ kind, subject }) {
   if (kind === 'GROUP_BEHIND' && !subject.includes('more group')) return path`/groups/${subject}`;
   if (broker) return `/brokers/${broker}`;
   if (kind === 'WRITES_REFUSED' && !subject.includes('more topic')) return path`/topics/${subject}`;
-  if (['NO_CONTROLLER', 'METADATA_NODE_MISSING', 'METADATA_NODE_IMPAIRED'].includes(kind)) return '/quorum';
+  if (['NO_CONTROLLER', 'SEPARATE_QUORUMS'].includes(kind) || kind.startsWith('METADATA_NODE_')) return '/quorum';
   return kind === 'GROUP_BEHIND' || kind === 'GROUPS_UNKNOWN' ? '/groups' : '/topics';
 }
 

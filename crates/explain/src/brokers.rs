@@ -26,6 +26,9 @@ const TIER_CHECK: &str = "tier";
 /// Name of the check that fails while a broker has no controller.
 const CONTROLLER_CHECK: &str = "controller";
 
+/// Names of the checks that fail if the controller refuses a new or a running broker.
+const SESSION_CHECKS: [&str; 2] = ["registration", "heartbeat"];
+
 /// Name of the certificate readiness check.
 const CERTIFICATES_CHECK: &str = "certificates";
 
@@ -90,9 +93,15 @@ fn offline(broker: &BrokerInfo, now_ms: u64) -> Problem {
 
 /// Explains an OFFLINE broker that is running, for example with the data of another quorum.
 fn without_controller(broker: &BrokerInfo, readiness: &Readiness) -> Option<Problem> {
-    let check = readiness.checks.iter().find(|check| check.name == CONTROLLER_CHECK && !check.ok)?;
+    let failed = |name: &str| readiness.checks.iter().find(|check| check.name == name && !check.ok);
+    let session: Vec<&str> = SESSION_CHECKS.into_iter().filter_map(failed).map(|it| &*it.detail).collect();
+    let reason = match failed(CONTROLLER_CHECK) {
+        Some(check) => format!(" and {}", check.detail),
+        None if session.is_empty() => return None,
+        None => format!(": {}", session.join("; ")),
+    };
     let name = name(broker);
-    let text = format!("{name} is OFFLINE, but its process is running and {}", check.detail);
+    let text = format!("{name} is OFFLINE, but its process is running{reason}");
     Some(Problem::new(ProblemKind::BrokerOffline, name, text).with_commands([show_readiness(&broker.url())]))
 }
 

@@ -21,6 +21,7 @@ pub use answer::{Answer, answer};
 pub use explanation::Explanation;
 pub use observation::{ClusterObservation, ObservedGroups, ObservedNode};
 pub use problem::{Problem, ProblemKind, Severity};
+pub use quorum::separate_quorums;
 pub use stops::{StopCheck, stop_checks};
 pub use summaries::{Summary, brokers_summary, quorum_summary};
 pub use text::{start_broker, start_node};

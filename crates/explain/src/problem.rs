@@ -38,6 +38,10 @@ pub enum ProblemKind {
     MetadataNodeMissing,
     /// A metadata node cannot take part in the quorum, for example because its disk is full.
     MetadataNodeImpaired,
+    /// A metadata node is running, but is not a voter of the controller's quorum.
+    MetadataNodeNotVoter,
+    /// The metadata nodes form several quorums, each with its own controller.
+    SeparateQuorums,
     /// Writes with `acks=all` are refused. Value and limit: the number of in-sync replicas, and the
     /// required number.
     WritesRefused,

@@ -5,7 +5,7 @@ use http_api::RaftStatus;
 
 use crate::{
     ObservedNode, Problem, ProblemKind,
-    text::{are, show_readiness, start_node},
+    text::{are, names, shell_word, show_readiness, start_node},
 };
 
 /// A member that responded to the controller within this time is considered running. Members
@@ -24,13 +24,64 @@ pub(crate) fn problems(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
     if leader.is_none() {
         problems.push(no_controller(nodes));
     }
+    let separate = separate_quorums(nodes);
+    // With several quorums, it is unknown which nodes to keep.
+    let only_leader = leader.filter(|_| separate.is_none());
+    problems.extend(separate);
     for node in nodes {
         match node.response {
-            Ok(status) => problems.extend(impaired(node, status)),
+            Ok(status) => {
+                problems.extend(impaired(node, status));
+                problems.extend(only_leader.and_then(|leader| without_vote(node, status, leader)));
+            }
             Err(error) => problems.push(missing(node, error, leader)),
         }
     }
     problems
+}
+
+/// Reports leaders that cannot belong to one quorum: they have the same term, or neither is a
+/// member of the other's quorum. A leader that has just been replaced meets neither condition.
+pub fn separate_quorums(nodes: &[ObservedNode<'_>]) -> Option<Problem> {
+    let leaders = || nodes.iter().filter_map(|node| node.response.ok()).filter(|status| status.is_leader);
+    let lists = |a: &RaftStatus, b: &RaftStatus| a.members.iter().any(|member| member.node_id == b.node_id);
+    let are_separate = |a: &RaftStatus, b: &RaftStatus| {
+        a.node_id != b.node_id && (a.current_term == b.current_term || !(lists(a, b) || lists(b, a)))
+    };
+    let separate = leaders().filter(|a| leaders().any(|b| are_separate(a, b)));
+    let ids: Vec<NodeId> = separate.map(|status| status.node_id).collect();
+    if ids.is_empty() {
+        return None;
+    }
+    let text = format!(
+        "metadata nodes {} lead separate quorums, which do not see each other's changes; keep the quorum \
+         that the brokers follow, stop the other nodes, and replace them with new ids and empty databases",
+        names(&ids)
+    );
+    let problem = Problem::new(ProblemKind::SeparateQuorums, "controller", text);
+    Some(problem.with_commands(["dmq raft status".to_owned()]))
+}
+
+/// Reports a running node that does not help the quorum to survive a failure.
+fn without_vote(node: &ObservedNode<'_>, status: &RaftStatus, leader: &RaftStatus) -> Option<Problem> {
+    let (name, id) = (name(node), status.node_id);
+    let problem =
+        |text: &str| Problem::new(ProblemKind::MetadataNodeNotVoter, &name, format!("{name} {text}"));
+    let add = |url: &str| [format!("dmq raft members add {id} {}", shell_word(url))];
+    Some(match leader.members.iter().find(|member| member.node_id == id) {
+        Some(member) if member.voter => return None,
+        Some(member) => {
+            problem("is a learner and has no vote").into_warning().with_commands(add(&member.url))
+        }
+        None if status.members.is_empty() => {
+            problem("is running, but is not a member of the quorum").with_commands(add(node.url))
+        }
+        None => problem(
+            "was removed or belongs to another quorum; stop it, and remove it from services.json or give it \
+             a new id and an empty database",
+        )
+        .with_commands(["dmq raft members list".to_owned()]),
+    })
 }
 
 fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {

@@ -323,6 +323,46 @@ fn missing_metadata_nodes_are_distinguished_from_unreachable_ones() {
 }
 
 #[test]
+fn nodes_without_a_vote_are_reported() {
+    let mut cluster = TestCluster::healthy();
+    cluster.nodes[0].1.as_mut().unwrap().members[2].voter = false;
+    assert_eq!(cluster.texts(), ["metadata node 3 is a learner and has no vote"]);
+    assert_eq!(cluster.problems()[0].severity, Severity::Warning);
+
+    cluster.nodes[0].1.as_mut().unwrap().members.truncate(1);
+    cluster.nodes[1].1.as_mut().unwrap().members.clear();
+    let [empty, used] = cluster.problems().try_into().unwrap();
+    assert_eq!((empty.severity, used.severity), (Severity::Error, Severity::Error));
+    assert_eq!(empty.next, ["dmq raft members add 2 http://node:9091"]);
+    assert!(used.text.starts_with("metadata node 3 was removed or belongs to another quorum"), "{used:?}");
+}
+
+#[test]
+fn leaders_of_separate_quorums_are_an_error() {
+    let kinds = |term: u64, is_alone: bool| {
+        let mut cluster = TestCluster::healthy();
+        cluster.nodes[1].1 = Ok(RaftStatus { current_term: common::Term(term), ..raft_status(2, true) });
+        for (id, status) in cluster.nodes.iter_mut().filter(|_| is_alone) {
+            status.as_mut().unwrap().members.retain(|member| member.node_id == NodeId(*id));
+        }
+        cluster.problems().iter().map(|problem| problem.kind).collect::<Vec<_>>()
+    };
+    assert_eq!(kinds(1, false), [ProblemKind::SeparateQuorums]);
+    assert_eq!(kinds(2, true), [ProblemKind::SeparateQuorums]);
+    assert!(kinds(2, false).is_empty(), "node 1 has just been replaced");
+}
+
+#[test]
+fn an_offline_broker_reports_why_it_is_refused() {
+    let mut cluster = TestCluster::healthy();
+    cluster.stop_broker(103);
+    let (name, detail) = ("registration".to_owned(), "refused".to_owned());
+    let checks = vec![http_api::Check { name, ok: false, detail, degraded: false }];
+    cluster.readiness.insert(BrokerId(103), Ok(Readiness { ready: false, checks }));
+    assert_eq!(cluster.texts(), ["broker 103 is OFFLINE, but its process is running: refused"]);
+}
+
+#[test]
 fn a_quorum_without_a_majority_has_no_controller() {
     let mut cluster = TestCluster::healthy();
     for index in [0, 1] {

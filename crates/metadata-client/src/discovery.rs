@@ -9,7 +9,7 @@
 //! - 50 ms have passed since the first response. Unreachable nodes therefore cause no delay.
 //!
 //! A wrong result is harmless: the wrongly chosen node responds with 503 and names the current
-//! controller.
+//! controller. Two controllers in one term are an error, because they lead separate quorums.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub struct Controller {
     pub term: Term,
 }
 
-/// No node reported a controller.
+/// No node reported a controller, or nodes reported different ones for the same term.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("no controller found: {}", .failures.join("; "))]
 pub struct DiscoveryError {
@@ -75,6 +75,7 @@ impl ControllerDiscovery {
         let mut requests: FuturesUnordered<_> = self.nodes.iter().map(|node| self.ask(node)).collect();
         let mut best: Option<Controller> = None;
         let mut agreeing = 0;
+        let mut rival: Option<Controller> = None;
         let (mut failures, mut refused_login) = (Vec::new(), None);
         // The first response resets this timer.
         let mut settled = std::pin::pin!(tokio::time::sleep(NODE_TIMEOUT));
@@ -98,9 +99,11 @@ impl ControllerDiscovery {
                     }
                     match &best {
                         Some(known) if known.term > found.term => {}
-                        Some(known) if known.term == found.term => agreeing += 1,
+                        Some(known) if known.term == found.term && known.id == found.id => agreeing += 1,
+                        Some(known) if known.term == found.term => rival = Some(found),
                         _ => {
                             agreeing = 1;
+                            rival = None;
                             best = Some(found);
                         }
                     }
@@ -109,6 +112,13 @@ impl ControllerDiscovery {
                     }
                 }
             }
+        }
+        if let (Some(best), Some(rival)) = (&best, rival) {
+            let failure = format!(
+                "nodes {} and {} both lead in term {}, so they belong to separate quorums; see `dmq raft status`",
+                best.id, rival.id, best.term
+            );
+            return Err(DiscoveryError { failures: vec![failure], refused_login: None });
         }
         best.ok_or(DiscoveryError { failures, refused_login })
     }

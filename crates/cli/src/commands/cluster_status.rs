@@ -10,9 +10,7 @@ use std::{
 };
 
 use common::{BrokerId, BrokerStatus};
-use explain::{
-    ClusterObservation, ObservedGroups, ObservedNode, Problem, Severity, groups::is_behind, text::shell_word,
-};
+use explain::{ClusterObservation, ObservedGroups, Problem, Severity, groups::is_behind, text::shell_word};
 use futures_util::{StreamExt, future::join3, stream};
 use http_api::{BrokerInfo, ClusterImage, RaftStatus, Readiness, paths};
 use metadata_client::{HttpClient, HttpRequest, api};
@@ -21,11 +19,7 @@ use serde::Serialize;
 use settings::services_json::SecurityMode;
 use transport::client_url;
 
-use super::{
-    group::Brokers,
-    raft::{NodeView, QuorumView},
-    up::UpCluster,
-};
+use super::{group::Brokers, raft::QuorumView, up::UpCluster};
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
@@ -67,17 +61,12 @@ fn encrypt_requests(commands: &mut [String], ca_file: &Path) {
     }
 }
 
-fn observed(node: &NodeView) -> ObservedNode<'_> {
-    let error = node.error.as_deref().unwrap_or("no response");
-    ObservedNode { id: node.node_id, url: &node.url, response: node.status.as_ref().ok_or(error) }
-}
-
-/// Requests the readiness checks of all ONLINE brokers, and of those that have never registered.
+/// Requests the readiness checks of the brokers. An OFFLINE one may be running, and know why.
 async fn observe_readiness(
     http: &HttpClient,
     brokers: &[BrokerInfo],
 ) -> BTreeMap<BrokerId, Result<Readiness, String>> {
-    let asked = brokers.iter().filter(|it| it.status == BrokerStatus::Online || it.incarnation_id.0.is_nil());
+    let asked = brokers.iter().filter(|it| it.status != BrokerStatus::Draining);
     let requests = asked.map(|broker| async move {
         let url = format!("{}{}?verbose=true", broker.url(), paths::READYZ);
         // A broker that is not ready responds with status 503 and the results of its checks.
@@ -178,7 +167,7 @@ impl CollectedCluster {
     pub(super) fn explain<T>(&self, rule: impl FnOnce(&ClusterObservation<'_>) -> T) -> T {
         rule(&ClusterObservation {
             now_ms: clock::unix_ms(),
-            nodes: &self.nodes.0.iter().map(observed).collect::<Vec<_>>(),
+            nodes: &self.nodes.observed(),
             image: &self.image,
             readiness: &self.readiness,
             groups: &self.groups,

@@ -8,6 +8,7 @@ use std::{
 
 use clap::Subcommand;
 use common::NodeId;
+use explain::ObservedNode;
 use futures_util::future::join_all;
 use http_api::{
     RaftLogEntry, RaftMember, RaftStatus,
@@ -291,6 +292,15 @@ impl QuorumView {
             .max_by_key(|status| status.current_term)
     }
 
+    /// Converts the nodes to the form that the `explain` crate expects.
+    pub(crate) fn observed(&self) -> Vec<ObservedNode<'_>> {
+        let nodes = self.0.iter().map(|node| {
+            let error = node.error.as_deref().unwrap_or("no response");
+            ObservedNode { id: node.node_id, url: &node.url, response: node.status.as_ref().ok_or(error) }
+        });
+        nodes.collect()
+    }
+
     /// Problems of the nodes that responded.
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
         let statuses = self.0.iter().filter_map(|node| node.status.as_ref());
@@ -299,8 +309,11 @@ impl QuorumView {
         })
     }
 
-    /// Fails if the quorum has no leader.
+    /// Fails if the quorum has no leader, or if the nodes form several quorums.
     fn check_leader(&self) -> Result<(), Failure> {
+        if let Some(problem) = explain::separate_quorums(&self.observed()) {
+            return Err(Failure::failed(problem.text));
+        }
         match self.leader() {
             Some(_) => Ok(()),
             None => Err(Failure::new(Exit::Unavailable, "the quorum has no leader")),

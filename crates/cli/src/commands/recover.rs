@@ -39,8 +39,8 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The new quorum, and where to find the metadata.
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// ID of the new quorum's first node, as in services.json. It must be higher than any id used
-    /// before
+    /// ID of the new quorum's first node: the lowest one in services.json. It must be higher than
+    /// any id used before
     #[arg(long, value_name = "ID")]
     id: NodeId,
     /// Base directory for relative SQLite paths
@@ -198,7 +198,11 @@ impl RecoverArgs {
         let services = connection.services.clone().unwrap_or_else(|| DEFAULT_FILE.into());
         let config = runtime::services_json::load(&services).map_err(Failure::usage)?;
         let configured = config.brokers.iter().map(|broker| broker.id).collect();
-        let mut survivors = Survivors { configured, ..Survivors::default() };
+        let nodes: Vec<NodeId> = config.metadata_nodes.iter().map(|node| node.id).collect();
+        check_first_node(self.id, &nodes)?;
+        // Restarted brokers know no node id. Assume a previous quorum of this size, counted from 1.
+        let last_node = Some(NodeId(nodes.len() as u64));
+        let mut survivors = Survivors { configured, last_node, ..Survivors::default() };
         let http = connection.http();
         survivors.ask(&http, config.brokers.into_iter().map(|broker| broker.url).collect()).await;
         for StoppedNode { id, database } in &self.databases {
@@ -422,6 +426,22 @@ fn warn_of_outdated_copy(state: &State) {
     }
     say!("     retention and compaction are paused; check the settings of all topics, then resume them:");
     say!("       dmq cluster config --reset {}", LOG_CLEANUP_PAUSED.name());
+}
+
+/// Accepts only the lowest configured id. Each recovery creates a separate quorum, and the command
+/// cannot see the databases on other machines.
+fn check_first_node(id: NodeId, configured: &[NodeId]) -> Result<(), Failure> {
+    if !configured.contains(&id) {
+        let advice = "give all metadata nodes new ids there first";
+        return Err(Failure::usage(format!("node {id} is not in services.json; {advice}")));
+    }
+    let Some(first) = configured.iter().min().filter(|first| **first != id) else { return Ok(()) };
+    let message = format!(
+        "node {id} would form a second quorum: the lowest id in services.json is {first}. Give all nodes \
+         new ids and recover only the lowest one. Start the others with empty databases, and add them \
+         with `dmq raft members add`"
+    );
+    Err(Failure::new(Exit::Refused, message))
 }
 
 /// Fails if any metadata node is running, because it could still be part of the previous quorum.

@@ -64,3 +64,14 @@ fn the_error_contains_the_response_of_every_node() {
         assert!(text.contains(&format!("cannot connect to {down}")), "{text}");
     });
 }
+
+#[test]
+fn two_controllers_in_one_term_are_an_error() {
+    with_paused_clock(async {
+        let (one, two) = (Node::start().await, Node::start().await);
+        one.set_controller("http://one", 4, 7);
+        two.set_controller("http://two", 5, 7);
+        let error = discovery([one.url.clone(), two.url.clone()]).find().await.unwrap_err();
+        assert!(error.to_string().contains("both lead in term 7"), "{error}");
+    });
+}

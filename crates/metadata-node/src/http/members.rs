@@ -122,16 +122,16 @@ fn members(status: RaftStatus) -> Vec<RaftMember> {
 }
 
 /// Checks the base URL of a node: other nodes must be able to send requests to it, and it must fit
-/// into a header.
+/// into a header. Members are stored with `http://`, because the security mode decides on TLS.
 fn base_url(url: &str) -> ApiResult<String> {
-    let authority = url.strip_prefix("http://").map(|rest| rest.trim_end_matches('/'));
-    let is_valid = authority.is_some_and(|authority| {
+    let authority = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
+    let authority = authority.map(|rest| rest.trim_end_matches('/')).filter(|authority| {
         !authority.is_empty()
             && !authority.contains('/')
             && authority.parse::<axum::http::uri::Authority>().is_ok()
     });
-    if is_valid && url.len() <= URL_BYTES_MAX {
-        return Ok(url.trim_end_matches('/').to_owned());
+    if let Some(authority) = authority.filter(|_| url.len() <= URL_BYTES_MAX) {
+        return Ok(format!("http://{authority}"));
     }
     let shown: String = url.chars().take(200).collect();
     let detail =

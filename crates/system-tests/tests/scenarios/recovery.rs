@@ -176,14 +176,24 @@ async fn the_metadata_is_recovered_from_a_broker() {
     run(&Shell::new(&mut namesake), &["backup", "create", foreign]).await;
     let refused = shell.run(&["metadata", "recover", "--id", first, "--backup", foreign]).await;
     assert!(refused.exit == 3 && refused.stderr.contains("belongs to quorum"), "{}", refused.stderr);
+    let refused = shell.run(&["metadata", "recover", "--id", second]).await;
+    assert!(refused.exit == 3 && refused.stderr.contains("a second quorum"), "{}", refused.stderr);
     run(&shell, &["metadata", "recover", "--id", first, "--dry-run"]).await;
     let recovered = run(&shell, &["metadata", "recover", "--id", first]).await;
     // Even a running broker may have missed the last changes.
     assert!(recovered.stderr.contains("are paused"), "{}", recovered.stderr);
     let _first = start_node(&services, first);
     let _second = start_node(&services, second);
+    eventually("the status names the node that has not joined", DEADLINE, async || {
+        let output = shell.run(&["cluster", "status"]).await;
+        let is_named = output.stdout.contains(&format!("dmq raft members add {second} "));
+        if output.exit == 1 && is_named { Ok(()) } else { Err(output.stdout) }
+    })
+    .await;
+    // `dmq raft members` prints such URLs in a cluster with TLS.
+    let url = urls[1].replace("http://", "https://");
     eventually("another node joins", DEADLINE, async || {
-        let output = shell.run(&["raft", "members", "add", second, &urls[1]]).await;
+        let output = shell.run(&["raft", "members", "add", second, &url]).await;
         if output.exit == 0 { Ok(()) } else { Err(output.stderr) }
     })
     .await;
@@ -214,6 +224,9 @@ async fn a_recovery_from_a_backup_pauses_the_cleanup() {
     run(&shell, &["backup", "create", "backups"]).await;
     cluster.kill("metadata-1").await;
     cluster.kill("broker-101").await;
+    let reused =
+        shell.run(&["metadata", "recover", "--id", "1", "--backup", "backups", "--allow-missing"]).await;
+    assert!(reused.exit == 2 && reused.stderr.contains("may have been used before"), "{}", reused.stderr);
     let services = cluster.local().services_file();
     let node = &replace_nodes(&services)[0];
     let recover = ["metadata", "recover", "--id", node, "--backup", "backups", "--allow-missing"];
@@ -246,6 +259,7 @@ async fn brokers_refuse_a_restored_database_and_provide_the_lost_changes() {
 
     own.restore_database(&copy).await;
     own.wait_for_refusal().await;
+    own.wait_for_output("cluster status", "older copies").await;
 
     // The restored quorum assigns the lost versions to other changes.
     own.cluster.terminate(BROKER).await;
