@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use coordinator::{
     ProducerId,
-    transactions::{InitProducerId, ProducerIdentity},
+    transactions::{DescribeTransaction, InitProducerId, ProducerIdentity, TransactionStatus},
 };
 use kafka_wire::{
     ErrorCode,
@@ -67,5 +67,27 @@ async fn init_transactional(
         spare_id: ProducerId(spare_id),
         owner: context.client.session.principal().name().to_string().into(),
     };
-    context.call_transaction_coordinator(transactional_id, init).await
+    let audited = is_audited_abort(context, transactional_id)
+        .await?
+        .then(|| context.audit(format!("aborts the transaction of {transactional_id}")));
+    let reply = context.call_transaction_coordinator(transactional_id, init).await;
+    if let Some(audited) = audited {
+        // With this code, the abort has begun, but its markers are not written yet.
+        let code = reply.as_ref().err().filter(|code| **code != ErrorCode::CONCURRENT_TRANSACTIONS);
+        audited.finish(code.copied().unwrap_or_default());
+    }
+    reply
+}
+
+/// Whether the request discards the records of an open transaction, and needs an audit entry.
+async fn is_audited_abort(context: &RequestContext, transactional_id: &str) -> Result<bool, ErrorCode> {
+    if !context.server.authorizer().audits(&context.client.session) {
+        return Ok(false);
+    }
+    let describe = DescribeTransaction { transactional_id: transactional_id.into() };
+    match context.call_transaction_coordinator(transactional_id, describe).await {
+        Ok(transaction) => Ok(transaction.status == TransactionStatus::Ongoing),
+        Err(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => Ok(false),
+        Err(code) => Err(code),
+    }
 }

@@ -42,6 +42,10 @@ pub(super) async fn handle(
     let deadline = Instant::now() + REPLICATION_WAIT;
     let (followers, certificate) = (&context.server.followers, context.client.name.as_deref());
     let origin = followers.identify_marker_origin(&request.proof, certificate).await;
+    if origin == Ok(MarkerOrigin::Broker) {
+        // Without a certificate, any client can pass for a broker that has no key.
+        drop(context.audit("of a coordinator"));
+    }
     let markers = request.markers.into_iter().map(|marker| write_all(&context, origin, marker, deadline));
     WriteTxnMarkersResponse { markers: join_all(markers).await }
 }
@@ -109,6 +113,10 @@ async fn write(
             None => return Ok(()),
         },
     };
+    let audited = (origin == MarkerOrigin::Client).then(|| {
+        let (producer, topic) = (marker.producer.0, &partition.name().topic);
+        context.audit(format!("aborts the transaction of producer {producer} in partition {topic}-{index}"))
+    });
     let written = async {
         if partition.name().topic.as_str() == CONSUMER_OFFSETS_TOPIC {
             return context.server.groups.end_transaction(PartitionId(index), marker).await;
@@ -119,7 +127,11 @@ async fn write(
         }
     };
     let written = timeout_at(deadline, written).await.unwrap_or_else(|_| Err(partition.ack_timeout_error()));
-    written.map_err(|error| errors::from_partition_error(&error))
+    let written = written.map_err(|error| errors::from_partition_error(&error));
+    if let Some(audited) = audited {
+        audited.finish(written.err().unwrap_or_default());
+    }
+    written
 }
 
 /// Restricts a client's marker to the producer's open transaction. Returns `None` if none is open.

@@ -25,10 +25,8 @@ fn audit_source(key: ApiKey) -> AuditSource {
     match key {
         ApiKey::AlterReplicaLogDirs | ApiKey::AlterShareGroupOffsets | ApiKey::DeleteGroups
         | ApiKey::DeleteRecords | ApiKey::DeleteShareGroupOffsets | ApiKey::OffsetCommit
-        | ApiKey::OffsetDelete => AuditSource::Handler,
-        ApiKey::DeleteShareGroupState | ApiKey::InitializeShareGroupState | ApiKey::WriteTxnMarkers => {
-            AuditSource::Dispatcher
-        }
+        | ApiKey::InitProducerId | ApiKey::OffsetDelete | ApiKey::WriteTxnMarkers => AuditSource::Handler,
+        ApiKey::DeleteShareGroupState | ApiKey::InitializeShareGroupState => AuditSource::Dispatcher,
         ApiKey::AlterClientQuotas | ApiKey::AlterConfigs | ApiKey::AlterPartitionReassignments
         | ApiKey::AlterUserScramCredentials | ApiKey::CreateAcls | ApiKey::CreatePartitions
         | ApiKey::CreateTopics | ApiKey::DeleteAcls | ApiKey::DeleteTopics | ApiKey::ElectLeaders
@@ -40,7 +38,7 @@ fn audit_source(key: ApiKey) -> AuditSource {
         | ApiKey::DescribeGroups | ApiKey::DescribeLogDirs | ApiKey::DescribeProducers
         | ApiKey::DescribeQuorum | ApiKey::DescribeShareGroupOffsets | ApiKey::DescribeTopicPartitions
         | ApiKey::DescribeTransactions | ApiKey::DescribeUserScramCredentials | ApiKey::EndTxn
-        | ApiKey::Fetch | ApiKey::FindCoordinator | ApiKey::Heartbeat | ApiKey::InitProducerId
+        | ApiKey::Fetch | ApiKey::FindCoordinator | ApiKey::Heartbeat
         | ApiKey::JoinGroup | ApiKey::LeaveGroup | ApiKey::ListConfigResources | ApiKey::ListGroups
         | ApiKey::ListOffsets | ApiKey::ListPartitionReassignments | ApiKey::ListTransactions
         | ApiKey::OffsetFetch | ApiKey::OffsetForLeaderEpoch | ApiKey::Produce
@@ -84,6 +82,7 @@ impl AuditedItem<'_> {
             ErrorCode::NONE
                 | ErrorCode::REQUEST_TIMED_OUT
                 | ErrorCode::NOT_LEADER_OR_FOLLOWER
+                | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
                 | ErrorCode::NOT_COORDINATOR
                 | ErrorCode::COORDINATOR_NOT_AVAILABLE
                 | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use http::Method;
 use http_api::{audited_routes::is_audited, paths, rights};
-use kafka_client::{ClusterOptions, CommittedOffset, TopicPartition};
+use kafka_client::{
+    ClusterOptions, CommittedOffset, NewRecord, ProducerOptions, TopicPartition, TransactionOptions,
+    TransactionalProducer,
+};
 use kafka_wire::messages::{
     DeleteGroupsRequest, DeleteRecordsRequest, DeleteShareGroupOffsetsRequest, OffsetDeleteRequest,
     delete_records::{DeleteRecordsPartition, DeleteRecordsTopic},
@@ -26,7 +29,9 @@ use crate::support::{
 const DELIVERY_MS: u64 = 7_000;
 
 async fn start(cluster: &SimCluster) -> BrokerFixture {
-    let mut settings = cluster.broker_settings(101, &["share.coordinator.state.topic.num.partitions=1"]);
+    let partitions =
+        ["share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
+    let mut settings = cluster.broker_settings(101, &partitions);
     settings.security.mode = SecurityMode::Optional;
     settings.security.authorization = AuthorizationMode::Report;
     let broker = BrokerFixture::start_with(cluster, settings).await;
@@ -138,5 +143,36 @@ fn kafka_requests_that_delete_or_redirect_have_entries() {
         assert_eq!(entries(&broker, "DATA_CHANGE").await, expected.map(str::to_owned).into());
         let changes = entries(&broker, "CHANGE").await;
         assert!(changes.iter().any(|it| it.ends_with("group: g; dead letters: copy")), "{changes:?}");
+    });
+}
+
+#[test]
+fn aborts_of_other_clients_transactions_have_entries() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let client = broker.kafka_cluster(ClusterOptions::default());
+        let init = async |id: &str| {
+            let options = TransactionOptions::new(id);
+            TransactionalProducer::init(client.clone(), ProducerOptions::default(), options).await.unwrap()
+        };
+        init("idle").await;
+        init("idle").await;
+        let mut producer = init("copier").await;
+        producer.begin().await.unwrap();
+        let record = NewRecord { timestamp_ms: 1, key: None, value: Some(b"a"), headers: &[] };
+        let partition = common::PartitionId(0);
+        producer.send("orders", Some(partition), &record).await.unwrap().acked().await.unwrap();
+        let open = client.open_transactions([TopicPartition::new("orders", partition)]).await.unwrap();
+        client.abort_in_partition(&open[0]).await.unwrap();
+        init("copier").await;
+
+        let id = open[0].producer_id;
+        let expected = [
+            "InitProducerId aborts the transaction of copier".to_owned(),
+            format!("WriteTxnMarkers aborts the transaction of producer {id} in partition orders-0"),
+        ];
+        let mut found = entries(&broker, "DATA_CHANGE").await;
+        found.retain(|entry| entry.contains("aborts"));
+        assert_eq!(found, expected.into());
     });
 }
