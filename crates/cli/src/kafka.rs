@@ -262,6 +262,13 @@ impl From<GroupError> for Failure {
                 let message = missing_permission(&format!("read as group `{group_id}`"), command);
                 Self::denied(ResourceType::Group, message)
             }
+            // The coordinator creates a consumer group unless another kind of group has the id.
+            GroupError::Refused { group_id, code: ErrorCode::GROUP_ID_NOT_FOUND, .. } => {
+                Self::failed(format!(
+                    "group `{group_id}` is not a consumer group, but probably a share group; use another --group\n     \
+                 `dmq group list` lists all groups"
+                ))
+            }
             GroupError::Refused { code, .. } if denied_resource(code).is_some() => {
                 Self { denied: denied_resource(code), ..Self::failed(error) }
             }
@@ -298,5 +305,13 @@ mod tests {
         assert!(reset.contains("--security-directory"), "{reset}");
         let refused = message("Connection refused (os error 111)");
         assert!(refused.contains("is the cluster up?"), "{refused}");
+    }
+
+    #[test]
+    fn consuming_as_a_share_group_is_explained() {
+        let code = ErrorCode::GROUP_ID_NOT_FOUND;
+        let error = GroupError::Refused { group_id: "mailer".into(), action: "reading offsets", code };
+        let message = Failure::from(error).message;
+        assert!(message.contains("`mailer` is not a consumer group"), "{message}");
     }
 }

@@ -1,6 +1,7 @@
 //! Suggests the equivalent `dmq` command for commands of other tools: Kafka's scripts, `rpk`,
 //! `kubectl`, `nats` or `etcdctl`.
 
+mod cluster_options;
 mod corrections;
 mod equivalents;
 mod similar;
@@ -12,7 +13,9 @@ use clap::{
     error::{ContextKind, ContextValue, ErrorKind},
 };
 
+pub(crate) use self::cluster_options::keep_cluster;
 use self::{
+    cluster_options::METADATA_PLACEHOLDER,
     corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password},
     equivalents::COMMANDS,
     similar::remove_dissimilar,
@@ -75,6 +78,10 @@ const MORE_TIPS: [(&str, &str); 3] = [
     ("dmq quota set ", "`dmq user add alice` creates a user with a password"),
 ];
 
+/// Explains [`METADATA_PLACEHOLDER`].
+const REPLACE_HOST: &str =
+    "this command connects to a metadata node; replace HOST:9091 with the address of one";
+
 /// The tip for `--bootstrap-server` in commands that use the controllers' REST API.
 const METADATA: &str =
     "to connect to another cluster, add `--metadata HOST:9091`, the address of a metadata node";
@@ -102,6 +109,11 @@ pub(crate) fn suggest_command(mut error: clap::Error, args: &[String]) -> clap::
     if error.remove(ContextKind::SuggestedArg).is_some() {
         // The usage line also mentions the suggested option.
         error.remove(ContextKind::Usage);
+    }
+    let mut tips: Vec<String> = tips.iter().map(|tip| keep_cluster(tip, args)).collect();
+    if tips.first().is_some_and(|tip| tip.contains(METADATA_PLACEHOLDER)) {
+        tips.retain(|tip| tip != METADATA);
+        tips.push(REPLACE_HOST.to_owned());
     }
     let tips = tips.into_iter().map(Into::into).collect();
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));

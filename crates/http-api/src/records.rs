@@ -67,9 +67,13 @@ impl JsonBytes {
         let bytes = bytes?;
         let text = std::str::from_utf8(bytes).ok().filter(|_| requested == RequestedFormat::Auto);
         let json = text.filter(|text| text.starts_with(['{', '['])).and_then(|text| {
-            // JSON strings never contain a raw line feed, so this replacement is safe. It keeps
-            // each record on one line.
-            RawValue::from_string(text.trim_end().replace(['\n', '\r'], " ")).ok()
+            let json = RawValue::from_string(text.trim_end().to_owned()).ok()?;
+            if !json.get().contains(['\n', '\r']) {
+                return Some(json);
+            }
+            // Strings in valid JSON never contain a raw line feed, so this replacement is safe. It
+            // keeps each record on one line.
+            RawValue::from_string(json.get().replace(['\n', '\r'], " ")).ok()
         });
         // This object would decode to different bytes if a client sent it back.
         let json = json.filter(|json| !is_base64_object(json.get()));

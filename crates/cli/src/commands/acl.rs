@@ -185,15 +185,32 @@ impl RuleArgs {
         };
         let client = connection.client()?;
         let response = client.call(&api::alter_acls(&request)).await?;
-        let changed = if self.remove { response.removed.concat() } else { rules };
-        connection.output.emit(&AclTable(changed))?;
-        if !self.remove {
-            warn_about_unknown_user(&client, &self.user).await;
-            if let Some(advice) = self.group_advice(permission) {
-                say!("{advice}");
-            }
+        let changed = if self.remove { response.removed.concat() } else { rules.clone() };
+        connection.output.emit(&AclTable(changed.clone()))?;
+        if self.remove {
+            return self.check_removal(&rules, &changed);
+        }
+        warn_about_unknown_user(&client, &self.user).await;
+        if let Some(advice) = self.group_advice(permission) {
+            say!("{advice}");
         }
         Ok(())
+    }
+
+    /// Fails if no ACL was removed for a named resource, so that a typo does not look like a
+    /// revocation.
+    fn check_removal(&self, rules: &[AclBinding], removed: &[AclBinding]) -> Result<(), Failure> {
+        let is_everywhere = matches!(self.activity, Activity::Admin | Activity::Monitor);
+        let is_missing = |rule: &&AclBinding| {
+            let is_same =
+                |acl: &AclBinding| acl.resource_type == rule.resource_type && pattern(acl) == pattern(rule);
+            !removed.iter().any(|acl| is_everywhere || is_same(acl))
+        };
+        let Some(missing) = rules.iter().find(is_missing) else { return Ok(()) };
+        Err(Failure::failed(format!(
+            "this ACL does not exist, so it was not removed: {}\n     `dmq acl list` lists all ACLs",
+            describe(missing)
+        )))
     }
 
     /// Suggests `--group` if it is missing: Kafka clients consume as group members, whereas
@@ -520,5 +537,18 @@ mod tests {
         }
         assert_eq!(parse_operation("produce"), Ok(Operation::Write));
         assert!(parse_operation("fly").unwrap_err().starts_with("expected one of All, Read"));
+    }
+
+    #[test]
+    fn a_removal_fails_for_a_resource_without_an_acl() {
+        let command = args(Activity::Consume, &["orders", "legder"], None);
+        let rules = command.rules(Permission::Deny).unwrap();
+        assert!(command.check_removal(&rules, &rules).is_ok());
+        let error = command.check_removal(&rules, &rules[..1]).unwrap_err();
+        assert!(error.message.contains("Topic `legder`"), "{error}");
+        let command = args(Activity::Admin, &[], None);
+        let rules = command.rules(Permission::Allow).unwrap();
+        assert!(command.check_removal(&rules, &rules[..1]).is_ok());
+        assert!(command.check_removal(&rules, &[]).is_err());
     }
 }

@@ -4,18 +4,22 @@ use std::io::{self, Write};
 
 use clap::Subcommand;
 use http_api::BrokerInfo;
-use kafka_client::Address;
+use kafka_client::{Address, Cluster};
 use metadata_client::api;
 use serde::Serialize;
 
 use crate::{
-    connection::ConnectionArgs,
+    connection::{ConfiguredCluster, ConnectionArgs, is_same_address, parse_brokers},
     contexts::{Context, Contexts},
     exit::Failure,
+    kafka::BootstrapArgs,
     output::{Render, Table, comma_separated, or_dash, say},
     security::ClientSecurity,
     services::find_default_file,
 };
+
+/// The advice about a context whose cluster is unclear.
+const NAME_CLUSTER: &str = "specify the cluster with --metadata URL or --services FILE";
 
 /// Commands for contexts.
 #[derive(Debug, Subcommand)]
@@ -52,19 +56,23 @@ impl ContextCommand {
         match self {
             Self::Add { name, bootstrap } => {
                 let metadata = connection.nodes()?;
-                let bootstrap = match bootstrap {
-                    Some(list) => {
-                        Address::list(&list).map_err(|error| {
-                            Failure::usage(format!("invalid value for --bootstrap: {error}"))
-                        })?;
-                        Some(list)
-                    }
-                    None => find_brokers(connection).await?,
-                };
+                let given = bootstrap.as_deref().map(parse_brokers).transpose()?;
+                if !connection.names_cluster() {
+                    check_default_cluster(connection, &contexts, &name, bootstrap.as_deref())?;
+                }
+                let registered = find_brokers(connection).await?;
+                if let Some(given) = given {
+                    check_brokers(connection, given, &registered).await?;
+                }
+                let bootstrap = bootstrap.or_else(|| (!registered.is_empty()).then(|| registered.join(",")));
+                let (nodes, brokers) = (comma_separated(&metadata), or_dash(bootstrap.as_ref()));
                 let security = ClientSecurity::find(connection)?;
-                contexts.contexts.insert(name.clone(), Context { metadata, bootstrap, security });
+                let earlier =
+                    contexts.contexts.insert(name.clone(), Context { metadata, bootstrap, security });
                 contexts.save()?;
-                say!("added context `{name}`; select it with `dmq context use {name}`");
+                let action = if earlier.is_some() { "replaced" } else { "added" };
+                say!("{action} context `{name}`; select it with `dmq context use {name}`");
+                say!("  metadata nodes: {nodes}\n  brokers: {brokers}");
             }
             Self::Use { name } => {
                 if let Some(name) = &name {
@@ -90,18 +98,75 @@ impl ContextCommand {
     }
 }
 
-/// Finds the Kafka addresses of all brokers. This also verifies the addresses of the metadata
-/// nodes.
-async fn find_brokers(connection: &ConnectionArgs) -> Result<Option<String>, Failure> {
+/// Refuses to store the addresses of the default cluster if the user probably means another one.
+fn check_default_cluster(
+    connection: &ConnectionArgs,
+    contexts: &Contexts,
+    name: &str,
+    bootstrap: Option<&str>,
+) -> Result<(), Failure> {
+    let cluster = connection.cluster()?;
+    let known = contexts.contexts.get(name);
+    let reason = if bootstrap.is_some_and(|list| !cluster.has_brokers(list)) {
+        "--bootstrap points to a different cluster than the configured metadata nodes".to_owned()
+    } else if known.is_some_and(|known| !cluster.has_nodes(&known.metadata)) {
+        format!("context `{name}` already exists, and points to a different cluster than the configured one")
+    } else if known.is_none() && matches!(cluster, ConfiguredCluster::Context(_)) {
+        format!("context `{name}` would point to the cluster of the current context")
+    } else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!("{reason}; {NAME_CLUSTER}")))
+}
+
+/// Refuses brokers that do not belong to the metadata nodes. It compares the advertised addresses,
+/// because different clusters can share the default cluster id.
+async fn check_brokers(
+    connection: &ConnectionArgs,
+    given: Vec<Address>,
+    registered: &[String],
+) -> Result<(), Failure> {
+    let is_registered =
+        |address: &Address| registered.iter().any(|known| is_same_address(known, &address.to_string()));
+    // An address can also be an alias or a load balancer.
+    for address in given.into_iter().filter(|address| !is_registered(address)) {
+        let broker = Cluster::new([address.clone()], BootstrapArgs::cluster_options(connection));
+        let response = if registered.is_empty() { None } else { broker.refresh_all().await.ok() };
+        if let Some(response) = response {
+            if response.brokers.values().any(is_registered) {
+                continue;
+            }
+            return Err(Failure::usage(format!(
+                "--bootstrap {address} belongs to a different cluster than the metadata nodes, whose brokers \
+                 are {}; correct one of the addresses, or omit --bootstrap",
+                registered.join(",")
+            )));
+        }
+        let cluster = connection.cluster()?;
+        if cluster.has_nodes(&connection.metadata) && cluster.has_brokers(&address.to_string()) {
+            continue;
+        }
+        let doubt = format!("cannot verify that {address} belongs to the cluster of the metadata nodes");
+        if !connection.has_cluster_option() {
+            return Err(Failure::usage(format!(
+                "{doubt}; unset DMQ_METADATA and DMQ_SERVICES, and {NAME_CLUSTER}"
+            )));
+        }
+        say!("warning: {doubt}");
+    }
+    Ok(())
+}
+
+/// Finds the Kafka addresses of all brokers, or none if the cluster does not respond. This also
+/// verifies the addresses of the metadata nodes.
+async fn find_brokers(connection: &ConnectionArgs) -> Result<Vec<String>, Failure> {
     match connection.client()?.call(&api::brokers()).await {
         Ok(brokers) => {
-            let addresses: Vec<String> =
-                brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(|it| it.to_string()).collect();
-            Ok((!addresses.is_empty()).then(|| addresses.join(",")))
+            Ok(brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(|it| it.to_string()).collect())
         }
         Err(error) => {
             say!("the brokers are unknown, because the cluster does not respond: {error}");
-            Ok(None)
+            Ok(Vec::new())
         }
     }
 }

@@ -7,7 +7,7 @@ use std::env;
 use clap::Args;
 use explain::text::shell_word;
 
-use crate::output::say;
+use crate::{output::say, suggestions::keep_cluster};
 
 /// Selects whether the plan is only shown or also executed.
 #[derive(Debug, Clone, Copy, Args)]
@@ -49,6 +49,12 @@ impl DryRunArgs {
 pub(crate) fn print_execution() {
     let args = env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
     say!("This command executes the plan:\n  {}", execution(args));
+}
+
+/// Adds the cluster on the current command line to the commands that a message suggests.
+pub(super) fn with_cluster(message: &str) -> String {
+    let args = env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
+    keep_cluster(message, &args.collect::<Vec<_>>())
 }
 
 /// Adds `--execute` to the arguments of a command.

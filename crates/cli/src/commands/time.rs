@@ -48,14 +48,35 @@ pub(super) fn parse_time(text: &str) -> Result<i64, String> {
     parse_time_ms(text).ok_or_else(|| format!("expected a time: {TIME_FORMS}"))
 }
 
+/// Parses the time at which a job runs. Refuses ages and past times: the job would run at once.
+pub(super) fn parse_due_time(text: &str) -> Result<i64, String> {
+    parse_due_time_at(clock::timestamp_ms(), &Local, text)
+}
+
+fn parse_due_time_at(now_ms: i64, zone: &impl TimeZone, text: &str) -> Result<i64, String> {
+    let expected = "expected a time such as 2026-12-01T10:00 (local time; add Z for UTC); for a duration \
+                    such as 2h, use --delay";
+    let time_ms = parse_time_at(now_ms, zone, text).filter(|_| parse_ago_ms(text.trim()).is_none());
+    let time_ms = time_ms.ok_or(expected)?;
+    // `10:00` stands for the whole minute.
+    if now_ms.saturating_sub(time_ms) >= 60_000 {
+        return Err(format!("{} is in the past; use a later date and time, or `now`", local(time_ms)));
+    }
+    Ok(time_ms)
+}
+
+/// Parses `15m`, `-15m` or `15m ago`.
+fn parse_ago_ms(text: &str) -> Option<i64> {
+    parse_duration_ms(text.strip_suffix(" ago").or_else(|| text.strip_prefix('-')).unwrap_or(text))
+}
+
 /// Parses a time relative to `now_ms`, in the time zone `local`.
 fn parse_time_at(now_ms: i64, local: &impl TimeZone, text: &str) -> Option<i64> {
     let text = text.trim();
     if text == "now" {
         return Some(now_ms);
     }
-    let age = text.strip_suffix(" ago").or_else(|| text.strip_prefix('-')).unwrap_or(text);
-    if let Some(age_ms) = parse_duration_ms(age) {
+    if let Some(age_ms) = parse_ago_ms(text) {
         return Some(now_ms.saturating_sub(age_ms).max(0));
     }
     if let Some(text) = text.strip_suffix('Z') {
@@ -225,6 +246,20 @@ mod tests {
         assert!(parse_age("-1").is_err());
         for text in ["0", "500ms", "2h", "-1", "soon", "9223372036854775807"] {
             assert!(parse_timeout(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn due_times_are_not_in_the_past() {
+        let due = |text| parse_due_time_at(NOW + 30_000, &Utc, text);
+        assert_eq!(due("23:45"), Ok(NOW + HOUR / 4));
+        assert_eq!(due("23:30"), Ok(NOW));
+        assert_eq!(due("now"), Ok(NOW + 30_000));
+        for text in ["2h", "5s", "-2h", "2h ago", "tomorrow"] {
+            assert!(due(text).unwrap_err().contains("use --delay"), "{text}");
+        }
+        for text in ["09:00", "today", "2025-12-01T10:00"] {
+            assert!(due(text).unwrap_err().contains("is in the past"), "{text}");
         }
     }
 }

@@ -64,7 +64,7 @@ pub(crate) enum TopicCommand {
         partitions: Option<i64>,
         /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
         #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
-        retention: Option<(String, String)>,
+        retention: Option<Retention>,
         /// Setting to change, such as `segment.ms=1d`; can be repeated
         #[arg(long = "config", short, alias = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
         configs: Vec<(String, String)>,
@@ -106,7 +106,7 @@ pub(crate) struct CreateArgs {
     replication_factor: Option<i64>,
     /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
     #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
-    retention: Option<(String, String)>,
+    retention: Option<Retention>,
     /// Topic setting, by its Kafka name, such as `segment.ms=1d`; can be repeated
     #[arg(long = "config", short, alias = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
@@ -118,6 +118,10 @@ pub(crate) struct CreateArgs {
 /// The replicas of each partition.
 #[derive(Debug, Clone)]
 pub(crate) struct Assignment(Vec<Vec<BrokerId>>);
+
+/// The settings that `--retention` stands for.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Retention(Vec<(String, String)>);
 
 /// Default replication factor. Smaller clusters use the number of brokers.
 const REPLICATION_FACTOR: i64 = 3;
@@ -151,7 +155,7 @@ impl TopicCommand {
                 connection.output.emit(&TopicDescription { topic, tier, offsets })
             }
             Self::Alter { name, partitions, retention, configs, resets } => {
-                let configs = retention.into_iter().chain(configs).collect();
+                let configs = retention.unwrap_or_default().0.into_iter().chain(configs).collect();
                 let request = alter_request(partitions, configs, resets)?;
                 let altered = client.call(&api::alter_topic(&name, &request)).await;
                 let topic = altered.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
@@ -169,7 +173,7 @@ impl TopicCommand {
 
 impl CreateArgs {
     async fn run(self, client: &MetadataClient, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let configs = self.retention.into_iter().chain(self.configs);
+        let configs = self.retention.unwrap_or_default().0.into_iter().chain(self.configs);
         let mut request = CreateTopicRequest {
             topic_name: self.name,
             configs: configs.map(|setting| complete_setting(SettingFamily::Topic, setting)).collect(),
@@ -267,20 +271,22 @@ pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Parses a time, a size or `forever`. Returns the setting and its value.
-fn parse_retention(text: &str) -> Result<(String, String), String> {
+/// Parses a time, a size or `forever`. Each limit deletes records, so `forever` removes both.
+fn parse_retention(text: &str) -> Result<Retention, String> {
     if super::time::has_ambiguous_unit(text) {
         return Err("`M` is ambiguous; use m for minutes, d for days, or MiB".to_owned());
     }
     let forever = text.eq_ignore_ascii_case("forever").then_some(-1);
-    let (name, number) = match (forever.or_else(|| parse_duration_ms(text)), parse_size_bytes(text)) {
-        (Some(ms), _) => ("retention.ms", ms),
-        (None, Some(bytes)) => ("retention.bytes", bytes),
-        (None, None) => {
-            return Err("expected a time such as 7d, a size such as 10GiB, or forever".to_owned());
-        }
-    };
-    Ok((name.to_owned(), number.to_string()))
+    let (names, number): (&[&str], _) =
+        match (forever.or_else(|| parse_duration_ms(text)), parse_size_bytes(text)) {
+            (Some(-1), _) => (&["retention.ms", "retention.bytes"], -1),
+            (Some(ms), _) => (&["retention.ms"], ms),
+            (None, Some(bytes)) => (&["retention.bytes"], bytes),
+            (None, None) => {
+                return Err("expected a time such as 7d, a size such as 10GiB, or forever".to_owned());
+            }
+        };
+    Ok(Retention(names.iter().map(|name| ((*name).to_owned(), number.to_string())).collect()))
 }
 
 fn parse_assignment(text: &str) -> Result<Assignment, String> {
@@ -449,9 +455,13 @@ mod tests {
 
     #[test]
     fn retention_is_a_time_or_a_size() {
-        let setting = |text| parse_retention(text).map(|(name, value)| format!("{name}={value}"));
+        let setting = |text| {
+            let Retention(settings) = parse_retention(text)?;
+            let settings: Vec<_> = settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+            Ok::<_, String>(settings.join(" "))
+        };
         assert_eq!(setting("7d").as_deref(), Ok("retention.ms=604800000"));
-        assert_eq!(setting("forever").as_deref(), Ok("retention.ms=-1"));
+        assert_eq!(setting("forever").as_deref(), Ok("retention.ms=-1 retention.bytes=-1"));
         assert_eq!(setting("10GiB").as_deref(), Ok("retention.bytes=10737418240"));
         assert!(setting("7").is_err() && setting("seven days").is_err());
     }

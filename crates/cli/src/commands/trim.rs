@@ -9,13 +9,14 @@ use clap::Args;
 use common::{Offset, PartitionId};
 use futures_util::future::join_all;
 use http_api::{BrokerInfo, TopicInfo};
-use kafka_client::{Address, Cluster, OffsetSpec, TopicPartition};
+use kafka_client::{Address, Cluster, ClusterError, ErrorCode, OffsetSpec, TopicPartition};
 use metadata_client::api;
 use runtime::clock;
 use serde::Serialize;
+use settings::TopicConfig;
 
 use super::{
-    execution::{ExecutionArgs, print_execution},
+    execution::{ExecutionArgs, print_execution, with_cluster},
     time::{local, parse_time},
 };
 use crate::{
@@ -66,19 +67,24 @@ impl TrimArgs {
                 self.name
             )));
         }
+        if TopicConfig::new(&topic.configs).deletion_protection {
+            return Err(Failure::failed(with_cluster(&format!(
+                "topic `{0}` has `deletion.protection=true`, so its records cannot be deleted\n     \
+                 `dmq topic alter {0} --config deletion.protection=false` removes the protection",
+                self.name
+            ))));
+        }
         let partitions = self.find_partitions(&topic)?;
         let cluster = connect(connection).await?;
-        let plan = self.plan(&cluster, partitions).await?;
-        if plan.0.is_empty() {
-            say!("No matching records.");
-            return connection.output.emit(&plan);
+        let mut plan = self.plan(&cluster, partitions).await?;
+        if self.execution.is_dry_run() {
+            plan.0.retain(PartitionTrim::deletes_records);
         }
-        let records = count(plan.records(), "record");
-        if let Some(time_ms) = self.before {
+        if let Some(time_ms) = self.before.filter(|_| plan.records() > 0) {
             say!("The records are from before {}.", local(time_ms));
         }
-        if self.execution.is_dry_run() {
-            say!("Dry run. At most {records} would be deleted permanently:");
+        if self.execution.is_dry_run() && !plan.0.is_empty() {
+            say!("Dry run. At most {} would be deleted permanently:", count(plan.records(), "record"));
             connection.output.emit(&plan)?;
             print_execution();
             return Ok(());
@@ -86,6 +92,8 @@ impl TrimArgs {
         let (trimmed, errors) = plan.execute(&cluster).await;
         if !trimmed.0.is_empty() {
             say!("Deleted at most {}:", count(trimmed.records(), "record"));
+        } else if errors.is_empty() {
+            say!("No matching records.");
         }
         connection.output.emit(&trimmed)?;
         let others = errors.len().saturating_sub(1);
@@ -100,10 +108,10 @@ impl TrimArgs {
     /// records.
     fn beyond_the_end(&self, reason: &str) -> Failure {
         let partitions: String = self.partitions.iter().map(|id| format!(" --partition {id}")).collect();
-        Failure::usage(format!(
+        Failure::usage(with_cluster(&format!(
             "{reason}\n     to delete all records, use `dmq topic trim {}{partitions} --before now`",
             self.name
-        ))
+        )))
     }
 
     /// Returns the partitions selected by `--partition`, or all partitions by default.
@@ -144,13 +152,21 @@ impl TrimArgs {
                 (None, Some(_)) => offset(&times).unwrap_or(end),
                 (None, None) => start,
             };
-            let new_start = limit.min(end);
-            if new_start > start {
+            // An earlier attempt may have moved only the leader's start, so that one is confirmed.
+            let new_start = limit.min(end).max(start);
+            if new_start > Offset(0) {
                 trims.push(PartitionTrim { partition, start, new_start });
             }
         }
         Ok(TrimPlan(trims))
     }
+}
+
+fn unconfirmed(TopicPartition { topic, partition }: &TopicPartition) -> Failure {
+    Failure::failed(format!(
+        "not all replicas of {topic}-{partition} have confirmed the deletion, so an election can bring the \
+         records back\n     repeat the command when all replicas are in sync"
+    ))
 }
 
 fn explain_denial(failure: Failure, topic: &str) -> Failure {
@@ -211,6 +227,12 @@ struct PartitionTrim {
     new_start: Offset,
 }
 
+impl PartitionTrim {
+    fn deletes_records(&self) -> bool {
+        self.new_start > self.start
+    }
+}
+
 fn partition_id<S: serde::Serializer>(partition: &TopicPartition, serializer: S) -> Result<S::Ok, S::Error> {
     partition.partition.serialize(serializer)
 }
@@ -230,7 +252,10 @@ impl TrimPlan {
                 trims.iter().map(|trim| cluster.delete_records(&trim.partition, trim.new_start)).collect();
             for (trim, deleted) in trims.iter().zip(join_all(deletions).await) {
                 match deleted {
-                    Ok(_) => trimmed.push(trim.clone()),
+                    Ok(_) => trimmed.extend(trim.deletes_records().then(|| trim.clone())),
+                    Err(ClusterError::Refused { code: ErrorCode::REQUEST_TIMED_OUT, .. }) => {
+                        errors.push(unconfirmed(&trim.partition));
+                    }
                     Err(error) => errors.push(explain_denial(error.into(), &trim.partition.topic)),
                 }
             }

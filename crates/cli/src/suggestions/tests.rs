@@ -235,6 +235,30 @@ fn errors_contain_the_command_and_the_name() {
 }
 
 #[test]
+fn tips_keep_the_cluster() {
+    for (guess, command) in [
+        ("topic delete a --purge --bootstrap test:19092", "topic delete a --purge --metadata HOST:9091"),
+        ("group delete a -b test:19092", "group delete a --metadata HOST:9091"),
+        ("-b test:19092 group delete a", "group delete a --metadata HOST:9091"),
+        ("topic delete a --bootstrap-server localhost:9092", "topic delete a --metadata HOST:9091"),
+        ("topic purge a --brokers test:9092", "topic trim a --before now --metadata HOST:9091"),
+        ("topic purge a --context test", "topic trim a --before now --context test"),
+        ("--context=test delete topic a", "topic delete a --context test"),
+        ("delete topic a --context test", "topic delete a --context test"),
+        ("--metadata test:9091 kv del a", "kv delete a --metadata test:9091"),
+        ("kafka-console-producer.sh --broker-list test:9092 --topic a", "produce a --bootstrap test:9092"),
+    ] {
+        let error = parse(guess).expect_err(guess);
+        assert!(error.contains(&format!("tip: use `dmq {command}`")), "{guess}: {error}");
+    }
+    let args = ["--context", "test"].map(str::to_owned);
+    assert_eq!(
+        keep_cluster("`dmq up` or `dmq kv lock a -- ls`", &args),
+        "`dmq up` or `dmq kv lock a --context test -- ls`"
+    );
+}
+
+#[test]
 fn options_of_other_tools_are_accepted() {
     for command in ACCEPTED {
         assert_eq!(parse(command), Ok(()), "{command}");

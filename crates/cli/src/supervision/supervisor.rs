@@ -66,8 +66,12 @@ async fn run() -> io::Result<()> {
     close(options.report)?;
     prctl::set_name(&CString::new(PROGRAM_NAME)?)?;
     prctl::set_child_subreaper(true)?;
-    // systemd sends signals to all processes of a service. The holder decides what follows.
-    let _ignored = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    // systemd sends signals to all processes of a service, and a command can send them to its own
+    // process group. The holder decides what follows.
+    let ignored =
+        [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT, Signal::SIGUSR1, Signal::SIGUSR2];
+    let ignored = ignored.into_iter().map(|number| signal(SignalKind::from_raw(number as i32)));
+    let _ignored = ignored.collect::<io::Result<Vec<_>>>()?;
     let exits = signal(SignalKind::child())?;
 
     let mut command = Command::new(program);

@@ -2,6 +2,8 @@
 
 use thiserror::Error;
 
+use crate::JobId;
+
 /// The reason why a request to a queue is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum JobsError {
@@ -19,6 +21,25 @@ pub enum JobsError {
         "only ready or scheduled jobs can be changed, and delayed records only before their first attempt"
     )]
     NotWaiting,
+    /// The job is done or has expired, so it cannot be canceled.
+    #[error("job `{id}` {reason}, so it can no longer be canceled")]
+    HasEnded {
+        /// The job.
+        id: JobId,
+        /// How the job has ended.
+        reason: &'static str,
+    },
+    /// The job has ended, and a later record of the delay topic had the same id.
+    #[error(
+        "job `{id}` has already ended, but a later record with this id is now job `{later}`; \
+         cancel that job"
+    )]
+    IdReused {
+        /// The job that has ended.
+        id: JobId,
+        /// The job of the later record.
+        later: JobId,
+    },
     /// A different job with this id already exists.
     #[error("a job with this id but a different body already exists or has just ended; use another id")]
     JobExists,

@@ -101,14 +101,25 @@ impl Jobs {
         queue.status(&request.id).ok_or(JobsError::UnknownJob)
     }
 
-    /// Deletes a job, even if a worker holds it.
+    /// Deletes a job, even if a worker holds it. A repeated request has no effect.
     pub(super) fn cancel(&mut self, queue: &TopicName, id: &JobId) -> Result<(), JobsError> {
         let queue = self.queues.get_mut(queue).ok_or(JobsError::UnknownQueue)?;
-        if queue.status(id).is_none() {
-            return Err(JobsError::UnknownJob);
+        if queue.jobs.contains_key(id) {
+            queue.finish(&mut self.context, id, JobResult::Cancelled);
+            return Ok(());
         }
-        queue.finish(&mut self.context, id, JobResult::Cancelled);
-        Ok(())
+        let finished = queue.finished.get(id).ok_or(JobsError::UnknownJob)?;
+        // This request may be a retry, so it must not delete the later record.
+        if let Some(later) = queue.renamed_record(id, finished.finished_ms) {
+            return Err(JobsError::IdReused { id: id.clone(), later: later.clone() });
+        }
+        let reason = match finished.result {
+            JobResult::Cancelled => return Ok(()),
+            JobResult::Done if queue.settings.deliver_to.is_some() => "has already been delivered",
+            JobResult::Done => "has already run",
+            JobResult::Expired => "has expired",
+        };
+        Err(JobsError::HasEnded { id: id.clone(), reason })
     }
 
     /// Makes dead jobs available to workers again, and resets their attempt counts.
@@ -162,6 +173,16 @@ impl Queue {
         job.has_progress_record = true;
         context.record(JobRecord::Progress(self.key(id), Some(job.progress.clone())));
         self.insert(context, id, job);
+    }
+
+    /// Finds a delayed record that was enqueued since `since_ms` as `id~NUMBER`, because `id` was
+    /// in use.
+    fn renamed_record(&self, id: &JobId, since_ms: i64) -> Option<&JobId> {
+        self.settings.deliver_to.as_ref()?;
+        let prefix = format!("{id}~");
+        let following = self.jobs.range(JobId::from(prefix.as_str())..);
+        let mut renamed = following.take_while(|(id, _)| id.as_str().starts_with(&prefix));
+        renamed.find(|(_, found)| found.job.content.enqueued_ms >= since_ms).map(|(id, _)| id)
     }
 
     /// Fails the requests of all waiting workers.

@@ -10,7 +10,7 @@ use http_api::{
         Backoff, DELAY_MS_MAX, JOB_ID_BYTES_MAX, JobInfo, JobOptions, JobRates, JobState, JobStatus,
         PRIORITY_MAX, QueueInfo, TakenJob,
     },
-    records::{JsonBytes, RequestedFormat},
+    records::{DataFormat, JsonBytes, RequestedFormat},
 };
 
 use super::problems::{check_range, invalid};
@@ -103,10 +103,12 @@ pub(super) fn listed_state(job_state: JobState) -> Result<state::JobState, Probl
 
 /// Encodes a small body. Large bodies are fetched with a separate request.
 pub(super) fn json_body(body: &JobBody) -> Option<JsonBytes> {
-    match body {
-        JobBody::Inline(bytes) => JsonBytes::encode(Some(bytes), RequestedFormat::Auto).map(|(json, _)| json),
-        JobBody::Stored(_) => None,
-    }
+    let JobBody::Inline(bytes) = body else { return None };
+    let (encoded, format) = JsonBytes::encode(Some(bytes), RequestedFormat::Auto)?;
+    // Unlike records, jobs need not fit on one line. With its line ends, an embedded body differs
+    // from the original only if it is shorter, which a worker can detect.
+    let original = (format == DataFormat::Json).then(|| serde_json::from_slice(bytes).ok());
+    Some(original.flatten().unwrap_or(encoded))
 }
 
 pub(super) fn taken_job(job: &state::TakenJob) -> TakenJob {
@@ -227,6 +229,16 @@ mod tests {
         assert_eq!(parse_place(&place_text(place)).unwrap(), place);
         for text in ["", "ready", "done_1_1_1", "ready_1_1_1_1", "ready_a_1_1"] {
             assert!(parse_place(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn bodies_keep_their_line_ends() {
+        let encode = |text: &'static str| json_body(&JobBody::Inline(Bytes::from(text))).unwrap();
+        let json = "{\r\n  \"a\": 1\n}";
+        assert_eq!(serde_json::to_string(&encode(json)).unwrap(), json, "it is still an object");
+        for text in [json, "[\"a\nb\"]", "a\nb\n"] {
+            assert_eq!(encode(text).decode().unwrap().unwrap(), text.as_bytes());
         }
     }
 }

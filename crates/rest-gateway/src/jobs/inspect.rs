@@ -109,6 +109,7 @@ pub(crate) async fn describe(
     ),
     responses(
         (status = 204, description = "The job will not run again"),
+        (status = 400, description = "The job is done or has expired, or a later record has reused its id", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The job does not exist", body = Problem, content_type = "application/problem+json"),
     ),
 )]

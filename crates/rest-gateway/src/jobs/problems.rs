@@ -13,7 +13,11 @@ pub(super) fn from_jobs_error(queue: &str, error: &JobsError) -> Problem {
         JobsError::JobExists => ErrorCode::JobExists,
         JobsError::LeaseExpired => ErrorCode::LeaseExpired,
         JobsError::MemoryExhausted { .. } | JobsError::TooManyWorkers { .. } => ErrorCode::Overloaded,
-        JobsError::Delivers | JobsError::HasJobs | JobsError::NotWaiting => ErrorCode::InvalidRequest,
+        JobsError::Delivers
+        | JobsError::HasJobs
+        | JobsError::NotWaiting
+        | JobsError::HasEnded { .. }
+        | JobsError::IdReused { .. } => ErrorCode::InvalidRequest,
         JobsError::StalePosition => ErrorCode::Internal,
     };
     Problem::new(code, format!("queue `{queue}`: {error}")).with("queue", queue)

@@ -54,6 +54,28 @@ async fn a_refused_write_is_explained_while_it_is_retried() {
     assert!(before.contains("still trying: orders-0: NOT_ENOUGH_REPLICAS"), "{}", refused.stderr);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trim_fails_until_all_replicas_that_can_lead_have_confirmed_it() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 2)).await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["topic", "create", "orders", "-p", "1", "-r", "2", "-c", "min.insync.replicas=2"]).await;
+    produce(&shell, "orders", "a\nb\n").await;
+    cluster.terminate("broker-102").await;
+    let trim = ["topic", "trim", "orders", "--before-offset", "1", "--execute"];
+    for attempt in ["first", "second"] {
+        let refused = shell.run(&trim).await;
+        assert!(
+            refused.exit == 1 && refused.stderr.contains("not all replicas"),
+            "{attempt}: {}",
+            refused.stderr
+        );
+    }
+    cluster.restart("broker-102").await;
+    cluster.wait_until_in_sync("orders").await;
+    run(&shell, &trim).await;
+}
+
 /// Writes 60 JSON lines to the file [`ORDERS`]. Their ids are the numbers from 0.
 pub(super) fn write_orders(directory: &Path) {
     let lines: String = (0..60).map(|id| format!("{{\"id\":{id}, \"price\":19.90}}\n")).collect();
@@ -173,6 +195,9 @@ async fn old_records(shell: &Shell) {
     assert_eq!(read().await, "");
     let unknown = shell.run(&["topic", "trim", "visits", "--before", "now", "-p", "2"]).await;
     assert!(unknown.exit == 2 && unknown.stderr.contains("it has 2 partitions"), "{}", unknown.stderr);
+    assert_eq!(shell.run(&["topic", "alter", "visits", "-c", "deletion.protection=true"]).await.exit, 0);
+    let plan = shell.run(&["topic", "trim", "visits", "--before", "now"]).await;
+    assert!(plan.exit == 1 && plan.stderr.contains("deletion.protection=false"), "{}", plan.stderr);
 }
 
 /// Reads as a group, which continues where it stopped.

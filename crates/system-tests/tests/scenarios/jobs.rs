@@ -138,6 +138,7 @@ async fn a_shell_can_work_on_jobs() {
     take_fail_and_finish(&shell).await;
     run_commands(&shell).await;
     extend_leases(&shell).await;
+    mistakes(&shell).await;
 }
 
 async fn take_fail_and_finish(shell: &Shell) {
@@ -189,6 +190,27 @@ async fn run_commands(shell: &Shell) {
     assert_eq!(shell.run(&["job", "work", "files", "--", "./missing"]).await.exit, 2);
     let job = run(shell, &["job", "describe", "files", "x", "-o", "json"]).await;
     assert!(job.contains("./missing: No such file"), "the error of the attempt: {job}");
+}
+
+/// Commands that would lose a body, or report a change that they have not made, fail.
+async fn mistakes(shell: &Shell) {
+    let expect = async |line: &str, exit: i32, text: &str| {
+        let output = shell.run(&line.split(' ').collect::<Vec<_>>()).await;
+        assert!(output.exit == exit && output.stderr.contains(text), "{line}: {}", output.stderr);
+    };
+    expect("job add typos x --create --at 2h", 2, "use --delay").await;
+    expect("job add typos x --create --id x", 0, "").await;
+    let taken = shell.run(&["job", "take", "typos", "--wait", "20s", "-o", "json"]).await.json();
+    let lease = taken["lease"].as_str().unwrap();
+    for verb in ["ack", "fail"] {
+        expect(&format!("job {verb} typos {lease} y"), 1, "does not hold these jobs: y").await;
+    }
+    expect("job cancel typos x", 0, "deleted job `x`").await;
+    expect("job cancel typos x", 0, "already canceled").await;
+    expect("job cancel slow x", 1, "has already run").await;
+    expect("job schedule typos clean files --every 1d", 0, "").await;
+    expect("job schedule typos clean --every 2d", 2, "would lose its body").await;
+    expect("job schedule typos clean files --every 2d", 0, "replaced schedule").await;
 }
 
 /// A command can take longer than the lease. In the meantime, other workers do not get its job.

@@ -68,7 +68,12 @@ async fn locks(shell: &Shell) {
     let again = ["kv", "lock", "job", "--", program, "kv", "lock", "job", "--wait", "1s", "--", "true"];
     let refused = shell.run(&again).await;
     assert_ne!(refused.exit, 0);
-    assert!(refused.stderr.contains("another process holds the lock"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("another process holds the lock `job`"), "{}", refused.stderr);
+
+    assert_eq!(shell.run(&["kv", "put", "ordinary", "1"]).await.exit, 0);
+    let refused = shell.run(&["kv", "lock", "ordinary", "--wait", "1s", "--", "true"]).await;
+    assert!(refused.stderr.contains("`ordinary` is an ordinary key"), "{}", refused.stderr);
+    assert_eq!(shell.run(&["kv", "delete", "ordinary"]).await.exit, 0);
 }
 
 /// Another candidate leads after the leader was killed.

@@ -28,8 +28,14 @@ fn contexts_select_a_cluster() {
     let run = |args: &[&str]| dmq(directory.path(), args);
     // No process listens on these ports, so errors name the address that a command used.
     let add = ["context", "add", "prod", "--metadata", "http://127.0.0.1:1", "--bootstrap", "127.0.0.1:2"];
-    assert_eq!(run(&add).0, 0);
+    assert_eq!(run(&[&add[..], &["--timeout", "1"]].concat()).0, 0);
+    let (exit, _, error) = run(&["context", "add", "prod"]);
+    assert!(exit == 2 && error.contains("`prod` already exists"), "{exit}: {error}");
     assert_eq!(run(&["context", "use", "prod"]).0, 0);
+    for options in [&[][..], &["--bootstrap", "127.0.0.1:5"]] {
+        let (exit, _, error) = run(&[&["context", "add", "test"][..], options].concat());
+        assert!(exit == 2 && error.contains("--metadata URL"), "{exit}: {error}");
+    }
     let (_, list, _) = run(&["context", "ls"]);
     assert_eq!(
         list,

@@ -115,7 +115,9 @@ async fn processes_that_ignore_sigterm_end_with_their_job_or_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_leaves_its_exit_code_and_no_processes() {
     let (_cluster, shell) = start_cluster().await;
-    let script = format!(r#"{START_ORPHAN}; until [ -s "$0" ]; do sleep 0.01; done; exit 7"#);
+    // `kill -HUP 0` would also reach the supervisor.
+    let signals = "for name in HUP QUIT USR1 USR2; do kill -s $name $PPID; done";
+    let script = format!(r#"{START_ORPHAN}; {signals}; until [ -s "$0" ]; do sleep 0.01; done; exit 7"#);
     let mut lock = Holder::start(&shell, "lock", "exits", "10m", &script).await;
     assert_eq!(timeout(DEADLINE, lock.process.wait()).await.unwrap().unwrap().code(), Some(7));
     assert!(!is_running(lock.orphan(0).await));

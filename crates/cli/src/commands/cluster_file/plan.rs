@@ -10,7 +10,7 @@ use access::{AclBinding, RoleName};
 use common::{PrincipalName, TopicName};
 use http_api::{ClusterImage, TopicInfo};
 use serde::{Serialize, Serializer};
-use settings::Configs;
+use settings::{Configs, TopicConfig, broker_config::LOG_CLEANUP_PAUSED};
 
 use super::{
     document::{ClusterDocument, TopicSection, UserSection, replication_factor},
@@ -96,7 +96,12 @@ impl Plan {
         let mut plan = Self::default();
         let none = Configs::new();
         if let Some(section) = &document.cluster {
-            plan.alter(Subject::Cluster, &image.broker_configs.cluster, &section.settings, prune);
+            // A recovery sets the pause, and only an explicit value may end it.
+            let (current, mut desired) = (&image.broker_configs.cluster, section.settings.clone());
+            if let Some((name, value)) = current.get_key_value(LOG_CLEANUP_PAUSED.name()) {
+                desired.entry(name.clone()).or_insert_with(|| value.clone());
+            }
+            plan.alter(Subject::Cluster, current, &desired, prune);
         }
         if let Some(groups) = &document.groups {
             for (id, section) in groups {
@@ -157,8 +162,12 @@ impl Plan {
             }
         }
         if prune {
-            let unlisted =
-                existing.into_keys().filter(|name| !name.is_internal() && !desired.contains_key(*name));
+            // Brokers create the topics for dead letters, so the file cannot know all of them.
+            let managed =
+                existing.into_iter().filter(|(_, it)| !TopicConfig::new(&it.configs).accepts_dead_letters);
+            let unlisted = managed
+                .map(|(name, _)| name)
+                .filter(|name| !name.is_internal() && !desired.contains_key(*name));
             let delete = |name: &TopicName| Change::new(Action::Delete, Subject::Topic(name.clone()));
             self.changes.extend(unlisted.map(delete));
         }

@@ -31,11 +31,11 @@ use super::{
 use crate::{
     commands::{
         group::Brokers,
-        time::{parse_age, parse_time},
+        time::{parse_age, parse_due_time},
         trim::count_records,
     },
     connection::ConnectionArgs,
-    exit::{Failure, QUEUE_ADVICE},
+    exit::{Exit, Failure, QUEUE_ADVICE},
     output::say,
     watch::WatchArgs,
 };
@@ -112,7 +112,7 @@ pub(crate) enum JobCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Enqueue a job on a schedule
+    /// Enqueue a job on a schedule, replacing any schedule with the same name
     Schedule(ScheduleArgs),
     /// List the schedules of a queue
     Schedules {
@@ -149,7 +149,7 @@ pub(crate) struct AddArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_age)]
     delay: Option<Duration>,
     /// Run the job at this time, such as 2026-12-01T10:00
-    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "delay")]
+    #[arg(long, value_name = "TIME", value_parser = parse_due_time, conflicts_with = "delay")]
     at: Option<i64>,
     /// Create the queue if it does not exist
     #[arg(long)]
@@ -170,7 +170,7 @@ pub(crate) struct ChangeArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_age)]
     delay: Option<Duration>,
     /// Run the job at this time, such as 2026-12-01T10:00
-    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "delay")]
+    #[arg(long, value_name = "TIME", value_parser = parse_due_time, conflicts_with = "delay")]
     at: Option<i64>,
 }
 
@@ -206,9 +206,8 @@ pub(crate) struct ScheduleArgs {
     queue: String,
     /// Name of the schedule
     name: String,
-    /// Body of each job
-    #[arg(default_value = "null")]
-    body: String,
+    /// Body of each job; required if the schedule already exists [default: null]
+    body: Option<String>,
     /// Interval, such as 15m
     #[arg(long, value_name = "TIME", value_parser = parse_age, required_unless_present = "cron")]
     every: Option<Duration>,
@@ -275,8 +274,13 @@ impl JobCommand {
             }
             Self::Cancel { queue, ids } => {
                 for id in ids {
+                    let known = try_to_read(connection, queues::job(&queue, &id)).await?;
                     call(connection, queues::cancel(&queue, &id)).await?;
-                    say!("deleted job `{id}`");
+                    if known.is_some_and(|job| job.state == JobState::Cancelled) {
+                        say!("job `{id}` was already canceled");
+                    } else {
+                        say!("deleted job `{id}`");
+                    }
                 }
                 Ok(())
             }
@@ -364,7 +368,21 @@ impl QueueArgs {
 
 impl ScheduleArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let body = JsonBytes::encode(Some(self.body.as_bytes()), RequestedFormat::Auto);
+        let (queue, name) = (&self.queue, &self.name);
+        let known = match self.body {
+            Some(_) => try_to_read(connection, queues::schedules(queue)).await?.unwrap_or_default(),
+            None => call(connection, queues::schedules(queue)).await?,
+        };
+        let exists = known.iter().any(|schedule| schedule.name == *name);
+        if exists && self.body.is_none() {
+            return Err(Failure::usage(format!(
+                "schedule `{name}` of queue `{queue}` already exists, and would lose its body; add the body \
+                 after the name, or `null` for none"
+            )));
+        }
+        let body = self.body.as_deref().unwrap_or("null");
+        // Embedded JSON would lose white space.
+        let body = JsonBytes::encode(Some(body.as_bytes()), RequestedFormat::Base64);
         let (body, _) = body.ok_or_else(|| Failure::usage("the body is missing"))?;
         let request = PutScheduleRequest {
             every_ms: self.every.map(clock::as_signed_ms),
@@ -373,7 +391,10 @@ impl ScheduleArgs {
             priority: 0,
             max_attempts: None,
         };
-        let schedule = call(connection, queues::put_schedule(&self.queue, &self.name, &request)).await?;
+        let schedule = call(connection, queues::put_schedule(queue, name, &request)).await?;
+        if exists {
+            say!("replaced schedule `{name}`");
+        }
         connection.output.emit(&ScheduleTable(vec![schedule]))
     }
 }
@@ -396,6 +417,17 @@ where
     T: DeserializeOwned + 'static,
 {
     Brokers::find(connection).await?.call(&call.timeout(timeout)).await
+}
+
+/// Sends a read that only improves a message. Returns `None` if the broker refuses it.
+async fn try_to_read<T>(connection: &ConnectionArgs, read: Call<T>) -> Result<Option<T>, Failure>
+where
+    T: DeserializeOwned + 'static,
+{
+    match call(connection, read).await {
+        Err(failure) if failure.exit == Exit::Failed => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 fn parse_topic(text: &str) -> Result<TopicName, String> {

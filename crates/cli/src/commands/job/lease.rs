@@ -93,22 +93,18 @@ impl AckArgs {
         let jobs = (self.release || !self.ids.is_empty()).then_some(self.ids);
         let request = AckJobsRequest { lease: self.lease, jobs, release: self.release, lease_ms: None };
         let acked = call(connection, queues::ack(&self.queue, &request)).await?;
-        let lost = acked.lost.join(", ");
+        let lost = acked.lost.clone();
         connection.output.emit(&AckedJobs(acked))?;
         if self.release {
             say!("released the remaining jobs of the lease");
         }
-        if lost.is_empty() {
-            return Ok(());
-        }
-        Err(Failure::failed(format!(
-            "the lease had expired, so other workers may have taken these jobs: {lost}"
-        )))
+        check_held(&self.queue, &lost)
     }
 }
 
 impl FailArgs {
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let mut lost = self.ids.clone();
         let request = FailJobsRequest {
             lease: self.lease,
             jobs: (!self.ids.is_empty()).then_some(self.ids),
@@ -116,6 +112,21 @@ impl FailArgs {
             retry_in_ms: self.retry_in.map(clock::as_signed_ms),
             dead: self.dead,
         };
-        connection.output.emit(&FailedJobs(call(connection, queues::fail(&self.queue, &request)).await?))
+        let failed = call(connection, queues::fail(&self.queue, &request)).await?;
+        lost.retain(|id| failed.iter().all(|job| job.id != *id));
+        connection.output.emit(&FailedJobs(failed))?;
+        check_held(&self.queue, &lost)
     }
+}
+
+/// Fails if the user has named jobs that the lease does not hold.
+fn check_held(queue: &str, lost: &[String]) -> Result<(), Failure> {
+    if lost.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "the lease does not hold these jobs: {}\n     the id is wrong, the result was already reported, or \
+         the job's lease has expired; `dmq job describe {queue} ID` shows the state of a job",
+        lost.join(", ")
+    )))
 }

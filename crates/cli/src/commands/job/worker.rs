@@ -219,8 +219,8 @@ impl Worker<'_> {
         Ok(AttemptEnd::Failed(if line.is_empty() { status.to_string() } else { line }))
     }
 
-    /// Returns the body of a job. JSON that is embedded in a response can differ from the original
-    /// body in whitespace.
+    /// Returns the body of a job. JSON that is embedded in a response lacks the white space after
+    /// its last token.
     async fn body(&self, job: &TakenJob) -> Result<Vec<u8>, Failure> {
         let body = job.body.as_ref().and_then(|body| body.decode().ok().flatten());
         let is_complete = |body: &Vec<u8>| u64::try_from(body.len()) == Ok(job.body_bytes);

@@ -12,7 +12,7 @@ use clap::Args;
 use common::Revision;
 use http_api::{
     ErrorCode,
-    kv::{KeyQuery, PutKeyRequest},
+    kv::{KeyInfo, KeyQuery, PutKeyRequest},
     query::Consistency,
 };
 use metadata_client::{CallError, KeptSession, MetadataClient, api};
@@ -89,7 +89,12 @@ impl LockArgs {
             Some(TurnEnd::Exited(status)) => exit_like(status),
             Some(TurnEnd::KeyLost) => Err(Failure::failed("the lock was lost, and the command was stopped")),
             Some(TurnEnd::WaitInterrupted) => Err(Failure::failed("the session was lost while waiting")),
-            None => Err(Failure::failed("another process holds the lock")),
+            None => {
+                let key = &holder.key;
+                let found = holder.client.call(&api::kv::get(key, &KeyQuery::default())).await;
+                let held = format!("another process holds the lock `{key}`; try again, or increase --wait");
+                Err(Failure::failed(found.ok().as_ref().and_then(describe_ordinary_key).unwrap_or(held)))
+            }
         }
     }
 }
@@ -132,6 +137,13 @@ fn is_temporary(error: &CallError) -> bool {
 
 fn is_denied(error: &CallError) -> bool {
     matches!(error, CallError::Problem(problem) if matches!(problem.status, 401 | 403))
+}
+
+/// Explains that no holder will release a key, because it has no session.
+fn describe_ordinary_key(info: &KeyInfo) -> Option<String> {
+    let key = &info.key;
+    let reason = || format!("`{key}` is an ordinary key, not a lock; use another name, or delete the key");
+    info.session.is_none().then(reason)
 }
 
 fn default_candidate() -> String {
@@ -217,10 +229,14 @@ impl KeyHolder {
         deadline: Option<Instant>,
     ) -> Result<Option<Revision>, Failure> {
         // A holder that may not read its key would not notice its loss.
-        if let Err(error) = self.client.call(&api::kv::get(&self.key, &KeyQuery::default())).await
-            && is_denied(&error)
-        {
-            return Err(error.into());
+        match self.client.call(&api::kv::get(&self.key, &KeyQuery::default())).await {
+            Err(error) if is_denied(&error) => return Err(error.into()),
+            Ok(key) if deadline.is_none() => {
+                if let Some(reason) = describe_ordinary_key(&key) {
+                    say!("waiting: {reason}");
+                }
+            }
+            _ => {}
         }
         loop {
             let remaining = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));

@@ -9,7 +9,7 @@ use settings::services_json::{BrokerEntry, ClusterConfig, MetadataNodeEntry};
 use super::{UpCommand, earlier_options::LastRun, ports};
 use crate::{
     exit::{Exit, Failure},
-    output::say,
+    output::{self, say},
 };
 
 /// Default number of metadata nodes, and of brokers, in a new cluster.
@@ -25,7 +25,8 @@ pub(super) const PORT_OFFSET_MAX: u16 = 13_000;
 /// of the last run in this directory.
 ///
 /// # Errors
-/// Returns an error if `--brokers` is smaller than the number of brokers that have data.
+/// Returns an error if `--brokers` is smaller than the number of brokers that have data, or if
+/// `--nodes` would change the quorum.
 pub(super) fn built_in_cluster(args: &UpCommand, last: Option<&LastRun>) -> Result<ClusterConfig, Failure> {
     let mut config = ClusterConfig::local(args.nodes.unwrap_or(SIZE), args.brokers.unwrap_or(SIZE));
     let last = last.filter(|last| last.config.cluster_id == config.cluster_id);
@@ -33,6 +34,13 @@ pub(super) fn built_in_cluster(args: &UpCommand, last: Option<&LastRun>) -> Resu
     set_port_offset(&mut config, args.port_offset.or(last_offset).unwrap_or_default());
     let Some(last) = last else { return Ok(config) };
     let nodes = last.nodes();
+    let members = last.config.metadata_nodes.len();
+    let is_other = |count: &u16| ![members, nodes.len()].contains(&usize::from(*count));
+    // The quorum no longer exists if the data of all its nodes was deleted.
+    if let Some(count) = args.nodes.filter(is_other).filter(|_| last.has_started && !nodes.is_empty()) {
+        let location = format!("on {}, so --nodes cannot be {count}", output::count(members, "node"));
+        return Err(last.refusal(&location, "omit --nodes"));
+    }
     if args.nodes.is_none() && !nodes.is_empty() {
         config.metadata_nodes = nodes;
     }
@@ -174,7 +182,7 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::commands::up::{CLUSTER_DIRECTORY, SERVICES_FILE};
+    use crate::commands::up::{CLUSTER_DIRECTORY, SERVICES_FILE, earlier_options::record_start};
 
     #[derive(clap::Parser)]
     struct Up {
@@ -244,5 +252,20 @@ mod tests {
         let largest = built_in(&largest, Path::new("/nowhere")).unwrap();
         assert_eq!(largest.check(), Ok(()));
         assert!(largest.brokers.iter().filter_map(|broker| broker.kafka_port).max() < Some(32_768));
+    }
+
+    #[test]
+    fn a_started_cluster_keeps_its_number_of_nodes() {
+        let directory = tempfile::tempdir().unwrap();
+        let base = directory.path();
+        run(&built_in("", base).unwrap(), base);
+        assert!(built_in("--nodes 1", base).is_ok(), "the first start has failed");
+        record_start(&base.join(CLUSTER_DIRECTORY));
+        for options in ["--nodes 1", "--nodes 5"] {
+            let refused = built_in(options, base).unwrap_err();
+            assert_eq!(refused.exit, Exit::Refused);
+            assert!(refused.message.contains("on 3 nodes"), "{refused}");
+        }
+        assert!(built_in("--nodes 3", base).is_ok());
     }
 }

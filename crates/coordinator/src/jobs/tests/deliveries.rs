@@ -49,3 +49,25 @@ fn a_retry_blocks_its_key_and_keeps_its_partitions_after_a_failover() {
     partition.wait(20_000);
     assert_eq!(attempt(&mut partition, 3, 5, 2), [(false, 5); 3], "the target was replaced");
 }
+
+#[test]
+fn a_cancellation_succeeds_only_if_the_record_is_not_delivered() {
+    let mut partition = with_records();
+    let cancel = |id: &str| CancelJob { queue: queue(), id: id.into() };
+    for _ in 0..2 {
+        assert_eq!(partition.call(cancel("put")), Ok(()));
+    }
+    partition.call(TakeJobs { is_delivery: true, ..take_request(1, 3, false) }).unwrap();
+    partition.ack(1).unwrap();
+    assert!(matches!(partition.call(cancel("other")), Err(JobsError::HasEnded { .. })));
+
+    let source = SourcePartition { topic_id: TopicId(Uuid::nil()), partition: 0 };
+    let source = Some(SourceRange { partition: source, from: Some(Offset(3)), to: Offset(4) });
+    let again = EnqueueJobs { queue: queue(), creates_queue: false, jobs: vec![new_job("put")], source };
+    let later = partition.call(again).unwrap().remove(0).unwrap().id;
+    let refusal = JobsError::IdReused { id: "put".into(), later: later.clone() };
+    assert_eq!(partition.call(cancel("put")), Err(refusal));
+    assert_eq!(partition.state(later.as_str()), Some(JobState::Ready));
+    assert_eq!(partition.call(cancel(later.as_str())), Ok(()));
+    assert_eq!(partition.call(cancel("put")), Ok(()));
+}

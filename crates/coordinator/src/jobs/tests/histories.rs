@@ -114,8 +114,11 @@ impl Model {
             }
             Step::Cancel { job } => {
                 let id = job.to_string();
+                let has_ended = matches!(partition.state(&id), Some(JobState::Done | JobState::Expired));
                 let result = partition.call(CancelJob { queue: queue(), id: id.as_str().into() });
-                assert_eq!(result.is_ok(), self.open.contains(&id) || self.over.contains_key(&id));
+                let is_known = self.open.contains(&id) || self.over.contains_key(&id);
+                assert_eq!(result != Err(JobsError::UnknownJob), is_known);
+                assert_eq!(result.is_ok(), is_known && !has_ended);
                 if self.open.remove(&id) {
                     self.over.insert(id, partition.now_ms);
                 }

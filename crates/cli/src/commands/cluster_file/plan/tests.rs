@@ -98,6 +98,21 @@ fn only_listed_objects_change_without_prune() {
 }
 
 #[test]
+fn a_cleanup_pause_and_dead_letters_are_not_pruned() {
+    let mut document = ClusterDocument::of(&image());
+    let mut cluster = image();
+    cluster.broker_configs.cluster.insert("log.cleanup.paused".to_owned(), "true".to_owned());
+    let configs = [("errors.deadletterqueue.group.enable".to_owned(), "true".to_owned())].into();
+    let topic_name = TopicName::new("dlq.mailer").unwrap();
+    cluster.topics.push(TopicInfo { topic_name, configs, ..cluster.topics[1].clone() });
+    assert_eq!(Plan::new(&document, &cluster, true), Plan::default());
+
+    let settings = &mut document.cluster.as_mut().unwrap().settings;
+    settings.insert("log.cleanup.paused".to_owned(), "false".to_owned());
+    assert_eq!(Plan::new(&document, &cluster, true).changes.len(), 1);
+}
+
+#[test]
 fn missing_sections_are_not_pruned() {
     assert_eq!(plan("version: 1", true), Plan::default());
     let only_topics = plan("{version: 1, topics: {}}", true);
@@ -204,7 +219,11 @@ fn no_step_removes_records_that_the_old_and_the_new_state_keep() {
         ([short, long], [forever, ""], cluster_first),
         // The configuration of a broker can have a longer default than 7 days.
         (["", "log.retention.ms: 9000000000"], ["", forever], topic_first),
-        (["log.cleanup.paused: true", ""], ["retention.ms: 1", forever], topic_first),
+        (
+            ["log.cleanup.paused: true", "log.cleanup.paused: false"],
+            ["retention.ms: 1", forever],
+            topic_first,
+        ),
         (["", "log.cleanup.paused: true"], [forever, "retention.ms: 1"], cluster_first),
         (["", "log.cleanup.policy: compact"], ["", "cleanup.policy: delete"], topic_first),
         ([long, short], ["deletion.protection: true", "deletion.protection: false"], topic_first),
