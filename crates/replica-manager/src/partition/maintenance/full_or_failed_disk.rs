@@ -291,6 +291,8 @@ impl Partition {
         running.log = log;
         running.disk_error = None;
         state.retry.failures = 0;
+        // The request to leave the ISR may have been sent in place of a leader's own proposal.
+        self.services.isr_proposals.add(self);
         let Ok(running) = state.running() else { return };
         if let Running { log, replica: Replica::Follower(follower), .. } = running {
             follower.on_truncate(&LogView(log));
