@@ -34,7 +34,7 @@ struct SyncedCopy {
     batch: (LeaderEpoch, u32),
     synced_ms: u64,
     truncated_ms: Option<u64>,
-    /// Whether the power failed directly after the sync, see [`SyncedRecords::interrupt_flushes`].
+    /// Whether the rest of its flush failed, see [`SyncedRecords::interrupt_flushes`].
     is_interrupted: bool,
 }
 
@@ -78,8 +78,8 @@ impl SyncedRecords {
         }
     }
 
-    /// Records that a broker has lost power. A flush also syncs the index and the directory, so
-    /// recovery may truncate the batches that were synced in this millisecond.
+    /// Records that a broker has lost power, or could not sync an index. A flush also syncs the
+    /// index and the directory, so recovery may truncate the batches synced in this millisecond.
     pub(crate) fn interrupt_flushes(&self, broker: u16) {
         let mut copies = self.lock();
         let now_ms = copies.now_ms;

@@ -57,6 +57,8 @@ pub(super) struct ObservedDisk {
 struct ObservedSegment {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
+    /// Whether this is the segment's `.frames` file.
+    is_index: bool,
     partition: PartitionId,
     observer: DiskObserver,
 }
@@ -112,8 +114,10 @@ impl DiskObserver {
     }
 
     fn observe(&self, file: Arc<dyn DiskFile>, path: &Path) -> Arc<dyn DiskFile> {
-        let Some(partition) = partition_of_segment(path) else { return file };
-        Arc::new(ObservedSegment { file, path: path.to_owned(), partition, observer: self.clone() })
+        let is_index = path.extension() == Some("frames".as_ref());
+        let segment = if is_index { path.with_extension("log") } else { path.to_owned() };
+        let Some(partition) = partition_of_segment(&segment) else { return file };
+        Arc::new(ObservedSegment { file, path: path.to_owned(), is_index, partition, observer: self.clone() })
     }
 }
 
@@ -233,6 +237,10 @@ impl DiskFile for ObservedSegment {
 
     fn sync(&self) -> io::Result<()> {
         let result = self.file.sync();
+        if self.is_index {
+            // The broker never confirms the batches of this flush, and recovery may truncate them.
+            return result.inspect_err(|_| self.observer.synced.interrupt_flushes(self.observer.broker));
+        }
         let mut segments = self.observer.segments();
         let segment = segments.entry(self.path.clone()).or_default();
         segment.has_failed_sync |= result.is_err();
