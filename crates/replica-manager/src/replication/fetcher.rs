@@ -158,14 +158,16 @@ impl Fetcher {
         }
         let pending = open.start::<FetchRequest>(&request, i16::MAX, wait).await?;
         let response = tokio::select! {
-            response = pending.response() => response?,
-            () = self.partitions.new_partition(self.leader, &round.partitions), if !round.expects_more => {
-                // The leader may delay this response while the new partition waits, so restart the
-                // fetch and include the partition.
-                *connection = None;
-                session.restart();
-                return Ok(());
-            }
+            biased;
+            response = pending.response() => Some(response?),
+            // The leader may delay this response while the new partition waits.
+            () = self.partitions.new_partition(self.leader, &round.partitions), if !round.expects_more => None,
+            () = self.context.image.wait_for_failure(self.leader) => None,
+        };
+        let Some(response) = response else {
+            *connection = None;
+            session.restart();
+            return Ok(());
         };
         self.context.metrics.fetched();
         if FetchSession::is_session_error(response.error_code) {
