@@ -521,8 +521,8 @@ impl LogRecovery {
         Ok(())
     }
 
-    fn finish(mut self, options: LogOptions) -> Result<(Log, RecoveryReport), LogError> {
-        let start = self.checkpoint.log_start;
+    /// Makes sure that the last segment reaches the log start.
+    fn ensure_active_segment(&mut self, start: Offset) -> Result<(), LogError> {
         if self.segments.is_empty() {
             self.begin_segment(start.max(self.checkpoint.recovery_point))?;
             self.report.clean = false;
@@ -533,6 +533,12 @@ impl LogRecovery {
             self.remove_segments(gone.iter().map(|segment| (segment.base, Sizes::default())))?;
             self.begin_segment(start)?;
         }
+        Ok(())
+    }
+
+    fn finish(mut self, options: LogOptions) -> Result<(Log, RecoveryReport), LogError> {
+        let start = self.checkpoint.log_start;
+        self.ensure_active_segment(start)?;
         let end = self.segments.last().map_or(start, |segment| segment.end);
         self.remove_snapshots_above(end)?;
         let active = self.segments.last();
@@ -565,6 +571,7 @@ impl LogRecovery {
         let log = Log {
             dir: self.dir,
             positions: Positions::synced(start, end),
+            truncating_to: None,
             tail: Tail::new(end, options.tail_bytes),
             options,
             segments: self.segments,

@@ -42,6 +42,8 @@ pub struct Log {
     /// is always at least one, and only the last one grows.
     pub(super) segments: Vec<Segment>,
     pub(super) positions: Positions,
+    /// The new end of a truncation or reset that has started. It stays set if the change fails.
+    pub(super) truncating_to: Option<Offset>,
     /// The state at the end of the log.
     pub(super) derived: DerivedState,
     pub(super) guards: TransactionGuards,
@@ -145,6 +147,13 @@ impl Log {
             FlushPolicy::Ack => self.durable().offset(),
             _ => self.log_end(),
         }
+    }
+
+    /// Returns the offset that this log must still reach after it was fenced and opened again. That
+    /// is [`acknowledged`](Self::acknowledged), unless a truncation or reset has failed halfway.
+    pub fn required_end(&self) -> Offset {
+        let acknowledged = self.acknowledged();
+        self.truncating_to.map_or(acknowledged, |end| end.min(acknowledged))
     }
 
     /// Returns the settings.

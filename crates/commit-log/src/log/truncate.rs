@@ -57,6 +57,7 @@ impl Log {
         {
             self.fence_on_error(|| unapplied.write(&self.files, &self.dir))?;
         }
+        self.truncating_to = Some(end);
         self.lower_checkpoint(end, &derived)?;
         self.remove_segments_after(index, end)?;
         self.segments.truncate(index);
@@ -66,6 +67,7 @@ impl Log {
         self.segments.push(kept);
         self.derived = derived;
         self.positions.truncate(end);
+        self.truncating_to = None;
         self.positions.advance_durable(end);
         self.flush.reset();
         self.tail.restart(end);
@@ -84,6 +86,7 @@ impl Log {
         let derived = DerivedState::default();
         self.truncate_cleaned(start)?;
         self.cancel_jobs();
+        self.truncating_to = Some(start);
         self.fence_on_error(|| {
             self.context.checkpoint.write(|next| {
                 next.state = State::Emptying;
@@ -103,6 +106,7 @@ impl Log {
             self.remove_snapshots(&snapshots)
         })?;
         self.positions = Positions::synced(start, start);
+        self.truncating_to = None;
         self.derived = derived;
         self.missing.clear();
         self.forget_unapplied()?;

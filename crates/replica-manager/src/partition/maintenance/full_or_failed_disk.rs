@@ -268,7 +268,7 @@ impl Partition {
         let mut state = self.lock();
         let is_alone = state.desired.metadata.partition.replicas.len() == 1;
         let Ok(running) = state.running() else { return };
-        let acknowledged = running.log.acknowledged();
+        let acknowledged = running.log.required_end();
         let leads = matches!(running.replica, Replica::Leader(_)) && !is_alone;
         let lost = if log.log_end() < acknowledged {
             Some(format!("acknowledged records below offset {acknowledged} are lost: restart the broker"))

@@ -1,14 +1,15 @@
 //! Tests of single replicas on a disk that fails or is full.
 
 use commit_log::disk::sim::{Fault, SimDisk};
-use common::Offset;
+use common::{LeaderEpoch, Offset};
+use futures_util::FutureExt;
 use record_batch::BatchBuilder;
-use replica::{Acks, LeaderResponse};
+use replica::{Acks, EpochEnd, FollowerFetch, LeaderResponse};
 
 use super::*;
 use crate::partition::{
-    FetchOutcome, NextFetch, PartitionError,
-    testing::{ME, leader, leader_with, partition},
+    FetchOutcome, NextFetch, PartitionError, Reader,
+    testing::{EPOCH, ME, leader, leader_with, partition},
 };
 
 fn produce(partition: &Arc<Partition>) -> Result<i64, PartitionError> {
@@ -218,4 +219,71 @@ fn a_leader_that_lost_records_steps_down() {
             .contains("another replica must become the leader")
     );
     assert!(partition.isr_proposal().is_some());
+}
+
+/// The request to leave the ISR took the place of the proposal, which was then never sent.
+#[test]
+fn a_leader_sends_its_pending_proposal_after_its_disk_has_recovered() {
+    let disk = SimDisk::new();
+    let replicas = [ME, BrokerId(2), BrokerId(3)];
+    let partition = partition(&disk, &Default::default(), &[], &replicas, &replicas[..2]);
+    let fetch = FollowerFetch {
+        broker_id: BrokerId(3),
+        broker_epoch: EPOCH,
+        leader_epoch: LeaderEpoch(0),
+        fetch_offset: Offset(0),
+        last_fetched_epoch: None,
+        log_start: Offset(0),
+        high_watermark: Offset(0),
+    };
+    partition.plan_read(Reader::Follower(fetch), Offset(0), 1 << 20).unwrap();
+    disk.set_full(true);
+    assert!(produce(&partition).is_err());
+    partition.reopen_if_fenced();
+    let next_isr = || {
+        let queued = partition.services.isr_proposals().take().now_or_never()?;
+        let members = queued.first()?.isr_proposal()?.new_isr;
+        Some(members.iter().map(|member| member.broker_id.0).collect::<Vec<_>>())
+    };
+    assert_eq!(next_isr(), Some(vec![2]));
+    disk.set_full(false);
+    end_pause(&partition);
+    partition.reopen_if_fenced();
+    assert_eq!(next_isr(), Some(vec![1, 2, 3]));
+}
+
+/// The records that the leader had rejected counted as lost, so the replica waited for a restart.
+#[test]
+fn a_follower_recovers_from_a_disk_error_at_each_step_of_a_truncation() {
+    let leader = BrokerId(2);
+    for calls in 0.. {
+        let disk = SimDisk::new();
+        let follower = partition(&disk, &Default::default(), &[], &[leader, ME], &[leader, ME]);
+        let fetch = |response: LeaderResponse, records: &[u8]| {
+            let NextFetch::Fetch { position, .. } = follower.next_fetch() else {
+                panic!("the replica does not follow after an error in call {calls}")
+            };
+            follower.apply_fetch(&position, &response, &records.to_vec().into())
+        };
+        for offset in 0..2 {
+            let batch = BatchBuilder::default().record(0, None, None).build(Offset(offset)).unwrap();
+            fetch(LeaderResponse::Records { high_watermark: Offset(0), log_start: Offset(0) }, &batch)
+                .unwrap();
+            while follower.flush() {}
+        }
+        let diverged = || LeaderResponse::Diverged(EpochEnd { epoch: LeaderEpoch(0), end: Offset(1) });
+        disk.fail_after(calls, Fault::Broken);
+        let truncated = fetch(diverged(), &[]);
+        let was_reached = !disk.has_fault();
+        disk.clear_fault();
+        follower.reopen_if_fenced();
+        assert_eq!(follower.storage_error(), None, "after an error in call {calls}");
+        if truncated.is_err() {
+            fetch(diverged(), &[]).unwrap();
+        }
+        assert_eq!(follower.lock().running().unwrap().log.log_end(), Offset(1));
+        if !was_reached {
+            return assert!(calls > 0);
+        }
+    }
 }
