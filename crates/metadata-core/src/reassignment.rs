@@ -15,12 +15,12 @@ use crate::election::{ElectionRules, eligible_replicas, finish_change};
 /// in sync.
 ///
 /// # Errors
-/// Fails if no in-sync replica would remain.
+/// Returns [`TooFewCopies`].
 pub(crate) fn start(
     partition: &Partition,
     rules: ElectionRules,
     target: &[BrokerId],
-) -> Result<Option<Partition>, NoInSyncReplica> {
+) -> Result<Option<Partition>, TooFewCopies> {
     let settled = settled(partition);
     let difference = |ids: &[BrokerId], others: &[BrokerId]| {
         ids.iter().copied().filter(|id| !others.contains(id)).collect::<Vec<_>>()
@@ -36,20 +36,24 @@ pub(crate) fn start(
 /// being reassigned.
 ///
 /// # Errors
-/// Fails if no in-sync replica would remain.
-pub(crate) fn cancel(
-    partition: &Partition,
-    rules: ElectionRules,
-) -> Result<Option<Partition>, NoInSyncReplica> {
+/// Returns [`TooFewCopies`].
+pub(crate) fn cancel(partition: &Partition, rules: ElectionRules) -> Result<Option<Partition>, TooFewCopies> {
     if partition.reassignment.is_none() {
         return Ok(None);
     }
     change_replicas(partition, rules, settled(partition).to_vec(), None)
 }
 
-/// The change would remove all in-sync replicas, and acknowledged records would be lost.
+/// The change would remove a new replica on which acknowledged records rely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct NoInSyncReplica;
+pub(crate) struct TooFewCopies {
+    /// The new replica.
+    pub(crate) removed: BrokerId,
+    /// The number of in-sync replicas that would remain.
+    pub(crate) remaining: usize,
+    /// The number of in-sync replicas that acknowledged writes need.
+    pub(crate) min_isr: usize,
+}
 
 /// The replicas without those that a move is adding.
 pub(crate) fn settled(partition: &Partition) -> &[BrokerId] {
@@ -61,10 +65,18 @@ fn change_replicas(
     rules: ElectionRules,
     replicas: Vec<BrokerId>,
     reassignment: Option<Box<Reassignment>>,
-) -> Result<Option<Partition>, NoInSyncReplica> {
+) -> Result<Option<Partition>, TooFewCopies> {
     let isr: Vec<_> = replicas.iter().copied().filter(|id| partition.isr.contains(id)).collect();
-    if isr.is_empty() && !partition.isr.is_empty() {
-        return Err(NoInSyncReplica);
+    // Without an ISR, only the eligible replicas have all acknowledged records.
+    let (copies, copies_min) = match partition.isr.as_slice() {
+        [] => (partition.eligible_leader_replicas.as_slice(), 1),
+        isr => (isr, partition.min_isr(rules.min_insync)),
+    };
+    if let Some(&removed) = copies.iter().find(|id| !replicas.contains(id))
+        && copies.iter().filter(|id| replicas.contains(id)).count() < copies_min
+    {
+        let min_isr = partition.min_isr(rules.min_insync);
+        return Err(TooFewCopies { removed, remaining: isr.len(), min_isr });
     }
     let mut after = Partition { replicas, reassignment, ..partition.clone() };
     after.eligible_leader_replicas = eligible_replicas(&after, rules, &isr);

@@ -13,7 +13,7 @@ use crate::{
     command::{ABSENT_BROKERS_LEVEL, ReplicaMove},
     election::ElectionRules,
     outcome::PartitionResult,
-    reassignment::{self, NoInSyncReplica, settled},
+    reassignment::{self, TooFewCopies, settled},
 };
 
 /// Starts, cancels or rejects each move independently.
@@ -50,8 +50,13 @@ fn reassign_one(
         }
         None => reassignment::cancel(current, rules),
     };
-    let after = after.map_err(|NoInSyncReplica| {
-        invalid(requested, "the change would remove all in-sync replicas and lose acknowledged records")
+    let after = after.map_err(|TooFewCopies { removed, remaining, min_isr }| {
+        let reason = format!(
+            "without its new replica on broker {removed}, acknowledged records would have {remaining} in-sync \
+             replicas instead of {min_isr}; wait until others are in sync, or move it to brokers that \
+             include {removed}"
+        );
+        invalid(requested, &reason)
     })?;
     let partition = after.as_ref().unwrap_or(current).clone();
     changed.add(topic, after);

@@ -16,7 +16,7 @@ use super::types::{Entry, LogCommand, LogId, Member, Membership, StoredMembershi
 
 /// The version of this format. A node refuses other versions. A release that changes the format
 /// must support both during a rolling upgrade.
-pub(crate) const WIRE_VERSION: u16 = 5;
+pub(crate) const WIRE_VERSION: u16 = 6;
 
 /// The sender and the recipient of a request. The header is checked first, because a request for
 /// another cluster or node must not reach Raft. Such requests come from copied configurations or

@@ -10,7 +10,7 @@ use super::{
 };
 
 /// The version of the payload format in `raft_log`, and of the rules by which it is applied.
-pub(super) const LOG_FORMAT: i64 = 5;
+pub(super) const LOG_FORMAT: i64 = 6;
 
 /// A migration of the schema.
 #[derive(Debug, Clone, Copy)]

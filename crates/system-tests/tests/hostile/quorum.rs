@@ -54,7 +54,7 @@ impl Forger {
     /// Sends a request in the name of `from`. Returns the status and the response.
     async fn send(&self, to: usize, from: u64, storage: &str, path: &str, body: &Value) -> (u16, Value) {
         let header = json!({
-            "version": 5, "clusterId": self.cluster_id, "from": from, "storageId": storage, "to": to + 1,
+            "version": 6, "clusterId": self.cluster_id, "from": from, "storageId": storage, "to": to + 1,
         });
         let request = json!({ "header": header, "body": body });
         let url = format!("{}/api/v1/raft/{path}", self.nodes[to]);

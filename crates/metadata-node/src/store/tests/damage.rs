@@ -27,7 +27,7 @@ async fn damaged_entries_are_reported(database: TestDatabase) {
         ("payload = NULL", "entry 2 of kind command has no payload"),
         ("kind = 'wish'", "unrecognized kind `wish`"),
         ("kind = 'command', payload = '{}', fmt = 7", "fmt is 7"),
-        ("fmt = 5, term = -1", "raft_log.term is -1"),
+        ("fmt = 6, term = -1", "raft_log.term is -1"),
     ] {
         database.sql(&format!("UPDATE raft_log SET {change} WHERE idx = 2")).await;
         expect_damage(running.store.log(1, 10).await, names).await;
