@@ -65,6 +65,13 @@ groups:
           summary: "{{ $value }} requests on {{ $labels.instance }} wait for memory of {{ $labels.pool }}."
           next: dmq quota list
 
+      - alert: MemoryPoolRefuses
+        expr: increase(dmq_pool_refusals_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A user of {{ $labels.instance }} has reached its share of the pool {{ $labels.pool }}."
+          next: dmq cluster status
+
       - alert: ConsumerGroupBehind
         expr: max by (consumergroup) (dmq_consumer_group_lag_seconds) > 300
         for: 5m
@@ -89,35 +96,12 @@ groups:
           summary: "The groups of {{ $value }} partitions of __consumer_offsets cannot be loaded."
           next: dmq cluster status
 
-      - alert: ShareStateMemoryFull
-        expr: dmq_share_state_memory_bytes / dmq_share_state_memory_max_bytes > 0.8
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "Share groups use {{ $value | humanizePercentage }} of their memory on {{ $labels.instance }}. New ones are refused above 90 %."
-          next: dmq group list
-
       - alert: TransactionalIdsEvicted
         expr: increase(dmq_transactional_ids_evicted_total[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} evicts idle transactional ids. Reuse ids, or lower transactional.id.expiration.ms."
           next: dmq transaction list
-
-      - alert: TransactionsRefused
-        expr: increase(dmq_transaction_memory_refusals_total[10m]) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} refuses transactions of a user who has too many open ones."
-          next: dmq transaction list
-
-      - alert: CoordinatorMemoryFull
-        expr: dmq_group_memory_bytes / dmq_group_memory_max_bytes > 0.8
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "The coordinator {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory. New groups are refused above 90 %."
-          next: dmq group list
 
       - alert: ClocksDiffer
         expr: dmq_broker_clock_confirmed == 0

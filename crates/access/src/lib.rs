@@ -35,6 +35,7 @@ pub mod secret;
 pub mod subject;
 pub mod token;
 pub mod users;
+mod work_owner;
 
 pub use acls::{AclRef, Acls};
 pub use authorize::{Decision, Policy, Reason, authorize, authorize_all, authorize_any, explain};
@@ -50,3 +51,4 @@ pub use secret::{SecretBytes, remove_secrets};
 pub use subject::{Identity, Subject};
 pub use token::{ApiToken, TokenCredential};
 pub use users::{User, Users};
+pub use work_owner::WorkOwner;

@@ -1,8 +1,8 @@
 //! Copies and restores the key-value store.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use common::Revision;
+use common::{Revision, pool::Owner};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::kv::{
     BatchCondition, BatchOperation, BatchRequest, KeyInfo, KeyList, MIRROR_KEYS, PutOperation,
@@ -91,8 +91,8 @@ pub(crate) async fn restore(
     restored.keys = keys.len();
     let invalid =
         |error: serde_json::Error| BackupError::File { file: file.name.clone(), reason: error.to_string() };
-    let writes = stream::iter(batches(keys).map_err(invalid)?)
-        .map(async |batch| metadata.call(&api::kv::batch(&batch)).await.map(drop));
+    let writes = stream::iter(batches_by_owner(keys).map_err(invalid)?)
+        .map(async |(owner, batch)| metadata.call(&api::kv::restore(owner, &batch)).await.map(drop));
     writes.buffer_unordered(CONCURRENT_BATCHES).try_collect::<()>().await?;
     history.add(controllers, BackupPart::Keys).await
 }
@@ -102,6 +102,20 @@ pub(crate) async fn restore(
 fn unused_revision(in_backup: Revision, age_ms: u64) -> Revision {
     let possible = age_ms.saturating_mul(REVISIONS_PER_MS).saturating_add(REVISION_MARGIN);
     Revision(in_backup.0.saturating_add(possible))
+}
+
+/// Builds the requests that return the keys to the shares of their owners. The keys of several
+/// users would not fit into the share of the user who restores them.
+fn batches_by_owner(keys: Vec<KeyInfo>) -> Result<Vec<(Owner, BatchRequest)>, serde_json::Error> {
+    let mut by_owner: BTreeMap<Owner, Vec<KeyInfo>> = BTreeMap::new();
+    for mut info in keys {
+        by_owner.entry(info.owner.take().unwrap_or_default()).or_default().push(info);
+    }
+    let mut all = Vec::new();
+    for (owner, keys) in by_owner {
+        all.extend(batches(keys)?.into_iter().map(|batch| (owner.clone(), batch)));
+    }
+    Ok(all)
 }
 
 /// Builds the requests that create the keys. A request fails if a client has created one of its
@@ -139,11 +153,16 @@ mod tests {
             created_revision: Revision(1),
             session: None,
             ttl_ms: None,
+            owner: (number >= 150).then(|| "User:alice".parse().unwrap()),
             stale_ms: None,
         };
-        let batches = batches((0..200).map(key).collect()).unwrap();
-        assert_eq!(batches.iter().map(|batch| batch.operations.len()).sum::<usize>(), 200);
-        for batch in batches {
+        let batches = batches_by_owner((0..200).map(key).collect()).unwrap();
+        let keys_of = |owner: &str| {
+            let own = batches.iter().filter(|(it, _)| it.to_string() == owner);
+            own.map(|(_, batch)| batch.operations.len()).sum::<usize>()
+        };
+        assert_eq!((keys_of("Cluster"), keys_of("User:alice")), (150, 50));
+        for (_, batch) in batches {
             KvCommand::Batch(KvBatch::try_from(batch).unwrap()).check().unwrap();
         }
     }

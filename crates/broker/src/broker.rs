@@ -26,9 +26,14 @@ use replica_manager::{
     data_dirs::DataDirs,
 };
 use rest_gateway::{
-    Context, GatewayMetrics, JobGateway, KvGateway, LagListLimit, RecordGateway, ReportedGroups,
+    Context, GatewayMetrics, JobGateway, KvGateway, ListLimits, RecordGateway, ReportedGroups,
 };
-use runtime::{StartError, TaskKind, Tasks, http::HttpLimits, metrics::Metrics};
+use runtime::{
+    StartError, TaskKind, Tasks,
+    budget::{PoolCollector, memory_limit},
+    http::{HttpLimits, HttpServer},
+    metrics::Metrics,
+};
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -132,8 +137,9 @@ impl Broker {
         let mut data_plane =
             DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, &link).await?;
         let (partitions, kafka_ports) = (&data_plane.partitions, data_plane.kafka_ports());
-        let collector = state_collector(settings.broker_id, &link, &image, &data_plane);
-        let metrics = all_metrics(&link_metrics, &gateway_metrics, &data_plane, collector);
+        let (collector, rest) = (state_collector(&link, &image, &data_plane), http_server(&settings));
+        let records = RecordGateway::new(settings.broker_id, &image, partitions, &http, tasks.shutdown());
+        let metrics = all_metrics(&link_metrics, &gateway_metrics, &data_plane, &rest, &records, collector);
         let context = Arc::new(Context {
             audit: audit::start(&settings, tasks, &http, &image, &link, &data_plane),
             broker_id: settings.broker_id,
@@ -151,19 +157,19 @@ impl Broker {
             jobs: JobGateway::new(data_plane.jobs.clone()),
             tasks: tasks.clone(),
             wait_queues: gateway_metrics.wait_queues(),
-            lag_lists: LagListLimit::default(),
+            group_lists: ListLimits::default(),
             reported_groups: ReportedGroups::default(),
             gateway_metrics,
             kv: KvGateway::new(&settings.metadata_nodes, &http, &link),
-            records: RecordGateway::new(settings.broker_id, &image, partitions, &http, tasks.shutdown()),
+            records,
         });
         rest_gateway::start_delay_topics(tasks, &context);
         rest_gateway::start_hold_collection(tasks, &context);
         rest_gateway::start_group_expiry(tasks, &context);
         let routes = rest_gateway::router(context, runtime::http::livez(tasks, livez));
-        runtime::http::serve(tasks, listener, routes, http_limits(&settings), settings.known_hosts.clone());
+        rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);
-        let directory = data_dir.identity().directory_id;
+        let (directory, shutdown_timeout) = (data_dir.identity().directory_id, settings.shutdown_timeout);
         let registration = settings.registration(port, &kafka_ports, incarnation_id, directory, stamps.all());
         let task = ControllerLinkTask {
             link: link.clone(),
@@ -179,7 +185,6 @@ impl Broker {
         let ended = start_link(task, tasks);
         let url = Endpoint::new(&settings.advertised_host, port).url();
         log_start(&url, incarnation_id, data_dir);
-        let shutdown_timeout = settings.shutdown_timeout;
         Ok(Self { link, url, kafka_ports, shutdown_timeout, ended, _data_dirs: data_dirs })
     }
 
@@ -245,9 +250,16 @@ fn all_metrics(
     link: &LinkMetrics,
     gateway: &GatewayMetrics,
     data_plane: &DataPlane,
+    rest: &HttpServer,
+    records: &RecordGateway,
     collector: StateCollector,
 ) -> Metrics {
+    let mut pools = PoolCollector::default();
+    data_plane.report_pools(&mut pools);
+    rest.report_pools(&mut pools);
+    records.report_pools(&mut pools);
     Metrics::new(|registry| {
+        registry.register_collector(Box::new(pools));
         link.register(registry);
         gateway.register(registry);
         data_plane.register_metrics(registry);
@@ -256,12 +268,8 @@ fn all_metrics(
 }
 
 /// Creates the collector for the metrics of `metrics.rs`.
-fn state_collector(
-    broker_id: BrokerId,
-    link: &ControllerLink,
-    image: &SharedImage,
-    data_plane: &DataPlane,
-) -> StateCollector {
+fn state_collector(link: &ControllerLink, image: &SharedImage, data_plane: &DataPlane) -> StateCollector {
+    let broker_id = data_plane.partitions.services().config().broker_id();
     let clock = data_plane.partitions.services().wall_clock().clone();
     StateCollector::new(broker_id, link.clone(), Arc::clone(image), data_plane.directories.clone(), clock)
 }
@@ -294,13 +302,9 @@ fn advertised_port(settings: &Settings, listener: &runtime::http::Listener) -> u
     }
 }
 
-/// The limits of the REST API.
-fn http_limits(settings: &Settings) -> HttpLimits {
-    let limits = HttpLimits::default();
-    HttpLimits {
-        connections_max: limits.connections_max.min(settings.file_shares.http_connections),
-        ..limits
-    }
+/// The server of the REST API.
+fn http_server(settings: &Settings) -> HttpServer {
+    HttpServer::new(HttpLimits::within(settings.file_shares.http_connections, memory_limit() / 16))
 }
 
 /// The HTTP client for metadata nodes and other brokers.

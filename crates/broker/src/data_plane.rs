@@ -23,7 +23,7 @@ use replica_manager::{
     partition::{PartitionCollector, PartitionReconciler, Partitions, TieredStorage},
     replication::{self, Replication, ReplicationMetrics},
 };
-use runtime::{StartError, TaskKind, Tasks, blocking, http::BindError};
+use runtime::{StartError, TaskKind, Tasks, blocking, budget::PoolCollector, http::BindError};
 
 use crate::{balancer::Balancer, settings::Settings};
 
@@ -95,7 +95,6 @@ impl DataPlane {
         let replication = replication::start(replication, tasks);
         start_balancer(tasks, &partitions, image, &metadata);
         let producer_ids = ProducerIds::new(settings.broker_id, link.clone(), metadata.clone());
-        let jobs = start_jobs(settings, tasks, image, &partitions, link, &metadata);
         let coordinators =
             start_coordinators(settings, tasks, image, &partitions, link, &metadata, &producer_ids);
         let (groups, transactions) = (coordinators.groups.clone(), coordinators.transactions.clone());
@@ -103,21 +102,14 @@ impl DataPlane {
             settings.kafka(),
             Arc::clone(image),
             partitions.clone(),
-            metadata,
+            metadata.clone(),
             producer_ids,
             coordinators,
             link.clone(),
         )?;
-        Ok(Self {
-            partitions,
-            directories,
-            server: Arc::new(server),
-            groups,
-            transactions,
-            jobs,
-            replication,
-            listeners,
-        })
+        let server = Arc::new(server);
+        let jobs = start_jobs(settings, tasks, image, &partitions, link, &metadata, &server);
+        Ok(Self { partitions, directories, server, groups, transactions, jobs, replication, listeners })
     }
 
     /// Adds the metrics of these parts to `/metrics`.
@@ -128,6 +120,15 @@ impl DataPlane {
         registry.register_collector(Box::new(TransactionCollector(self.transactions.clone())));
         self.partitions.services().integrity().register(registry);
         self.replication.register(registry);
+    }
+
+    /// Adds the pools of these parts to the metrics `dmq_pool_*`.
+    pub(crate) fn report_pools(&self, pools: &mut PoolCollector) {
+        self.server.report_pools(pools);
+        self.groups.report_pools(pools);
+        self.transactions.report_pools(pools);
+        self.jobs.report_pools(pools);
+        self.partitions.services().decompression().report_pools(pools);
     }
 
     /// The ports of the Kafka listeners.
@@ -217,10 +218,12 @@ fn start_jobs(
     partitions: &Partitions,
     link: &ControllerLink,
     metadata: &MetadataClient,
+    server: &Arc<Server>,
 ) -> JobQueues {
     let (options, link, metadata) = (settings.jobs_topic(), link.clone(), metadata.clone());
     let topic = CoordinatorTopic::new(settings.broker_id, options, Arc::clone(image), link, metadata);
-    JobQueues::start(tasks, partitions.services().config().clone(), image, partitions, topic)
+    let rules = rest_gateway::job_owner_rules(Arc::clone(server));
+    JobQueues::start(tasks, partitions.services().config().clone(), image, partitions, topic, rules)
 }
 
 /// Starts the group and transaction coordinators.

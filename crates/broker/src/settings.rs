@@ -22,6 +22,7 @@ use replica_manager::{
     directories::DirectoryOptions, partition::PartitionSettings, replication::ReplicationOptions,
 };
 use runtime::{
+    budget::memory_limit,
     http::KnownHosts,
     open_files::{self, FileShares},
     services_json::{self, LoadError},
@@ -40,6 +41,9 @@ use crate::{
 /// Upper limit for the number of threads of one kind, regardless of the settings. The runtime has
 /// 512 threads for all blocking work.
 const THREADS_MAX: usize = 64;
+
+/// The lower bound of `remote.storage.cache.bytes`.
+const TIER_CACHE_BYTES_MIN: usize = 16 << 20;
 
 /// The settings of one broker.
 #[derive(Debug, Clone)]
@@ -243,7 +247,7 @@ impl Settings {
         let config = &self.config;
         PartitionSettings {
             session_timeout: self.session_timeout,
-            cache_bytes: config.get(broker_config::LOG_CACHE_BYTES),
+            cache_bytes: config.get_within(broker_config::LOG_CACHE_BYTES, memory_limit() / 32),
             replica_lag_time_max: config.get(broker_config::REPLICA_LAG_TIME_MAX_MS),
             retention_check_interval: config.get(broker_config::LOG_RETENTION_CHECK_INTERVAL_MS),
             recovery_threads: config.get(broker_config::NUM_RECOVERY_THREADS_PER_DATA_DIR).min(THREADS_MAX),
@@ -258,7 +262,9 @@ impl Settings {
     /// no object store is configured.
     pub fn tier_storage(&self) -> Option<(String, usize)> {
         let url = self.config.get(broker_config::REMOTE_STORAGE_URL);
-        (!url.is_empty()).then(|| (url, self.config.get(broker_config::REMOTE_STORAGE_CACHE_BYTES)))
+        let fitting_bytes = (memory_limit() / 32).max(TIER_CACHE_BYTES_MIN);
+        let cache_bytes = self.config.get_within(broker_config::REMOTE_STORAGE_CACHE_BYTES, fitting_bytes);
+        (!url.is_empty()).then_some((url, cache_bytes))
     }
 
     /// The options for managing the replica directories.
@@ -441,7 +447,7 @@ mod tests {
                 let text = format!("{}={value}", known.setting.name);
                 let config = BrokerConfig::parse([text.as_str()]).unwrap();
                 let limits = KafkaLimits::new(&config);
-                assert!(limits.connections_max > 0 && limits.connections_per_ip_max > 0, "{text}");
+                assert!(limits.connections_max > 0, "{text}");
                 assert!(limits.request_bytes_max > 0 && limits.queued_bytes_max > 0, "{text}");
                 assert!(limits.fetch_bytes_max > 0 && !limits.idle_timeout.is_zero(), "{text}");
                 for time in [limits.idle_timeout, limits.fetch_session_eviction] {

@@ -53,6 +53,11 @@ impl BrokerConfig {
     pub fn is_set<T: SettingValue>(&self, key: SettingKey<T>) -> bool {
         self.values.contains_key(key.name())
     }
+
+    /// Returns a size. If it was not set, the result is at most `default_max`.
+    pub fn get_within(&self, key: SettingKey<usize>, default_max: usize) -> usize {
+        if self.is_set(key) { self.get(key) } else { self.get(key).min(default_max) }
+    }
 }
 
 /// The source of a setting's value, highest precedence first.
@@ -117,6 +122,17 @@ impl LiveConfig {
                 .or_else(|| stored.cluster_wide().get(name))
                 .or_else(|| self.startup.values.get(name));
             key.read(value.map(String::as_str))
+        })
+    }
+
+    /// Whether a setting has another source than its default.
+    pub fn is_set<T: SettingValue>(&self, key: SettingKey<T>) -> bool {
+        let name = key.name();
+        self.image.read(|state| {
+            let stored = state.broker_configs();
+            stored.broker(self.broker_id).is_some_and(|configs| configs.contains_key(name))
+                || stored.cluster_wide().contains_key(name)
+                || self.startup.values.contains_key(name)
         })
     }
 

@@ -9,6 +9,7 @@
 //! | [`listener`] | named Kafka listeners with their advertised addresses |
 //! | [`principal`] | users |
 //! | [`client_network`](fn@client_network) | the network of a client, for limits |
+//! | [`pool`] | fair shares of memory |
 //! | [`limits`] | the limits of a cluster |
 //! | [`back_off`] | the growing pause between retries |
 //! | [`der`], [`hex`] | the format of certificates, hexadecimal digits |
@@ -38,6 +39,7 @@ pub mod model;
 pub mod mutant;
 pub mod node_name;
 pub mod offset;
+pub mod pool;
 pub mod principal;
 pub mod process_secret;
 mod split_mix64;

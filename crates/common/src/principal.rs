@@ -14,6 +14,8 @@ use crate::limits::PRINCIPAL_BYTES_MAX;
 /// The only principal type, as in Kafka.
 const USER: &str = "User:";
 
+const ANONYMOUS: &str = "User:ANONYMOUS";
+
 /// The name that stands for all users in Kafka's access rules.
 const EVERYONE: &str = "*";
 
@@ -49,7 +51,12 @@ pub enum InvalidPrincipalName {
 impl PrincipalName {
     /// Returns the name of clients that have not authenticated: `User:ANONYMOUS`.
     pub fn anonymous() -> Self {
-        Self("User:ANONYMOUS".into())
+        Self(ANONYMOUS.into())
+    }
+
+    /// Whether this is the name of clients that have not authenticated.
+    pub fn is_anonymous(&self) -> bool {
+        *self.0 == *ANONYMOUS
     }
 
     /// Returns the principal for a user name without a type prefix, such as `alice`.

@@ -14,16 +14,16 @@ const STATES = { ready: 'Waiting', scheduled: 'Scheduled', taken: 'Running', dea
 /** The beginning of a body in the table. */
 const BODY_CHARS = 200;
 
-/** @typedef {{name: string, ready: number, scheduled: number, taken: number, dead: number, readySince?: number, waitingWorkers: number, paused: boolean, lastMinute: {done: number, failed: number}}} Queue */
+/** @typedef {{name: string, ready: number, scheduled: number, taken: number, dead: number, readySince?: number, waitingWorkers: number, paused: boolean, pauseReason?: string, lastMinute: {done: number, failed: number}}} Queue */
 
-/** Queues with dead jobs come first, then those with the most waiting jobs. @param {Queue[]} queues */
-export const byUrgency = queues => [...queues].sort((a, b) => b.dead - a.dead || b.ready - a.ready || a.name.localeCompare(b.name));
+/** Queues that cannot deliver or have dead jobs come first, then those with the most waiting jobs. @param {Queue[]} queues */
+export const byUrgency = queues => [...queues].sort((a, b) => Number(!a.pauseReason) - Number(!b.pauseReason) || b.dead - a.dead || b.ready - a.ready || a.name.localeCompare(b.name));
 
 /** @returns {import('./state.js').Page} */
 export function jobsPage() {
   let filter = '';
   const queues = resource(async () => byUrgency(await call(QUEUES)));
-  const row = (/** @type {Queue} */ it) => html`<tr><td class="cut"><span class="say">${it.dead ? mark('warn') : nothing}<a data-row href=${path`/jobs/${it.name}`}>${it.name}</a>${it.paused ? ' (paused)' : ''}</span></td>
+  const row = (/** @type {Queue} */ it) => html`<tr><td class="cut"><span class="say">${it.dead || it.pauseReason ? mark('warn') : nothing}<a data-row href=${path`/jobs/${it.name}`}>${it.name}</a>${it.paused || it.pauseReason ? ' (paused)' : ''}</span></td>
     <td class="num">${exact(it.ready)}</td><td class="num">${exact(it.taken)}</td><td class=${it.dead ? 'num t-warn' : 'num'}>${exact(it.dead)}</td><td class="num dim wide">${exact(it.scheduled)}</td>
     <td class="num dim wide">${exact(it.lastMinute.done)}</td><td class="num dim wide">${it.readySince ? duration(Math.max(0, Date.now() - it.readySince)) : '–'}</td></tr>`;
   return {
@@ -100,6 +100,8 @@ export function queuePage(name, search) {
   const url = path`/api/v1/queues/${name}`, wanted = search.get('state') ?? '';
   const state = wanted in STATES ? wanted : 'ready';
   const queue = resource(() => call(url));
+  const schedules = resource(async () => (await call(`${url}/schedules`)).filter((/** @type {any} */ it) => it.pauseReason));
+  const warning = (/** @type {string} */ what, /** @type {string} */ reason) => html`<p class="t-warn">${what} is paused: ${reason}.</p>`;
   const list = resource(async () => {
     const { jobs, next } = await call(`${url}/jobs${query({ state, limit: ROWS })}`);
     // A body can have 64 KiB.
@@ -108,7 +110,7 @@ export function queuePage(name, search) {
   const row = (/** @type {any} */ job) => html`<tr><td class="cut" title=${job.id}>${job.id}</td><td class="cut" title=${job.error ?? nothing}>${job.error ? job.error : html`<code>${job.text}</code>`}</td><td class="num wide">${job.attempt ?? 0} of ${job.maxAttempts}</td>
     <td class="dim wide">${when(job)}</td><td class="num">${state === 'dead' ? html`<button class="plain link" @click=${() => start(redrive(name, job.id))}>Run again…</button> ` : nothing}<button class="plain link" @click=${() => start(cancel(name, job.id))}>Delete…</button></td></tr>`;
   return {
-    title: name, section: '/jobs', parent: '/jobs', interval: 2000, refresh: async () => { await Promise.all([queue.refresh(), list.refresh()]); },
+    title: name, section: '/jobs', parent: '/jobs', interval: 2000, refresh: async () => { await Promise.all([queue.refresh(), list.refresh(), schedules.refresh()]); },
     command: () => read(`${url}/jobs${query({ state })}`, `dmq job jobs ${shell(name)} --state ${state}`),
     view() {
       const { data, error } = queue;
@@ -117,6 +119,8 @@ export function queuePage(name, search) {
             <button @click=${() => start(pause(name, !data.paused))}>${data.paused ? 'Continue…' : 'Pause…'}</button></div>
           <h1>${name} ${data.paused ? 'is paused' : data.ready ? `has ${count(data.ready, 'waiting job')}` : 'has no waiting jobs'}.</h1>
           <p>${exact(data.lastMinute.done)} done and ${exact(data.lastMinute.failed)} failed in the last minute. ${count(data.waitingWorkers, 'worker')} without a job. ${data.deliverTo ? `Delivers records to ${data.deliverTo}.` : ''}</p>
+          ${data.pauseReason ? warning('The delivery', data.pauseReason) : nothing}
+          ${(schedules.data ?? []).slice(0, ROWS).map((/** @type {any} */ it) => warning(`Schedule ${it.name}`, it.pauseReason))}
           ${error || list.error ? html`<p class="t-warn" role="alert">Not up to date: ${(error ?? list.error)?.message}</p>` : nothing}</section>
         <nav class="tabs" aria-label="States of jobs">${Object.entries(STATES).map(([it, label]) => html`<a href=${path`/jobs/${name}` + query({ state: it })} aria-current=${it === state ? 'page' : nothing}>${label}<small>${exact(data[it])}</small></a>`)}</nav>
         ${list.data?.jobs.length ? html`<table class="events"><thead><tr><th>Job</th><th>${state === 'dead' ? 'Last error' : 'Body'}</th><th class="num wide">Attempt</th><th class="wide">Time</th><th><span class="hidden">Actions</span></th></tr></thead>

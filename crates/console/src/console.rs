@@ -6,9 +6,10 @@ use axum::http::Method;
 use http_api::{ErrorCode, Problem};
 use runtime::{
     Shutdown, Tasks,
+    budget::{Budget, memory_limit},
     http::{HttpLimits, KnownHosts},
+    open_files,
 };
-use tokio::sync::Semaphore;
 use transport::{Listener, Tls};
 
 use crate::{
@@ -59,8 +60,8 @@ pub(crate) struct Console {
     pub(crate) logs: Option<PathBuf>,
     pub(crate) assets: Assets,
     pub(crate) is_read_only: bool,
-    /// Limits the number of large request bodies in memory.
-    pub(crate) large_bodies: Semaphore,
+    /// The memory of large request bodies.
+    pub(crate) large_bodies: Budget,
     pub(crate) shutdown: Shutdown,
 }
 
@@ -77,7 +78,7 @@ pub fn start(options: ConsoleOptions, tasks: &Tasks) {
         logs: options.logs,
         assets: Assets::new(options.assets),
         is_read_only: options.is_read_only,
-        large_bodies: Semaphore::new(forward::LARGE_BODIES_MAX),
+        large_bodies: Budget::new("console_bodies", forward::BODIES_BYTES_MAX.min(memory_limit() / 4)),
         shutdown: tasks.shutdown().clone(),
     };
     // Start recording history before a browser connects. This is the first observer, so the limit
@@ -87,7 +88,9 @@ pub fn start(options: ConsoleOptions, tasks: &Tasks) {
         tracing::info!(event = "console.started", %address, "the console is accepting connections");
     }
     let router = server::router(Arc::new(console));
-    runtime::http::serve(tasks, options.listener, router, HttpLimits::default(), options.hosts.with_links());
+    // Each connection may need a second one to the cluster.
+    let limits = HttpLimits::within(open_files::connections_max(open_files::limit()) / 2, memory_limit() / 4);
+    runtime::http::serve(tasks, options.listener, router, limits, options.hosts.with_links());
 }
 
 impl Console {

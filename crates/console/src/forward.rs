@@ -14,11 +14,13 @@ use http_api::{
 };
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use metadata_client::{ForwardBody, ForwardRequest, HttpError};
-use runtime::{clock, spans::TRACEPARENT};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::{Instant, sleep, timeout},
+use runtime::{
+    budget::{Budget, Reservation},
+    clock,
+    connections::current_client,
+    spans::TRACEPARENT,
 };
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     Console,
@@ -29,8 +31,8 @@ use crate::{
 /// The maximum size of a request to a metadata node. Metadata nodes enforce the same limit.
 const METADATA_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum number of large bodies that the console buffers at the same time, 64 MiB in total.
-pub(crate) const LARGE_BODIES_MAX: usize = 16;
+/// The memory for the large bodies that the console buffers, in bytes.
+pub(crate) const BODIES_BYTES_MAX: usize = 64 << 20;
 
 /// The maximum time allowed for receiving a buffered body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -147,14 +149,14 @@ fn without_redirect(query: &str) -> String {
 }
 
 impl RequestBody {
-    /// Prepares a request body for forwarding. Buffering a large body takes a permit, because
+    /// Prepares a request body for forwarding. Buffering a large body reserves memory, because
     /// clients can send one without logging in.
-    async fn of<'a>(
-        large_bodies: &'a Semaphore,
+    async fn of(
+        large_bodies: &Budget,
         parts: &Parts,
         body: Body,
         is_for_broker: bool,
-    ) -> Result<(Self, Option<SemaphorePermit<'a>>), Problem> {
+    ) -> Result<(Self, Reservation), Problem> {
         let length = parts.headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok());
         let length: Option<usize> = length.and_then(|length| length.parse().ok());
         let is_small = length.is_some_and(|length| length <= REPEATABLE_BYTES_MAX);
@@ -163,12 +165,15 @@ impl RequestBody {
                 let detail = "too many other requests with large bodies are in progress; retry later";
                 Problem::new(ErrorCode::Overloaded, detail)
             };
-            let needs_permit = !is_small && !body.is_end_stream();
-            let permit = needs_permit.then(|| large_bodies.try_acquire().map_err(overloaded)).transpose()?;
-            return Ok((Self::Repeatable(read(body).await?), permit));
+            let needs_memory = !is_small && !body.is_end_stream();
+            let bytes = if needs_memory { length.unwrap_or(usize::MAX).min(METADATA_BYTES_MAX) } else { 0 };
+            let (owner, class) = current_client();
+            let account = large_bodies.account(owner, class);
+            let memory = timeout(BODY_TIMEOUT, account.reserve(bytes)).await.map_err(overloaded)?;
+            return Ok((Self::Repeatable(read(body).await?), memory));
         }
         let body = body.map_err(|error| -> Box<dyn Error + Send + Sync> { Box::new(error) });
-        Ok((Self::Once(Some(body.boxed_unsync())), None))
+        Ok((Self::Once(Some(body.boxed_unsync())), Reservation::default()))
     }
 
     /// Returns the body for the next attempt, or `None` if it cannot be sent again.

@@ -2,6 +2,13 @@
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use common::{PrincipalName, pool::Owner};
+
+/// Returns the owner for a user name. Invalid names, which only a cluster without users accepts,
+/// share one owner.
+pub(crate) fn owner_named(user: &str) -> Owner {
+    Owner::User(PrincipalName::of_user(user).unwrap_or_else(|_| PrincipalName::anonymous()))
+}
 
 /// The `authorization` header for a user's forwarded requests. The default represents a client that
 /// has not logged in.
@@ -36,6 +43,21 @@ impl Login {
     /// Whether the client has not logged in.
     pub(crate) fn is_anonymous(&self) -> bool {
         self.0.is_none()
+    }
+
+    /// Returns the size of the header, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, HeaderValue::len)
+    }
+
+    /// Returns the user that this login claims to be. Bearer tokens name none, and share one owner.
+    pub(crate) fn owner(&self) -> Owner {
+        let user = || {
+            let (_, encoded) = self.0.as_ref()?.to_str().ok()?.split_once(' ')?;
+            let text = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
+            Some(owner_named(text.split_once(':')?.0))
+        };
+        user().unwrap_or_else(|| Owner::User(PrincipalName::anonymous()))
     }
 
     /// Adds the header to a forwarded request.

@@ -52,6 +52,11 @@ impl LoginAttempts {
         }
     }
 
+    /// Whether the cluster has recently accepted this login.
+    pub(crate) fn is_accepted(&self, login: &Login) -> bool {
+        self.lock().accepted.get(&self.hasher.hash_one(login)).is_some_and(|until| *until > Instant::now())
+    }
+
     fn try_begin(&self, login: &Login) -> bool {
         let (mut state, now) = (self.lock(), Instant::now());
         let accepted_until = state.accepted.get(&self.hasher.hash_one(login));

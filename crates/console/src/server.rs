@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
+    Extension, Router,
     extract::{Request, State},
     http::{HeaderName, HeaderValue, Method, StatusCode, header},
     middleware::{self, Next},
@@ -13,13 +13,17 @@ use axum::{
 use http_api::{ErrorCode, paths};
 use runtime::{
     ClientSession,
-    http::{ProblemResponse, method_not_allowed, path_not_found},
+    budget::Class,
+    connections::record_request,
+    http::{JsonBytesMax, ProblemResponse, method_not_allowed, path_not_found},
 };
 
 use crate::{
     Console, assets, drills, elections,
     explanations::{self, Subject},
-    forward, lists, live, logs, overview_api, session_api,
+    forward, lists, live,
+    login::Login,
+    logs, overview_api, session_api,
 };
 
 /// The first segments of the paths that show a page.
@@ -55,6 +59,9 @@ const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-
 /// The hint for clients that request an unknown path.
 const START_PAGE: &str = "the console's start page is `/`";
 
+/// The maximum size of a body that the console itself parses, in bytes. A login needs the most.
+const BODY_BYTES_MAX: usize = 64 << 10;
+
 /// Creates the router.
 pub(crate) fn router(console: Arc<Console>) -> Router {
     Router::new()
@@ -76,7 +83,9 @@ pub(crate) fn router(console: Arc<Console>) -> Router {
         .route("/assets/{hash}/{name}", get(assets::get))
         .fallback(serve_other)
         .method_not_allowed_fallback(method_not_allowed)
-        .with_state(console)
+        .with_state(Arc::clone(&console))
+        .layer(Extension(JsonBytesMax(BODY_BYTES_MAX)))
+        .layer(middleware::from_fn_with_state(console, identify))
         .layer(middleware::from_fn(ignore_exposed_logins))
         .layer(middleware::from_fn(restrict_pages))
 }
@@ -103,6 +112,19 @@ async fn serve_other(State(console): State<Arc<Console>>, request: Request) -> R
         return response;
     }
     path_not_found(request.uri(), START_PAGE).into_response()
+}
+
+/// Records the client that pays for a request: its verified user, or else its network.
+async fn identify(State(console): State<Arc<Console>>, request: Request, next: Next) -> Response {
+    let user = match Login::of(request.headers()) {
+        Some(login) => console.login_attempts.is_accepted(&login).then(|| login.owner()),
+        None => console.sessions.find(request.headers()).map(|session| session.owner),
+    };
+    let network = || request.extensions().get::<Arc<ClientSession>>().map(|client| client.owner());
+    if let Some(owner) = user.or_else(network) {
+        record_request(&owner, Class::Ordinary);
+    }
+    next.run(request).await
 }
 
 /// Ignores credentials that arrived over an insecure connection. The cluster's processes apply the

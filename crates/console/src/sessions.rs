@@ -4,17 +4,19 @@
 //! the session ends.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use common::pool::{Owner, Shares};
 use http_api::{ErrorCode, Problem};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::login::Login;
+use crate::login::{Login, owner_named};
 
 /// The name of the cookie. Browsers accept the `__Host-` prefix only with `Secure` and without a
 /// domain, so that no other site can set it.
@@ -27,7 +29,11 @@ const CONSOLE_HEADER: HeaderName = HeaderName::from_static("x-dmq-console");
 /// The lifetime of a session.
 const SESSION_TIME: Duration = Duration::from_secs(12 * 3600);
 
-/// The maximum number of sessions. At the limit, a new session evicts the oldest.
+/// The memory of a session is rounded up to a multiple of this, in bytes.
+const SESSION_BYTES: usize = 4 << 10;
+
+/// The maximum number of sessions of ordinary size. At the limit, a new session evicts the oldest
+/// one of the user with the most.
 const SESSIONS_MAX: usize = 1_000;
 
 /// All sessions, keyed by id.
@@ -44,6 +50,13 @@ pub(crate) struct Session {
     /// The login for forwarded requests.
     pub(crate) login: Login,
     pub(crate) ends_at: Instant,
+    pub(crate) owner: Owner,
+}
+
+impl Session {
+    fn bytes(&self) -> usize {
+        (1 + self.user.len() + self.login.bytes()).next_multiple_of(SESSION_BYTES)
+    }
 }
 
 impl Sessions {
@@ -52,13 +65,20 @@ impl Sessions {
         // Each UUID has 122 random bits.
         let id = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
         let mut open = self.open();
-        if open.len() >= SESSIONS_MAX {
-            let oldest = open.iter().min_by_key(|(_, session)| session.ends_at).map(|(id, _)| id.clone());
-            if let Some(id) = oldest {
-                open.remove(&id);
+        let session =
+            Session { owner: owner_named(&user), user, login, ends_at: Instant::now() + SESSION_TIME };
+        let mut shares = Shares::default();
+        for session in open.values().chain([&session]) {
+            shares.charge(&session.owner, session.bytes());
+        }
+        while shares.used() > SESSIONS_MAX * SESSION_BYTES {
+            let first = open.iter().max_by_key(|(_, it)| (shares.held(&it.owner), Reverse(it.ends_at)));
+            let Some(id) = first.map(|(id, _)| id.clone()) else { break };
+            if let Some(evicted) = open.remove(&id) {
+                shares.refund(&evicted.owner, evicted.bytes());
             }
         }
-        open.insert(id.clone(), Session { user, login, ends_at: Instant::now() + SESSION_TIME });
+        open.insert(id.clone(), session);
         cookie(&id, SESSION_TIME)
     }
 
@@ -155,6 +175,19 @@ mod tests {
         assert_eq!(sessions.login(&Method::POST, &sent).unwrap(), login);
         sessions.end(&sent);
         assert!(sessions.find(&sent).is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_user_cannot_end_the_sessions_of_others() {
+        let sessions = Sessions::default();
+        let of_alice = sessions.start("alice".to_owned(), Login::default());
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let large = Login::basic("mallory", &"x".repeat(40_000)).unwrap();
+        for _ in 0..SESSIONS_MAX {
+            sessions.start("mallory".to_owned(), large.clone());
+        }
+        assert!(sessions.find(&headers(&[(header::COOKIE, &of_alice)])).is_some());
+        assert!(sessions.open().len() < 100);
     }
 
     #[tokio::test(start_paused = true)]

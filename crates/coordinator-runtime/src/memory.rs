@@ -6,22 +6,30 @@ use std::sync::{
 };
 
 use cluster_link::broker_config::LiveConfig;
-use coordinator::{MemoryBudget, Now};
-use settings::broker_config;
+use common::pool::{Owner, Pool};
+use coordinator::Now;
+use runtime::budget::fit_to_memory_limit;
+use settings::broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES;
 
 /// The minimum time between two warnings about exhausted memory, in ms.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
-/// Returns the limit for transactional ids, and that for share states, in bytes. Each has a budget
-/// of its own, so that neither can block groups.
-pub(crate) fn secondary_bytes_max(config: &LiveConfig) -> usize {
-    config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES) / 2
+/// Returns the size of the pool for groups, and of that for jobs, in bytes.
+pub(crate) fn bytes_max(config: &LiveConfig) -> usize {
+    let bytes = config.get(GROUP_COORDINATOR_MEMORY_MAX_BYTES);
+    if config.is_set(GROUP_COORDINATOR_MEMORY_MAX_BYTES) { bytes } else { fit_to_memory_limit(bytes) }
 }
 
-/// The memory budget for all groups that a broker coordinates. Clones share the budget.
+/// Returns the limit for transactional ids, and that for share states, in bytes. Each has a pool of
+/// its own, so that neither can block groups.
+pub(crate) fn secondary_bytes_max(config: &LiveConfig) -> usize {
+    bytes_max(config) / 2
+}
+
+/// The pool for all groups that a broker coordinates. Clones share it.
 #[derive(Debug, Clone)]
 pub struct CoordinatorMemory {
-    budget: MemoryBudget,
+    pub(crate) pool: Pool,
     /// The time of the last warning, on the monotonic clock in ms.
     warned_ms: Arc<AtomicI64>,
 }
@@ -33,39 +41,25 @@ pub struct MemoryUsage {
     pub used_bytes: usize,
     /// The maximum, in bytes (`group.coordinator.memory.max.bytes`).
     pub max_bytes: usize,
-    /// Whether new groups are refused.
+    /// Whether new groups of at least one user are refused.
     pub refuses_groups: bool,
 }
 
 impl Default for CoordinatorMemory {
     fn default() -> Self {
-        Self { budget: MemoryBudget::default(), warned_ms: Arc::new(AtomicI64::new(i64::MIN)) }
+        Self { pool: Pool::default(), warned_ms: Arc::new(AtomicI64::new(i64::MIN)) }
     }
 }
 
 impl CoordinatorMemory {
-    pub(crate) fn budget(&self) -> &MemoryBudget {
-        &self.budget
-    }
-
     /// Returns the memory usage, given a maximum of `max_bytes`.
     pub(crate) fn usage(&self, max_bytes: usize) -> MemoryUsage {
-        let refuses_groups = self.budget.refuses_groups(max_bytes);
-        MemoryUsage { used_bytes: self.budget.used(), max_bytes, refuses_groups }
+        let refuses_groups = coordinator::refuses_groups(&self.pool, max_bytes);
+        MemoryUsage { used_bytes: self.pool.used(), max_bytes, refuses_groups }
     }
 
-    /// Makes a decision, and logs a warning if the memory was exhausted. Warns at most once per
-    /// [`WARNING_INTERVAL_MS`].
-    pub(crate) fn watch<T>(&self, now: Now, decide: impl FnOnce() -> T) -> T {
-        let refusals = self.budget.refusals();
-        let decision = decide();
-        if self.budget.refusals() != refusals {
-            self.warn_of_refusals(now);
-        }
-        decision
-    }
-
-    fn warn_of_refusals(&self, now: Now) {
+    /// Logs that a request of `user` was refused, at most once per [`WARNING_INTERVAL_MS`].
+    pub(crate) fn warn_of_refusal(&self, user: &Owner, now: Now) {
         let next = |last: i64| {
             let is_due = now.monotonic_ms.saturating_sub(last) >= WARNING_INTERVAL_MS;
             is_due.then_some(now.monotonic_ms)
@@ -73,10 +67,11 @@ impl CoordinatorMemory {
         if self.warned_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
             tracing::warn!(
                 event = "coordinator.memory_exhausted",
-                used_bytes = self.budget.used(),
-                refusals = self.budget.refusals(),
-                "refusing new consumer groups, members or offsets, because coordinator \
-                 memory is exhausted; delete unused groups, or raise `group.coordinator.memory.max.bytes`",
+                %user,
+                used_bytes = self.pool.used(),
+                refusals = self.pool.refusals(),
+                "refusing new groups, members or offsets of a user whose share of the memory is \
+                 exhausted; delete unused groups, or raise `group.coordinator.memory.max.bytes`",
             );
         }
     }

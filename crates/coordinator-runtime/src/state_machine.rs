@@ -81,6 +81,12 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
         None
     }
 
+    /// Returns how many places of its sender a request takes in the queue, roughly in proportion to
+    /// its work. A heartbeat takes one, and a list of all entries takes [`u16::MAX`].
+    fn queue_places(_request: &Self::Request) -> u16 {
+        1
+    }
+
     /// Whether a request changes nothing, and can be served while the partition accepts no records.
     fn is_read_only(request: &Self::Request) -> bool;
 

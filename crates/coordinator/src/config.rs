@@ -58,7 +58,7 @@ pub struct CoordinatorConfig {
     /// `max.message.bytes` of `__consumer_offsets`: the maximum size of a record.
     pub record_bytes_max: usize,
     /// `group.coordinator.memory.max.bytes`: the memory limit for groups and offsets, across all
-    /// coordinators that share a [`MemoryBudget`](crate::MemoryBudget).
+    /// coordinators that share a [`Pool`](common::pool::Pool).
     pub memory_bytes_max: usize,
     /// `offsets.retention.minutes`, in ms.
     pub offsets_retention_ms: i64,

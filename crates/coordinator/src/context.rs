@@ -1,17 +1,22 @@
 //! The context in which a group handles a request.
 
+use common::pool::Owner;
+
 use crate::{
-    CoordinatorConfig, Decision, GroupError, GroupId, InstanceId, MemberId, MemoryBudget, Now, Reply, Token,
-    Topics,
+    CoordinatorConfig, Decision, GroupError, GroupId, InstanceId, MemberId, Now, Reply, Token, Topics,
+    memory::GroupMemory,
     timers::{Timer, Timers},
 };
+
+/// How often groups whose assignments wait for memory try again, in ms.
+const OVERDRAWN_RETRY_MS: i32 = 10_000;
 
 /// Everything that a group needs for one step.
 pub(crate) struct Context<'a> {
     pub(crate) now: Now,
     pub(crate) config: &'a CoordinatorConfig,
     pub(crate) topics: &'a Topics,
-    pub(crate) memory: &'a MemoryBudget,
+    pub(crate) memory: &'a GroupMemory,
     pub(crate) timers: &'a mut Timers,
     pub(crate) decision: &'a mut Decision,
 }
@@ -21,11 +26,25 @@ impl Context<'_> {
         self.decision.replies.push((token, reply));
     }
 
-    /// Checks that the budget has room for `more` bytes of member data. Do not call this for
-    /// requests that need no additional memory.
+    /// Checks that the requester has room for `more` bytes. Do not call this for requests that need
+    /// no additional memory.
     pub(crate) fn check_memory(&self, more: usize) -> Result<(), GroupError> {
-        let max = self.config.memory_bytes_max;
-        if self.memory.has_room(more, max) { Ok(()) } else { Err(GroupError::GroupMemoryExhausted { max }) }
+        self.memory.check(more, self.config.memory_bytes_max)
+    }
+
+    /// See [`GroupMemory::claim`].
+    pub(crate) fn claim(&self, known: Option<(&Owner, usize)>, bytes: usize) -> Result<Owner, GroupError> {
+        self.memory.claim(known, bytes, self.config.memory_bytes_max)
+    }
+
+    /// Whether a group whose members have these owners must ignore new topics and partitions; see
+    /// [`GroupMemory::is_overdrawn`]. If so, the topics are processed again later.
+    pub(crate) fn defers_growth<'o>(&mut self, owners: impl IntoIterator<Item = &'o Owner>) -> bool {
+        let is_overdrawn = self.memory.is_overdrawn(owners, self.config.memory_bytes_max);
+        if is_overdrawn && !self.timers.is_set(&Timer::Topics) {
+            self.set_timer(Timer::Topics, OVERDRAWN_RETRY_MS);
+        }
+        is_overdrawn
     }
 
     /// Sets a timer that fires after `delay_ms`.

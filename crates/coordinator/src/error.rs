@@ -55,7 +55,7 @@ pub enum GroupError {
     },
     /// GROUP_MAX_SIZE_REACHED (81): the closest error that no client retries immediately.
     #[error(
-        "the memory for consumer groups is exhausted; delete unused groups, or raise \
+        "this user's share of the memory for groups is exhausted; delete unused groups, or raise \
          `group.coordinator.memory.max.bytes` above {max}"
     )]
     GroupMemoryExhausted {
@@ -64,8 +64,8 @@ pub enum GroupError {
     },
     /// INVALID_COMMIT_OFFSET_SIZE (28): the closest error that no client retries immediately.
     #[error(
-        "the memory for consumer groups is exhausted, so no new offsets are stored; delete unused groups, \
-         or raise `group.coordinator.memory.max.bytes` above {max}"
+        "this user's share of the memory for groups is exhausted, so no new offsets are stored; delete \
+         unused groups, or raise `group.coordinator.memory.max.bytes` above {max}"
     )]
     OffsetMemoryExhausted {
         /// `group.coordinator.memory.max.bytes`.

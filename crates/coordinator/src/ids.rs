@@ -83,10 +83,6 @@ string_id!(
     InstanceId
 );
 string_id!(
-    /// The user who has initialized a transactional id. Empty if the record names no user.
-    IdOwner
-);
-string_id!(
     /// The id of a job, or the name of a schedule. It is unique within its queue.
     JobId
 );

@@ -6,7 +6,7 @@
 //! tombstone.
 
 use bytes::Bytes;
-use common::{Offset, TopicId, TopicName};
+use common::{Offset, TopicId, TopicName, pool::Owner};
 
 use crate::{
     GroupId, InstanceId, MemberId,
@@ -107,8 +107,7 @@ impl Record {
     }
 }
 
-/// The value of an OffsetCommit record: version 1 if it has an expiry timestamp, 4 if it has a
-/// topic id, and 3 otherwise.
+/// The value of an OffsetCommit record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommitValue {
     /// The next offset to read.
@@ -119,14 +118,16 @@ pub struct OffsetCommitValue {
     pub metadata: String,
     /// The time of the commit, in ms since 1970.
     pub commit_timestamp_ms: i64,
-    /// The time at which the offset expires, in ms since 1970 (version 1 only). `None`: the
-    /// configured retention applies.
+    /// The time at which the offset expires, in ms since 1970. `None`: the configured
+    /// retention applies.
     pub expire_timestamp_ms: Option<i64>,
     /// The topic id (tag 0 of version 4).
     pub topic_id: Option<TopicId>,
+    /// The user who is charged for the memory (not in Kafka).
+    pub owner: Owner,
 }
 
-/// The value of a GroupMetadata record (version 3).
+/// The value of a GroupMetadata record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMetadataValue {
     /// `consumer`, `connect`, ...
@@ -162,6 +163,8 @@ pub struct GroupMetadataMember {
     pub subscription: Bytes,
     /// The member's assignment.
     pub assignment: Bytes,
+    /// The user who is charged for the memory (not in Kafka).
+    pub owner: Owner,
 }
 
 /// The value of a ConsumerGroupMetadata record.
@@ -194,6 +197,8 @@ pub struct ConsumerGroupMemberMetadataValue {
     pub server_assignor: Option<String>,
     /// Additional metadata if the member uses the classic protocol (tag 0).
     pub classic_member_metadata: Option<ClassicMemberMetadata>,
+    /// The user who is charged for the memory (not in Kafka).
+    pub owner: Owner,
 }
 
 /// Additional metadata for a consumer group member that uses the classic protocol.
@@ -232,4 +237,6 @@ pub struct RegularExpressionValue {
     pub version: i64,
     /// The time at which the expression was resolved, in ms since 1970.
     pub timestamp_ms: i64,
+    /// The user who is charged for the memory (not in Kafka).
+    pub owner: Owner,
 }

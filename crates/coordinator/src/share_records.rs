@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use common::{TopicId, TopicName};
+use common::{TopicId, TopicName, pool::Owner};
 
 use crate::{GroupId, MemberId, api::TopicPartitions};
 
@@ -31,7 +31,16 @@ pub enum ShareGroupChange {
     Current(MemberId, Option<ShareCurrentAssignment>),
     /// ShareGroupStatePartitionMetadata (15): the partitions that may have state in
     /// `__share_group_state`.
-    States(Option<Vec<SharedTopic>>),
+    States(Option<SharedTopics>),
+}
+
+/// The partitions of a share group that may have state.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SharedTopics {
+    /// The topics, sorted by id.
+    pub topics: Vec<SharedTopic>,
+    /// The user who is charged for the memory (not in Kafka).
+    pub owner: Owner,
 }
 
 /// The epoch of a share group.
@@ -52,6 +61,8 @@ pub struct ShareMemberMetadata {
     pub client_host: String,
     /// The topics that the member subscribes to, in ascending order.
     pub subscribed_topic_names: Vec<String>,
+    /// The user who is charged for the memory (not in Kafka).
+    pub owner: Owner,
 }
 
 /// The current assignment of a member.

@@ -1,4 +1,4 @@
-//! A total to which many parts of the state contribute, such as the memory in use.
+//! A total to which many parts of the state contribute, such as the number of coordinators.
 
 use std::sync::{
     Arc,
@@ -26,10 +26,6 @@ impl Share {
     /// Creates a share of 0.
     pub(crate) fn new(total: &SharedTotal) -> Self {
         Self { total: total.clone(), amount: 0 }
-    }
-
-    pub(crate) fn amount(&self) -> usize {
-        self.amount
     }
 
     /// Changes the share.
@@ -60,7 +56,7 @@ mod tests {
         one.resize(15);
         other.resize(5);
         one.resize(3);
-        assert_eq!((one.amount(), other.amount(), total.get()), (3, 5, 8));
+        assert_eq!((one.amount, other.amount, total.get()), (3, 5, 8));
         drop(other);
         assert_eq!(total.get(), 3);
     }

@@ -9,8 +9,9 @@ use local_cluster::{BrokerTimings, ClusterSpec};
 use crate::{
     cluster::{BlockedTraffic, DrillCluster},
     drills::{
-        backups, brokers, controller, cut_over, exactly_once, jobs, network, partition_leaders, quorum,
-        random_kills,
+        backups, brokers, controller, cut_over, exactly_once, jobs, network,
+        noisy_neighbor::{self, NeighborOptions},
+        partition_leaders, quorum, random_kills,
         rebalance_storm::{self, StormOptions},
         rolling_restart, share_group,
         soak::{self, SoakOptions},
@@ -105,6 +106,9 @@ pub enum Drill {
     /// Three random faults at a time for `--seconds`: kills, pauses, broken networks, wrong
     /// clocks, moves (temporary clusters only)
     Soak,
+    /// One user sends the worst requests and fills all pools for `--seconds`; another user must not
+    /// notice (temporary clusters only)
+    NoisyNeighbor,
     /// Kill a majority of the nodes, but not the controller; writes must fail clearly, reads must
     /// continue
     QuorumLoss,
@@ -135,6 +139,8 @@ pub struct DrillOptions {
     pub storm: StormOptions,
     /// Options of [`Drill::Soak`].
     pub soak: SoakOptions,
+    /// Options of [`Drill::NoisyNeighbor`].
+    pub neighbor: NeighborOptions,
     /// Options of [`Drill::Upgrade`].
     pub upgrade: UpgradeOptions,
     /// Whether the progress messages include the records of each outage, as lines of JSON.
@@ -146,7 +152,15 @@ impl DrillOptions {
     pub fn times(times: usize) -> Self {
         let (storm, soak, upgrade) =
             (StormOptions::default(), SoakOptions::default(), UpgradeOptions::default());
-        Self { times, pause: None, storm, soak, upgrade, shows_outages: false }
+        Self {
+            times,
+            pause: None,
+            storm,
+            soak,
+            neighbor: NeighborOptions::default(),
+            upgrade,
+            shows_outages: false,
+        }
     }
 }
 
@@ -166,7 +180,10 @@ impl Drill {
     pub fn needs_temporary_cluster(self) -> bool {
         self.needs_fault_proxies()
             || self.needs_object_storage()
-            || matches!(self, Self::RebalanceStorm | Self::Upgrade | Self::CutOverAndBack)
+            || matches!(
+                self,
+                Self::RebalanceStorm | Self::Upgrade | Self::CutOverAndBack | Self::NoisyNeighbor
+            )
     }
 
     /// Whether brokers copy records to object storage.
@@ -180,6 +197,9 @@ impl Drill {
         spec.skewed_clocks = self.needs_skewed_clocks();
         spec.settings = self.broker_settings();
         spec.broker = self.broker_timings();
+        if self == Self::NoisyNeighbor {
+            noisy_neighbor::configure(spec);
+        }
         if self.needs_object_storage() {
             let address = ObjectStore::of_cluster(&spec.directory).address();
             spec.settings.push(format!("remote.storage.url={address}"));
@@ -213,6 +233,7 @@ impl Drill {
         match self {
             Self::RebalanceStorm | Self::Upgrade => rebalance_storm::broker_settings(),
             Self::ExactlyOnce => [rebalance_storm::broker_settings(), vec![SHORT_LAG.to_owned()]].concat(),
+            Self::NoisyNeighbor => noisy_neighbor::broker_settings(),
             _ if self.needs_fault_proxies() => vec![SHORT_LAG.to_owned()],
             _ => Vec::new(),
         }
@@ -258,6 +279,7 @@ impl Drill {
             | Self::QuorumRestore
             | Self::KillMinority
             | Self::KillAllNodes
+            | Self::NoisyNeighbor
             | Self::PauseFollower => None,
         }
     }
@@ -322,6 +344,7 @@ impl Drill {
                 violations: observations.violations,
                 records: records.map(|(partition, verdict)| RecordsReport { partition, verdict }).collect(),
                 failover: observations.failover,
+                figures: observations.figures,
                 checks: observations.checks,
                 record_histories: observations.history_files,
                 error,
@@ -336,7 +359,9 @@ impl Drill {
         observations: &mut Observations,
     ) -> Result<(), DrillError> {
         let violations = observations.count_violations();
-        let mut run = DrillRun::start(cluster, observations, self.record_load(), options.pause).await?;
+        let pause =
+            if self == Self::NoisyNeighbor { Some(noisy_neighbor::BACKGROUND_PAUSE) } else { options.pause };
+        let mut run = DrillRun::start(cluster, observations, self.record_load(), pause).await?;
         run.shows_outages = options.shows_outages;
         let result = self.execute(options, &mut run).await;
         // Acknowledged writes are checked even if the drill ended early.
@@ -385,6 +410,9 @@ impl Drill {
             Self::RestoreAndCompare => Box::pin(backups::restore_and_compare(run, options.times)).await,
             Self::CutOverAndBack => Box::pin(cut_over::move_and_return(run)).await,
             Self::Soak => soak::soak(run, options.soak).await,
+            Self::NoisyNeighbor => {
+                Box::pin(noisy_neighbor::attack(run, options.neighbor, options.pause)).await
+            }
             Self::QuorumLoss => quorum::lose(run).await,
             Self::QuorumRestore => quorum::restore(run).await,
             Self::KillMinority => quorum::kill_minority(run).await,

@@ -2,6 +2,7 @@
 
 use std::{
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -14,8 +15,9 @@ use local_cluster::{
 use metadata_client::api;
 use nix::sys::signal::Signal;
 use runtime::services_json::{self, UP_SERVICES_FILE};
-use settings::services_json::TimingProfile;
+use settings::services_json::{SecurityMode, TimingProfile};
 use tempfile::TempDir;
+use transport::Tls;
 
 use crate::{error::DrillError, object_store::ObjectStore, run::patient_client, timeouts::Timeouts, topics};
 
@@ -51,7 +53,8 @@ pub enum DrillCluster {
 
 impl DrillCluster {
     /// Starts a cluster from the current executable in a temporary directory and waits until it is
-    /// ready. `configure` may change its specification.
+    /// ready. `configure` may change its specification. If the cluster has certificates, this
+    /// process uses those of its administrator from now on.
     ///
     /// # Errors
     /// Returns an error if the cluster does not become ready. Its files are then kept.
@@ -60,6 +63,16 @@ impl DrillCluster {
         let mut spec = ClusterSpec::new(std::env::current_exe()?, directory.path());
         configure(&mut spec);
         let mut cluster = LocalCluster::start(spec).await.map_err(DrillError::failed)?;
+        let security = &cluster.config().security;
+        if security.mode != SecurityMode::Off {
+            let tls =
+                Tls::load(security.mode, Path::new(&security.directory), None).map_err(DrillError::failed)?;
+            if !transport::install(Arc::new(tls)) {
+                return Err(DrillError::usage(
+                    "this process already uses the certificates of another cluster",
+                ));
+            }
+        }
         let ready = cluster.wait_until_ready(READY_DEADLINE).await;
         let mut cluster = Self::Temporary { cluster: Box::new(cluster), directory: Some(directory) };
         match ready {
@@ -217,6 +230,16 @@ impl DrillCluster {
             Self::Temporary { cluster, .. } => Ok(ObjectStore::of_cluster(cluster.directory())),
             Self::Running(_) => {
                 Err(DrillError::usage("this drill interrupts an object store: run it with --ephemeral"))
+            }
+        }
+    }
+
+    /// The directory with the certificates of a temporary cluster.
+    pub(crate) fn security_directory(&self) -> Result<PathBuf, DrillError> {
+        match self {
+            Self::Temporary { cluster, .. } => Ok(PathBuf::from(&cluster.config().security.directory)),
+            Self::Running(_) => {
+                Err(DrillError::usage("this drill attacks a cluster: run it with --ephemeral"))
             }
         }
     }

@@ -16,6 +16,8 @@
 //! | `copies` | groups that copy records in transactions, and the checker of the copies |
 //! | `shares` | workers of a share group, and the checker of their history |
 //! | `jobs` | producers and workers of a job queue, and the checker of their history |
+//! | [`attack`] | the worst requests of each Kafka API and REST route |
+//! | `bystander` | the honest user whose latency is measured during an attack |
 //! | `object_store` | the object store of a temporary cluster, and its outage |
 //! | `topic_content` | compares restored and mirrored topics with their originals |
 //! | `rest_client` | requests to any broker, repeated until their result is known |
@@ -29,7 +31,9 @@
 //!
 //! This crate returns reports. The crate `cli` parses arguments and prints tables.
 
+pub mod attack;
 pub mod bench;
+mod bystander;
 mod catalogue;
 mod client;
 mod client_state;
@@ -56,7 +60,10 @@ mod topics;
 pub use catalogue::{Drill, DrillOptions};
 pub use cluster::DrillCluster;
 pub use copies::workload::CopyWorkload;
-pub use drills::{rebalance_storm::StormOptions, soak::SoakOptions, upgrade::UpgradeOptions};
+pub use drills::{
+    noisy_neighbor::NeighborOptions, rebalance_storm::StormOptions, soak::SoakOptions,
+    upgrade::UpgradeOptions,
+};
 pub use error::DrillError;
 pub use groups::workload::{GroupWorkload, ShareGroupWorkload};
 pub use jobs::simulation::JobQueueWorkload;

@@ -38,6 +38,9 @@ pub struct Report {
     /// The records around the last fault that interrupted writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
+    /// Other measured values, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub figures: BTreeMap<String, u64>,
     /// Other checks, by name.
     pub checks: BTreeMap<&'static str, Check>,
     /// Files that list all records written and read in the failed runs.

@@ -3,12 +3,15 @@
 
 use std::{fmt, net::IpAddr};
 
-use access::RoleName;
+use access::{RoleName, WorkOwner};
 use common::PrincipalName;
+
+/// Follows the address if the user has logged in with a password or an API token.
+const STORED_LOGIN: &str = "stored ";
 
 /// The user on whose behalf a broker sends a request, in the header
 /// [`ON_BEHALF_OF`](crate::headers::ON_BEHALF_OF). The text form is `10.0.0.7 User:alice`, or
-/// `10.0.0.7 ["Role:staff"] User:alice` with roles.
+/// `10.0.0.7 ["Role:staff"] User:alice` with roles, or `10.0.0.7 stored User:alice`.
 ///
 /// Any client can send this header. Servers trust it only if the request proves that it comes from
 /// a broker.
@@ -20,14 +23,28 @@ pub struct ForwardedUser {
     pub address: IpAddr,
     /// The roles from the user's OIDC token. The receiver reads all other roles from the metadata.
     pub roles: Vec<RoleName>,
+    /// See [`WorkOwner::has_stored_login`].
+    pub has_stored_login: bool,
 }
 
 impl ForwardedUser {
     /// Parses the value of the header.
     pub fn parse(value: &[u8]) -> Option<Self> {
         let (address, rest) = std::str::from_utf8(value).ok()?.split_once(' ')?;
+        let (has_stored_login, rest) = rest.strip_prefix(STORED_LOGIN).map_or((false, rest), |it| (true, it));
         let (roles, principal) = if rest.starts_with('[') { parse_roles(rest)? } else { (Vec::new(), rest) };
-        Some(Self { principal: principal.parse().ok()?, address: address.parse().ok()?, roles })
+        Some(Self {
+            principal: principal.parse().ok()?,
+            address: address.parse().ok()?,
+            roles,
+            has_stored_login,
+        })
+    }
+}
+
+impl From<ForwardedUser> for WorkOwner {
+    fn from(ForwardedUser { principal, address, roles, has_stored_login }: ForwardedUser) -> Self {
+        Self { principal, address, roles, has_stored_login }
     }
 }
 
@@ -43,6 +60,9 @@ fn parse_roles(text: &str) -> Option<(Vec<RoleName>, &str)> {
 impl fmt::Display for ForwardedUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ", self.address)?;
+        if self.has_stored_login {
+            f.write_str(STORED_LOGIN)?;
+        }
         if !self.roles.is_empty() {
             write!(f, "{} ", serde_json::to_string(&self.roles).map_err(|_| fmt::Error)?)?;
         }
@@ -58,6 +78,7 @@ mod tests {
     fn the_text_form_can_be_parsed() {
         for (text, roles) in [
             ("10.0.0.7 User:alice", 0),
+            ("10.0.0.7 stored User:alice", 0),
             ("::1 User:CN=Zoë, O=dmq", 0),
             (r#"10.0.0.7 ["Role:a] User:\"b\"","Role:é"] User:alice"#, 2),
         ] {

@@ -1,6 +1,6 @@
 //! The key-value store: `/api/v1/kv/...`. All metadata nodes and all brokers serve these requests.
 
-use common::{Revision, SessionId};
+use common::{Revision, SessionId, pool::Owner};
 use metadata_core::kv::{
     InvalidJson, InvalidKey, JsonText, Key, KeyEntry, KvBatch, KvCondition, KvOperation, KvRejection, present,
 };
@@ -38,6 +38,10 @@ pub struct KeyInfo {
     /// Time to live in ms, measured from the last write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// The party whose share of the store contains the key. Only snapshots have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Owner>,
     /// Upper bound on the staleness of this response, in ms: it reflects every change acknowledged
     /// longer ago than that. Absent in lists or if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -54,6 +58,7 @@ impl KeyInfo {
             created_revision: entry.created_revision,
             session: entry.session,
             ttl_ms: entry.ttl_ms,
+            owner: None,
             stale_ms: None,
         }
     }
@@ -325,6 +330,18 @@ pub struct DeleteKeyQuery {
     pub if_revision: Option<Revision>,
 }
 
+/// Parameters of `POST /api/v1/kv/batch`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct BatchQuery {
+    /// For restores: charge the keys to this owner, such as `User:alice`, even beyond its share.
+    /// Requires Alter on the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[param(value_type = Option<String>)]
+    pub owner: Option<Owner>,
+}
+
 /// Parameters of `GET /api/v1/kv/keys`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -458,6 +475,11 @@ impl From<KvRejection> for Problem {
                 .with("what", what)
                 .with("value", value)
                 .with("bound", bound),
+            KvRejection::ShareFull { owner, what, value, bound } => Self::new(ErrorCode::StoreFull, detail)
+                .with("owner", owner.to_string())
+                .with("what", what)
+                .with("value", value)
+                .with("bound", bound),
             KvRejection::UnknownSession { session } => {
                 Self::new(ErrorCode::UnknownSession, detail).with("session", session.to_string())
             }
@@ -532,6 +554,7 @@ mod tests {
             created_revision: Revision(1),
             session: None,
             ttl_ms: None,
+            owner: None,
             stale_ms: Some(3),
         };
         let json = concat!(

@@ -108,8 +108,25 @@ pub struct QueueInfo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub deliver_to: Option<TopicName>,
+    /// The user who has set `deliverTo`, and whose permissions and quotas the deliveries need.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// Why the queue cannot read or deliver the records of its delay topic now. It continues when
+    /// the cause is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_reason: Option<String>,
     /// Id of the broker that owns the queue.
     pub broker_id: BrokerId,
+}
+
+/// Parameters of `GET /api/v1/queues`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct QueuesQuery {
+    /// Return only queues whose names sort after this one.
+    #[param(value_type = Option<String>)]
+    pub after: Option<TopicName>,
 }
 
 /// Event counts for the last minute. They are reset when another broker takes over the queue.
@@ -593,6 +610,12 @@ pub struct ScheduleInfo {
     pub cron: Option<String>,
     /// Time of the next job in Unix milliseconds.
     pub next_at: i64,
+    /// The user who has written the schedule, and whose permission and quota its jobs need.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// Why the schedule cannot enqueue a job now. It continues when the cause is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_reason: Option<String>,
 }
 
 #[cfg(test)]

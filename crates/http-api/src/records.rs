@@ -62,6 +62,11 @@ fn is_base64_object(json: &str) -> bool {
 }
 
 impl JsonBytes {
+    /// Returns the size of the JSON text in bytes.
+    pub fn json_bytes(&self) -> usize {
+        self.0.get().len()
+    }
+
     /// Encodes bytes for a response and returns the encoding. Returns `None` for null.
     pub fn encode(bytes: Option<&[u8]>, requested: RequestedFormat) -> Option<(Self, DataFormat)> {
         let bytes = bytes?;

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use common::ListenerName;
 use runtime::{
     ClientSession, ConnectionIdentity, StopSignal, budget::Class, client_session::CREDENTIAL_CHECK_INTERVAL,
+    connections::record_request,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -251,6 +252,7 @@ async fn read_requests(
         let quota = pause.next_request(server.quotas()).await;
         let accounts = logins.accounts(server, &client);
         requests.set_request_bytes_max(logins.request_bytes_max(server, accounts.class));
+        record_request(&accounts.owner, accounts.class);
         let is_pipelined = queue.capacity() + 1 < queue.max_capacity();
         let request = match requests.read_request(accounts, is_pipelined).await {
             Ok(Some(request)) => request,
@@ -276,6 +278,9 @@ async fn read_requests(
                         let permissions = server.authorizer().permissions(&session);
                         let writer = OnceLock::new();
                         client = Arc::new(Client { session, permissions, writer, ..Client::clone(&client) });
+                        // The connection belongs to the user, even if no request follows.
+                        let accounts = logins.accounts(server, &client);
+                        record_request(&accounts.owner, accounts.class);
                     }
                 }
                 continue;

@@ -11,11 +11,10 @@
 //! | id and epoch of a session | The request adds, changes and removes partitions of the session.
 //! The epoch increases by 1. |
 //!
-//! The number of sessions is limited, and so is the number of partitions in all sessions. If the
-//! cache is full, a new session evicts one that has been idle for a while. Failing that, it can
-//! evict a less important session: followers are more important than consumers, and larger sessions
-//! than smaller ones. Followers can evict consumers immediately. All other evictions require that
-//! the session has existed for a while.
+//! The number of sessions is limited, and each owner has a fair share of their memory. A client
+//! that gets no session sends full requests. If the cache is full, a new session evicts one that
+//! has been idle for a while. Failing that, it evicts one of the consumer with the most sessions,
+//! or a smaller one of its own owner that has existed for a while. Followers always get room.
 //!
 //! A fetch does not read the idle partitions of a follower, see [`idle`].
 
@@ -25,4 +24,4 @@ mod session;
 
 pub(super) use cache::FetchSessions;
 pub(super) use idle::CaughtUpPartition;
-pub(super) use session::{FetchContext, SessionOwner};
+pub(super) use session::FetchContext;

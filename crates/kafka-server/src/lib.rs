@@ -44,6 +44,7 @@ pub use limits::KafkaLimits;
 pub use listener::{BoundListener, bind, serve};
 pub use server::{Coordinators, KafkaSettings, Server};
 pub use share_groups::{
-    DeadLetterOrigin, LeasedRecords, MissingStart, RecordWaiter, SharedPartition, start_dead_letter_recovery,
+    DeadLetterOrigin, LeasedRecords, MissingStart, RecordWaiter, SHARE_MEMORY_EXHAUSTED, ShareReader,
+    SharedPartition, start_dead_letter_recovery,
 };
 pub use traces::{BatchTrace, RecentBatches};

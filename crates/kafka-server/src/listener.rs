@@ -10,7 +10,7 @@ use std::{io, net::SocketAddr, sync::Arc};
 use common::{Broker, ListenerName};
 use futures_util::future::join_all;
 use metadata_core::State;
-use runtime::{TaskKind, Tasks, accept_connections, http::BindError};
+use runtime::{TaskKind, Tasks, accept_connections, connections::ConnectionSlot, http::BindError};
 use transport::{Listener, ReservedPort, Socket};
 
 use super::{Server, api, connection, quotas};
@@ -105,10 +105,11 @@ fn serve_listener(tasks: &Tasks, listener: BoundListener, is_first: bool, server
         server.listener_opened();
         tracing::info!(event = "kafka.listening", listener = %name, port, "accepting Kafka clients");
         let acceptors = listeners.into_iter().map(|listener| {
-            let (name, server) = (name.clone(), Arc::clone(&server));
-            let acceptor = Acceptor { tasks: connections.clone(), name, server };
-            let start = move |socket, peer| acceptor.start(socket, peer);
-            accept_connections(listener, &stop, "kafka.refused", start)
+            let acceptor =
+                Acceptor { tasks: connections.clone(), name: name.clone(), server: Arc::clone(&server) };
+            let start = move |socket, peer, slot| acceptor.start(socket, peer, slot);
+            let limits = || server.connection_limits();
+            accept_connections(listener, &stop, "kafka.refused", &server.connections, limits, start)
         });
         join_all(acceptors).await;
         Ok::<_, BindError>(())
@@ -139,23 +140,13 @@ struct Acceptor {
 }
 
 impl Acceptor {
-    fn start(&self, socket: Socket, peer: SocketAddr) -> Result<(), String> {
-        let server = Arc::clone(&self.server);
-        let slot = server.connections.acquire(peer.ip(), &server.limits())?;
-        // Disable Nagle's algorithm, so that small responses are not delayed. The call fails only
-        // if the socket is already closed; the next read then ends the connection.
-        let _ = socket.set_nodelay();
-        let name = self.name.clone();
+    fn start(&self, socket: Socket, peer: SocketAddr, slot: ConnectionSlot) {
+        let (server, name) = (Arc::clone(&self.server), self.name.clone());
         self.tasks.spawn(TaskKind::Connection, "kafka.connection", move |stop| {
             // Boxed, because the wrapping futures would otherwise each reserve space for this one,
             // and most connections are idle.
-            let serving = Box::pin(connection::serve(socket, name, peer, server, stop));
-            async move {
-                serving.await;
-                drop(slot);
-            }
+            slot.serve(Box::pin(connection::serve(socket, name, peer, server, stop)))
         });
-        Ok(())
     }
 }
 

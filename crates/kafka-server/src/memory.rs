@@ -17,7 +17,7 @@ use std::{
 use common::BrokerId;
 use runtime::{
     ClientSession,
-    budget::{Account, Budget, BudgetCollector, Class, LongWork, Owner},
+    budget::{Account, Budget, Class, LongWork, Owner, PoolCollector},
     lock::abort_if_poisoned,
 };
 use tokio::time::{Instant, sleep, sleep_until};
@@ -55,13 +55,10 @@ impl ServerMemory {
         }
     }
 
-    pub(crate) fn collector(&self) -> BudgetCollector {
-        BudgetCollector(vec![
-            self.requests.clone(),
-            self.processing.clone(),
-            self.responses.clone(),
-            self.rest_bodies.clone(),
-        ])
+    pub(crate) fn report_pools(&self, pools: &mut PoolCollector) {
+        for budget in [&self.requests, &self.processing, &self.responses, &self.rest_bodies] {
+            pools.add_budget(budget);
+        }
     }
 
     pub(crate) fn accounts(&self, owner: Owner, class: Class) -> Arc<Accounts> {
@@ -105,7 +102,7 @@ impl ConnectionMemory {
         let (owner, class) = match self.follower.get() {
             Some(id) => (Owner::Follower(*id), Class::Replication),
             None if session.node().is_some() => (Owner::Cluster, Class::Administrator),
-            None => (Owner::of(session), class),
+            None => (session.owner(), class),
         };
         let mut accounts = abort_if_poisoned(self.accounts.lock());
         if let Some(known) = accounts.iter().find(|it| it.class == class && it.owner == owner) {

@@ -134,7 +134,7 @@ impl Server {
             [first, _, ..] => first.name == *session.listener(),
             _ => false,
         };
-        if is_internal { None } else { self.quotas().connect(session).err() }
+        if is_internal { None } else { self.quotas().connect(session, "").err() }
     }
 }
 

@@ -18,7 +18,8 @@ use prometheus_client::registry::Registry;
 use replica_manager::partition::{Partition, PartitionError, Partitions};
 use runtime::{
     AccessRules, Authorizer, ClientSession, QuotaLimiter, StartError, Tasks,
-    budget::{Budget, LongWork},
+    budget::{Budget, LongWork, PoolCollector},
+    connections::{ConnectionLimits, ConnectionPool},
 };
 use serde::de::DeserializeOwned;
 use settings::{
@@ -31,10 +32,12 @@ use super::{
     clients::{ClientConnections, ClientIdentity, OpenConnections},
     fetch_sessions::FetchSessions,
     followers::FollowerCheck,
-    limits::{ConnectionLimiter, KafkaLimits},
+    limits::{CONNECTION_BYTES, KafkaLimits},
     memory::ServerMemory,
     metrics::KafkaMetrics,
-    share_groups::{DeadLetterTopics, GroupPartitions, ShareGroupCollector, ShareGroups, ShareServices},
+    share_groups::{
+        DeadLetterTopics, GroupPartitions, OwnerRules, ShareGroupCollector, ShareGroups, ShareServices,
+    },
     traces::{BatchTrace, RecentBatches, Traces},
 };
 
@@ -101,18 +104,25 @@ pub struct Server {
     pub(super) open_connections: OpenConnections,
     /// The clients that wrote the latest batches.
     pub(super) traces: Traces,
-    pub(super) connections: ConnectionLimiter,
+    pub(super) connections: ConnectionPool,
     pub(super) fetch_sessions: FetchSessions,
     pub(super) followers: FollowerCheck,
     pub(super) memory: ServerMemory,
     /// Identifies users and checks their permissions. The REST API uses it, too.
     authorizer: Arc<Authorizer>,
     /// Limits clients to their quotas. The REST API uses it, too.
-    quotas: QuotaLimiter,
+    quotas: Arc<QuotaLimiter>,
     /// The number of listeners that accept clients.
     open_listeners: AtomicUsize,
     /// Whether clients can connect.
     is_open: AtomicBool,
+}
+
+fn connection_limits(config: &LiveConfig, possible: usize) -> ConnectionLimits {
+    ConnectionLimits {
+        total: config.get(broker_config::MAX_CONNECTIONS).min(possible),
+        per_address: config.get(broker_config::MAX_CONNECTIONS_PER_IP),
+    }
 }
 
 /// Creates an authorizer that follows the users and ACLs in the metadata.
@@ -168,17 +178,19 @@ impl Server {
             settings.configured_brokers,
             inherited_denials.clone(),
         );
+        let authorizer = Arc::new(new_authorizer(&settings.security, &image, &partitions)?);
+        let quotas = Arc::new(QuotaLimiter::new(settings.security.authorization == AuthorizationMode::Off));
         let share_services = ShareServices::new(
             &image,
             &partitions,
             share_client.clone(),
             dead_letter_topics,
+            OwnerRules::new(Arc::clone(&authorizer), Arc::clone(&quotas)),
             tasks.running_clock(),
         );
-        let authorizer = new_authorizer(&settings.security, &image, &partitions)?;
         Ok(Self {
-            authorizer: Arc::new(authorizer),
-            quotas: QuotaLimiter::new(settings.security.authorization == AuthorizationMode::Off),
+            authorizer,
+            quotas,
             controller_proof: link.controller_proof(),
             inherited_denials,
             followers: FollowerCheck::new(settings.broker_id, Arc::clone(&image), link),
@@ -198,7 +210,7 @@ impl Server {
             share_groups: Arc::new(ShareGroups::new(GroupPartitions::new(tasks, share_services))),
             open_connections: OpenConnections::default(),
             traces: Traces::new(),
-            connections: ConnectionLimiter::default(),
+            connections: ConnectionPool::default(),
             fetch_sessions: FetchSessions::new(limits.fetch_sessions_max, limits.fetch_session_eviction),
             memory: ServerMemory::new(&limits),
             open_listeners: AtomicUsize::new(0),
@@ -280,9 +292,20 @@ impl Server {
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.metrics.register(registry);
         self.fetch_sessions.register(registry);
-        registry.register_collector(Box::new(self.memory.collector()));
-        let share_groups = ShareGroupCollector(Arc::clone(&self.share_groups), self.share_states.clone());
+        let share_groups = ShareGroupCollector(Arc::clone(&self.share_groups));
         registry.register_collector(Box::new(share_groups));
+    }
+
+    /// Adds the pools that Kafka clients and REST bodies use.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        self.share_states.report_pools(pools);
+        let (connections, config, possible) =
+            (self.connections.clone(), self.config.clone(), self.connections_possible());
+        let usage = move || connections.usage(connection_limits(&config, possible).total, CONNECTION_BYTES);
+        pools.add("kafka_connections", usage);
+        self.fetch_sessions.report_pools(pools);
+        self.memory.report_pools(pools);
+        self.share_groups.report_pools(pools);
     }
 
     /// Whether clients can connect. For a broker without a Kafka listener, this is true as soon as
@@ -328,16 +351,14 @@ impl Server {
         self.is_open.store(true, Ordering::Release);
     }
 
-    /// Returns the current resource limits.
-    pub(super) fn limits(&self) -> KafkaLimits {
-        KafkaLimits {
-            connections_max: self
-                .config
-                .get(broker_config::MAX_CONNECTIONS)
-                .min(self.settings.open_connections_max),
-            connections_per_ip_max: self.config.get(broker_config::MAX_CONNECTIONS_PER_IP),
-            ..self.limits
-        }
+    /// Returns the current limits for connections.
+    pub(super) fn connection_limits(&self) -> ConnectionLimits {
+        connection_limits(&self.config, self.connections_possible())
+    }
+
+    /// Returns the number of connections that file descriptors and memory allow.
+    fn connections_possible(&self) -> usize {
+        self.settings.open_connections_max.min(self.limits.connections_max)
     }
 
     /// Returns the number of open connections.

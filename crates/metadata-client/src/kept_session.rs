@@ -29,8 +29,14 @@ impl<'a> KeptSession<'a> {
     /// # Errors
     /// Returns an error if the controller does not respond or refuses.
     pub async fn start(client: &'a MetadataClient, ttl: Duration) -> Result<Self, CallError> {
-        let started = Instant::now();
+        let mut started = Instant::now();
         let session = client.call(&api::kv::start_session(as_ms(ttl))).await?;
+        // The call may have waited for a quota, which renewals never do.
+        let received = Instant::now();
+        if received - started > ttl / 3 && client.call(&api::kv::renew_session(session.session)).await.is_ok()
+        {
+            started = received;
+        }
         Ok(Self { client, id: session.session, ttl, valid_until: watch::Sender::new(started + ttl) })
     }
 

@@ -8,9 +8,10 @@ use std::{
     time::Duration,
 };
 
+use access::quota::QuotaKey;
 use common::BackOff;
 use futures_util::future::BoxFuture;
-use http_api::Retry;
+use http_api::{ErrorCode, Retry};
 use tokio::{sync::OnceCell, time::Instant};
 
 use crate::{
@@ -39,6 +40,9 @@ const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from
 
 /// The minimum timeout of an attempt, even if the retry period has expired.
 const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(10);
+
+/// The longest pause for a quota. The next attempt finds out whether the quota was raised.
+const QUOTA_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The maximum number of consecutive retries without a pause, for example after redirects to
 /// another controller.
@@ -120,6 +124,9 @@ impl MetadataClient {
     /// If a write may have been executed (no response, or `COMMIT_UNKNOWN`), it is retried with the
     /// same idempotency key. Without a key, or if the retry period has expired, the result is
     /// [`CallError::OutcomeUnknown`].
+    ///
+    /// Like a Kafka client, it pauses while a quota for bytes or processing time is exhausted. The
+    /// retry period starts again after each pause.
     pub async fn call<T>(&self, call: &Call<T>) -> Result<T, CallError> {
         let response = self.call_untyped(call.untyped()).await?;
         call.parse(&response).map_err(|error| {
@@ -140,7 +147,7 @@ impl MetadataClient {
         if self.reads_from_controller && call.target == Target::AnyNode {
             self.hints.reader_chosen.get_or_init(|| self.make_controller_the_reader()).await;
         }
-        let deadline = Instant::now() + self.options.retry_timeout;
+        let mut deadline = Instant::now() + self.options.retry_timeout;
         let mut pauses = 0;
         let mut immediate_retries = 0;
         let mut may_have_effect = false;
@@ -152,6 +159,11 @@ impl MetadataClient {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
+            if let Some(pause) = quota_pause(&error) {
+                tokio::time::sleep(pause).await;
+                deadline = Instant::now() + self.options.retry_timeout;
+                continue;
+            }
             if !matches!(error, CallError::NoResponse(HttpError::Timeout { .. })) {
                 reason = Some(error.clone());
             }
@@ -285,6 +297,18 @@ impl MetadataClient {
     fn set_leader(&self, url: Option<String>) {
         *self.hints.leader.lock().unwrap_or_else(PoisonError::into_inner) = url;
     }
+}
+
+/// Returns the time until an exhausted quota allows the next request. Kafka's admin clients report
+/// an exhausted `controller_mutation_rate` as an error, and so does this client.
+fn quota_pause(error: &CallError) -> Option<Duration> {
+    let CallError::Problem(problem) = error else { return None };
+    let quota = problem.fields.get("quota").filter(|_| problem.code == ErrorCode::QuotaExceeded)?;
+    if quota.as_str() == Some(QuotaKey::ControllerMutationRate.name()) {
+        return None;
+    }
+    let pause = Duration::from_millis(problem.fields.get("retryAfterMs")?.as_u64()?);
+    Some(pause.clamp(ATTEMPT_TIMEOUT_MIN, QUOTA_PAUSE_MAX))
 }
 
 /// Whether the call may have taken effect even though it returned an error.

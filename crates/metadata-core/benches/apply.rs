@@ -71,6 +71,7 @@ impl Cluster {
             time_ms: self.index,
             author: "rest:127.0.0.1".to_owned(),
             principal: None,
+            sender: None,
             request_id,
             command,
         };

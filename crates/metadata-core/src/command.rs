@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use crate::digest::DigestWriter;
+use crate::{Sender, digest::DigestWriter};
 
 /// The feature level of a new cluster, in every build. A node that replays a log must start at the
 /// same level as the node that wrote it.
@@ -92,6 +92,9 @@ pub const REPLICA_RESTART_LEVEL: u16 = 5;
 /// store](crate::kv), and ACLs can apply to its keys.
 pub const KEY_VALUE_LEVEL: u16 = 5;
 
+/// From this feature level on, proposals name the [`Sender`] whose share they use.
+pub const SHARES_LEVEL: u16 = 5;
+
 const _: () = assert!(FEATURE_LEVEL_INITIAL <= FEATURE_LEVEL_MAX, "this build supports new clusters");
 
 /// Identifies a client's request (its `Idempotency-Key`). Requests with the same id are applied
@@ -112,6 +115,9 @@ pub struct Proposal {
     /// controller sent it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<PrincipalName>,
+    /// The party that is charged, since [`SHARES_LEVEL`]. `None` for the cluster itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender: Option<Sender>,
     /// The client's idempotency key, if it sent one. Each user has its own keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<RequestId>,
@@ -176,7 +182,8 @@ pub enum Command {
     AlterGroupConfigs {
         /// The group id.
         group_id: String,
-        /// The settings to change. `None` removes a setting.
+        /// The settings to change. `None` removes a setting. With the topic for dead letters, the
+        /// controller sets or removes the entry that names its owner.
         configs: BTreeMap<String, Option<String>>,
     },
     /// Deletes a topic.
@@ -430,12 +437,15 @@ impl Command {
                 *secret = DecoyKey::default();
             }
             Self::DeleteTopic { time_ms, .. } => *time_ms = None,
+            // A retry can come from another address.
+            Self::AlterGroupConfigs { configs, .. } => {
+                configs.remove(settings::group_config::DEAD_LETTER_OWNER);
+            }
             Self::AllocateProducerIds { first_of_cluster, .. } => *first_of_cluster = None,
             Self::RestoreTopic { .. }
             | Self::PurgeTopics { .. }
             | Self::AlterBrokerConfigs { .. }
             | Self::AssignQuorumId { .. }
-            | Self::AlterGroupConfigs { .. }
             | Self::ExpectBroker { .. }
             | Self::FenceBrokers { .. }
             | Self::UnfenceBroker { .. }

@@ -116,6 +116,7 @@ fn key_of(record: &Record) -> serde_json::Result<Option<RecordKey>> {
         Record::DecoyKey { .. }
         | Record::Quorum { .. }
         | Record::DeletedTopic { .. }
+        | Record::Owner { .. }
         | Record::Request { .. } => return Ok(None),
     };
     Ok(Some(RecordKey { subject, path, member }))
@@ -136,6 +137,7 @@ fn value_of(record: &Record) -> serde_json::Result<Value> {
         | Record::DecoyKey { .. }
         | Record::Quorum { .. }
         | Record::DeletedTopic { .. }
+        | Record::Owner { .. }
         | Record::Request { .. } => {
             let mut value = serde_json::to_value(record)?;
             if let Some(fields) = value.as_object_mut() {

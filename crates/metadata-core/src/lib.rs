@@ -30,6 +30,7 @@ mod reassignment;
 pub mod recovery;
 mod request_table;
 mod revert;
+mod sender;
 pub mod sessions;
 pub mod snapshot;
 pub mod state;
@@ -41,6 +42,9 @@ pub use event::Event;
 pub use outcome::{CommandOutcome, CommandResult, Rejection};
 pub use position::MetadataPosition;
 pub use recovery::{BrokerLogs, RecoveredMetadata, StoredLog};
+pub use sender::{Allowance, Sender};
 pub use sessions::BrokerSessions;
 pub use snapshot::Record;
-pub use state::{AccessControl, BrokerConfigs, DeletedTopic, DeletedTopics, GroupConfigs, State};
+pub use state::{
+    AccessControl, BrokerConfigs, DeletedTopic, DeletedTopics, GroupConfigs, MetadataPool, OwnedObject, State,
+};

@@ -8,7 +8,7 @@ use access::{
     quota::{QuotaEntity, QuotaLimits},
     users::DecoyKey,
 };
-use common::{Broker, BrokerId, ClusterId, MetadataVersion, PrincipalName, QuorumId, Topic};
+use common::{Broker, BrokerId, ClusterId, MetadataVersion, PrincipalName, QuorumId, Topic, pool::Owner};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -121,6 +121,13 @@ pub enum Record {
         /// The topic.
         deleted: DeletedTopic,
     },
+    /// The owner of an object that does not belong to the cluster. It follows that object.
+    Owner {
+        /// The object.
+        object: crate::OwnedObject,
+        /// Its owner.
+        owner: Owner,
+    },
     /// A remembered request. The oldest comes first.
     Request {
         /// The idempotency key.
@@ -128,6 +135,9 @@ pub enum Record {
         /// The user who owns the idempotency key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         principal: Option<PrincipalName>,
+        /// The party that is charged for the request.
+        #[serde(default, skip_serializing_if = "crate::sender::is_cluster")]
+        owner: Owner,
         /// When the request was applied, in Unix milliseconds on the controller's wall clock.
         time_ms: u64,
         /// The command's fingerprint.
@@ -239,9 +249,13 @@ impl State {
         let topics = self.topics.iter().map(|topic| Record::Topic { topic: Arc::clone(topic) });
         let deleted = self.deleted_topics.iter();
         let deleted = deleted.map(|deleted| Record::DeletedTopic { deleted: deleted.clone() });
+        let owners = self.owners.iter();
+        let owners =
+            owners.map(|(object, owner)| Record::Owner { object: object.clone(), owner: owner.clone() });
         let requests = self.requests.iter().cloned().map(|request| Record::Request {
             request_id: request.request_id,
             principal: request.principal,
+            owner: request.owner,
             time_ms: request.time_ms,
             fingerprint: request.fingerprint,
             result: request.result,
@@ -254,6 +268,7 @@ impl State {
             .chain(self.access_records())
             .chain(topics)
             .chain(deleted)
+            .chain(owners)
             .chain(requests)
     }
 
@@ -361,8 +376,10 @@ impl State {
             }
             Record::Topic { topic } => self.insert_topic(topic),
             Record::DeletedTopic { deleted } => self.deleted_topics.insert(deleted),
-            Record::Request { request_id, principal, time_ms, fingerprint, result } => {
-                let request = RememberedRequest { request_id, principal, time_ms, fingerprint, result };
+            Record::Owner { object, owner } => self.restore_owner(object, &owner),
+            Record::Request { request_id, principal, owner, time_ms, fingerprint, result } => {
+                let request =
+                    RememberedRequest { request_id, principal, owner, time_ms, fingerprint, result };
                 self.requests.remember(request);
             }
         }

@@ -25,6 +25,7 @@ use prometheus_client::{
     },
     registry::Registry,
 };
+use runtime::budget::PoolCollector;
 
 use crate::{
     raft::{Consensus, ProposalRates, Role},
@@ -46,6 +47,7 @@ pub(crate) struct Metrics {
     process: runtime::metrics::Metrics,
     requests: Family<RequestLabels, Histogram, RequestHistogram>,
     state: StateGauges,
+    pools: NodePools,
     pub(crate) controller: ControllerMetrics,
     pub(crate) store: Arc<StoreMetrics>,
 }
@@ -159,6 +161,16 @@ impl Collector for LiveBrokers {
     }
 }
 
+/// The pools of the node. They are created after the registry, which the store needs first.
+#[derive(Debug, Clone, Default)]
+struct NodePools(Arc<OnceLock<PoolCollector>>);
+
+impl Collector for NodePools {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        self.0.get().map_or(Ok(()), |pools| pools.encode(encoder))
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct ControllerMetrics {
     /// Received heartbeats.
@@ -210,6 +222,7 @@ impl Default for Metrics {
         let state = StateGauges::default();
         let controller = ControllerMetrics::default();
         let store = Arc::new(StoreMetrics::default());
+        let pools = NodePools::default();
         let process = runtime::metrics::Metrics::new(|registry| {
             registry.register(
                 "dmq_request_duration_seconds",
@@ -219,8 +232,9 @@ impl Default for Metrics {
             state.register(registry);
             controller.register(registry);
             store.register(registry);
+            registry.register_collector(Box::new(pools.clone()));
         });
-        Self { process, requests, state, controller, store }
+        Self { process, requests, state, pools, controller, store }
     }
 }
 
@@ -229,6 +243,11 @@ impl Metrics {
     pub(crate) fn route(&self, api: &str) -> Arc<RouteMetrics> {
         let classes = std::array::from_fn(|_| OnceLock::new());
         Arc::new(RouteMetrics { api: api.to_owned(), family: self.requests.clone(), classes })
+    }
+
+    /// Adds the metrics of the pools. Later calls have no effect.
+    pub(crate) fn report_pools(&self, pools: PoolCollector) {
+        self.pools.0.get_or_init(|| pools);
     }
 
     /// Returns the text of `GET /metrics`.

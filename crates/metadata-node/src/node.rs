@@ -16,8 +16,10 @@ use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use metadata_core::{State, command::FEATURE_LEVEL_MAX, kv::KeyValueStore};
 use runtime::{
-    StartError, TaskKind, Tasks, clock,
-    http::{HttpLimits, KnownHosts},
+    StartError, TaskKind, Tasks,
+    budget::PoolCollector,
+    clock,
+    http::{HttpLimits, HttpServer, KnownHosts},
     open_files,
 };
 use settings::services_json::{BrokerEntry, ClusterConfig, DatabaseUrl, SecurityConfig};
@@ -361,9 +363,12 @@ impl Node {
         authorizer.start(tasks);
         audit::start(&config.security, &consensus, &authorizer, tasks);
         let kv = KvService::start(consensus.clone(), tasks);
-        let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer);
+        let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer, tasks);
+        let (server, mut pools) = (HttpServer::new(http_limits()), PoolCollector::default());
+        server.report_pools(&mut pools);
+        api.report_pools(pools);
         let routes = http::router(api).merge(runtime::http::livez(tasks, livez));
-        runtime::http::serve(tasks, listener, routes, http_limits(), config.known_hosts);
+        server.serve(tasks, listener, routes, config.known_hosts);
         tracing::info!(
             event = "node.started",
             node = %config.node_id,
@@ -403,9 +408,7 @@ impl Node {
 /// The limits of the REST API. Some file descriptors are reserved for the database and for
 /// connections to other nodes.
 fn http_limits() -> HttpLimits {
-    let limits = HttpLimits::default();
-    let connections_max = open_files::connections_max(open_files::limit());
-    HttpLimits { connections_max: limits.connections_max.min(connections_max), ..limits }
+    HttpLimits::within(open_files::connections_max(open_files::limit()), runtime::budget::memory_limit() / 4)
 }
 
 /// Starts the task that writes to the database.

@@ -35,10 +35,8 @@ pub(crate) struct BodyReader {
 impl BodyReader {
     /// Creates a reader for the client of a request.
     pub(crate) fn new(context: &Context, request: &Parts) -> Self {
-        let owner = request
-            .extensions
-            .get::<Arc<ClientSession>>()
-            .map_or(Owner::Cluster, |session| Owner::of(session));
+        let owner =
+            request.extensions.get::<Arc<ClientSession>>().map_or(Owner::Cluster, |session| session.owner());
         let class =
             request.extensions.get::<Permissions>().map_or(Class::Ordinary, Permissions::budget_class);
         let length = request.headers.get(CONTENT_LENGTH).and_then(|it| it.to_str().ok()?.parse().ok());

@@ -9,7 +9,7 @@ use replica_manager::{directories::DirectoryMonitor, partition::Partitions};
 use runtime::{Tasks, metrics::Metrics};
 
 use super::{
-    groups::{LagListLimit, ReportedGroups, WaitQueues},
+    groups::{ListLimits, ReportedGroups, WaitQueues},
     jobs::JobGateway,
     kv::KvGateway,
     metrics::GatewayMetrics,
@@ -41,8 +41,8 @@ pub struct Context {
     pub metrics: Metrics,
     /// The groups that this broker coordinates.
     pub groups: Groups,
-    /// Limits the concurrent lists of groups with their lag.
-    pub lag_lists: LagListLimit,
+    /// Limits the concurrent lists of groups.
+    pub group_lists: ListLimits,
     /// The transactions that this broker coordinates.
     pub transactions: Transactions,
     /// The job queues that this broker owns.

@@ -8,22 +8,26 @@ use std::{
     fmt,
     future::{Future, pending},
     io,
+    sync::Arc,
     time::Duration,
 };
 
+use access::WorkOwner;
 use axum::{
     BoxError,
     body::Body,
-    http::{HeaderMap, HeaderName, Method, StatusCode, header, request::Parts},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
     response::Response,
 };
 use bytes::{Bytes, BytesMut};
 use common::{BrokerId, MetadataVersion, PartitionId, TopicName, topic_name::CONSUMER_OFFSETS_TOPIC};
 use coordinator_runtime::CoordinatorTopic;
 use futures_util::{future::BoxFuture, stream};
-use http_api::{ErrorCode, Problem, headers};
+use http_api::{ErrorCode, ForwardedUser, Problem, headers};
 use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse, http::HttpResponse};
+use runtime::ClientSession;
 use serde::Serialize;
+use settings::services_json::AuthorizationMode;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{context::Context, groups, jobs};
@@ -95,6 +99,8 @@ pub(crate) struct CoordinatorRequest<'a> {
     method: Method,
     path: String,
     headers: &'a HeaderMap,
+    /// The client, if the request is forwarded as it was received.
+    session: Option<&'a Arc<ClientSession>>,
     body: Option<Box<dyn Fn() -> Bytes + Send + Sync + 'a>>,
     /// The deadline for the coordinator's response.
     deadline: Instant,
@@ -126,7 +132,9 @@ impl<'a> CoordinatorRequest<'a> {
 
     fn as_received(context: &'a Context, resource: Resource<'a>, received: &'a Parts) -> Self {
         let path = received.uri.path_and_query().map_or("/", |path| path.as_str());
-        Self::new(context, resource, received.method.clone(), path.to_owned(), &received.headers)
+        let request =
+            Self::new(context, resource, received.method.clone(), path.to_owned(), &received.headers);
+        Self { session: received.extensions.get(), ..request }
     }
 
     fn new(
@@ -137,7 +145,17 @@ impl<'a> CoordinatorRequest<'a> {
         headers: &'a HeaderMap,
     ) -> Self {
         let deadline = Instant::now();
-        Self { context, resource, method, path, headers, body: None, deadline, is_non_idempotent: false }
+        Self {
+            context,
+            resource,
+            method,
+            path,
+            headers,
+            session: None,
+            body: None,
+            deadline,
+            is_non_idempotent: false,
+        }
     }
 
     /// Sets the function that builds the body each time the request is forwarded.
@@ -228,6 +246,13 @@ impl<'a> CoordinatorRequest<'a> {
 
     async fn forward(&self, coordinator: BrokerId) -> Result<Response, Problem> {
         let mut request = request(self.context, coordinator, self.method.clone(), &self.path, self.headers)?;
+        // Without authorization, the header is not set yet, but quotas and shares need the user.
+        let client = self.session.filter(|session| session.node().is_none());
+        let user = client.map(|session| session.to_forwarded_user().to_string());
+        if let Some(user) = user.and_then(|user| HeaderValue::from_bytes(user.as_bytes()).ok()) {
+            request.headers.retain(|(name, _)| name != headers::ON_BEHALF_OF);
+            request.headers.push((HeaderName::from_static(headers::ON_BEHALF_OF), user));
+        }
         request.body = self.body.as_ref().map(|body| body());
         let wait = self.deadline.saturating_duration_since(Instant::now());
         let request = request.timeout(COORDINATOR_TIMEOUT + wait);
@@ -249,6 +274,16 @@ impl<'a> CoordinatorRequest<'a> {
             _ => not_available(detail),
         }
     }
+}
+
+/// Returns the user who has sent a request, as the owner of what it creates. `None` for a node.
+pub(crate) fn work_owner(context: &Context, received: &Parts) -> Option<WorkOwner> {
+    // Without authorization, brokers may have no certificates, and any client can act as any user.
+    let is_trusted = context.kafka.authorizer().mode() == AuthorizationMode::Off
+        && received.headers.contains_key(headers::FORWARDED_BY);
+    let header = received.headers.get(headers::ON_BEHALF_OF).filter(|_| is_trusted);
+    let forwarded = header.and_then(|user| ForwardedUser::parse(user.as_bytes()));
+    forwarded.map(WorkOwner::from).or_else(|| received.extensions.get::<Arc<ClientSession>>()?.work_owner())
 }
 
 /// Checks that this broker has received the metadata. A broker that has just started must not

@@ -256,7 +256,7 @@ fn groups(groups: &Groups) -> Check {
         return check;
     }
     let detail = format!(
-        "{}; new groups are refused, because coordinators use {used_bytes} bytes of \
+        "{}; new groups of at least one user are refused, because groups use {used_bytes} bytes of \
          memory; delete unused groups, or raise `group.coordinator.memory.max.bytes` above {max_bytes}",
         check.detail
     );

@@ -46,9 +46,9 @@ mod status;
 mod would_refuse;
 
 pub use context::Context;
-pub use groups::{LagListLimit, ReportedGroups, start_group_expiry};
+pub use groups::{ListLimits, ReportedGroups, start_group_expiry};
 pub use holds::start_hold_collection;
-pub use jobs::{JobGateway, start_delay_topics};
+pub use jobs::{JobGateway, job_owner_rules, start_delay_topics};
 pub use kv::KvGateway;
 pub use metrics::GatewayMetrics;
 pub use records::RecordGateway;

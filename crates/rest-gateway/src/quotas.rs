@@ -3,33 +3,37 @@
 //! If a quota is exhausted, requests are refused with 429 and `Retry-After`. Bodies of unbounded
 //! size, such as streams and bulk requests, are throttled to the quota. Forwarded requests count
 //! only at the first broker.
+//!
+//! A connection counts against `connection_creation_rate` with its first request for data. Health
+//! checks, metrics and the requests of nodes therefore never do.
 
 use std::{sync::Arc, time::Duration};
 
 use access::quota::QuotaKey;
 use axum::{
-    body::{Body, Bytes, HttpBody as _},
     extract::{MatchedPath, Request, State},
-    http::header,
+    http::{HeaderValue, Method, header},
     middleware::Next,
     response::{IntoResponse as _, Response},
 };
-use futures_util::StreamExt as _;
 use http_api::{headers, paths};
 use runtime::{
     ClientSession,
-    http::ProblemResponse,
-    quotas::{BROKER_CLIENT_IDS, exhausted, measure, percent_of_a_thread},
+    budget::Class,
+    connections::{begin_rating, current_client},
+    http::{ProblemResponse, kv_quota_keys, run_within_quotas},
+    quotas::{BROKER_CLIENT_IDS, exhausted},
 };
-use tokio::time::sleep;
 
 use super::context::Context;
 
 /// Returns the quotas that apply to a route.
-fn quota_keys(path: &str, is_read: bool) -> &'static [QuotaKey] {
+fn quota_keys(path: &str, method: &Method) -> &'static [QuotaKey] {
     match path {
         // The responses contain the bodies of the jobs.
-        paths::JOBS | paths::JOB if is_read => &[QuotaKey::RequestPercentage, QuotaKey::ConsumerByteRate],
+        paths::JOBS | paths::JOB if method.is_safe() => {
+            &[QuotaKey::RequestPercentage, QuotaKey::ConsumerByteRate]
+        }
         paths::RECORDS | paths::TRANSACTIONS | paths::JOBS | paths::JOB => {
             &[QuotaKey::RequestPercentage, QuotaKey::ProducerByteRate]
         }
@@ -57,7 +61,7 @@ fn quota_keys(path: &str, is_read: bool) -> &'static [QuotaKey] {
         | paths::REDRIVE_JOBS
         | paths::SCHEDULES
         | paths::SCHEDULE => &[QuotaKey::RequestPercentage],
-        _ => &[],
+        _ => kv_quota_keys(path, method),
     }
 }
 
@@ -66,32 +70,20 @@ pub(super) async fn limit(State(context): State<Arc<Context>>, request: Request,
     if context.kafka.quotas().limited_keys().is_empty() {
         return next.run(request).await;
     }
-    let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    let (keys, is_stream) = (quota_keys(path, request.method().is_safe()), path == paths::STREAM);
+    let path = request.extensions().get::<MatchedPath>().cloned();
+    let path = path.as_ref().map_or("", MatchedPath::as_str);
+    let keys = quota_keys(path, request.method());
     let Some(client) = Client::of(context, &request).filter(|_| !keys.is_empty()) else {
         return next.run(request).await;
     };
-    for key in keys {
-        let wait = client.charge(*key, 0.0);
-        if !wait.is_zero() {
-            return ProblemResponse::from(exhausted(*key, wait)).into_response();
-        }
+    // A client that reconnects to renew its session must not lose its locks.
+    if path != paths::KV_SESSION
+        && let Err(wait) = client.connect()
+    {
+        let problem = ProblemResponse::from(exhausted(QuotaKey::ConnectionCreationRate, wait));
+        return ([(header::CONNECTION, HeaderValue::from_static("close"))], problem).into_response();
     }
-    let request = if keys.contains(&QuotaKey::ProducerByteRate) {
-        let is_bulk = request
-            .headers()
-            .get(header::CONTENT_TYPE)
-            .is_some_and(|kind| kind.as_bytes().starts_with(b"application/x-ndjson"));
-        request.map(|body| client.clone().charge_body(QuotaKey::ProducerByteRate, body, is_bulk))
-    } else {
-        request
-    };
-    let (response, spent) = measure(next.run(request)).await;
-    client.charge(QuotaKey::RequestPercentage, percent_of_a_thread(spent));
-    if keys.contains(&QuotaKey::ConsumerByteRate) {
-        return response.map(|body| client.charge_body(QuotaKey::ConsumerByteRate, body, is_stream));
-    }
-    response
+    run_within_quotas(path, keys, move |key, units| client.charge(key, units), request, next).await
 }
 
 /// The client whose quota is charged for a request.
@@ -111,26 +103,15 @@ impl Client {
         Some(Self { context, session, id })
     }
 
-    fn charge(&self, key: QuotaKey, units: f64) -> Duration {
-        self.context.kafka.quotas().charge(key, &self.session, &self.id, units)
+    /// Counts the connection, unless it has been counted or belongs to an administrator.
+    fn connect(&self) -> Result<(), Duration> {
+        if !begin_rating() || current_client().1 == Class::Administrator {
+            return Ok(());
+        }
+        self.context.kafka.quotas().connect(&self.session, &self.id)
     }
 
-    /// Charges a body's data to the quota as it is transferred. With `pauses`, the transfer is
-    /// throttled to the quota.
-    fn charge_body(self, key: QuotaKey, body: Body, pauses: bool) -> Body {
-        if let Some(bytes) = body.size_hint().exact().filter(|_| !pauses) {
-            self.charge(key, bytes as f64);
-            return body;
-        }
-        Body::from_stream(body.into_data_stream().then(move |chunk| {
-            let bytes = chunk.as_ref().map_or(0, Bytes::len);
-            let wait = self.charge(key, bytes as f64);
-            async move {
-                if pauses && !wait.is_zero() {
-                    sleep(wait).await;
-                }
-                chunk
-            }
-        }))
+    fn charge(&self, key: QuotaKey, units: f64) -> Duration {
+        self.context.kafka.quotas().charge(key, &self.session, &self.id, units)
     }
 }

@@ -12,7 +12,10 @@ use axum::{
 };
 use http_api::{ErrorCode, Problem, ProcessRole, headers, paths, unknown_path_hint};
 use runtime::{
-    http::{JsonBytesMax, ProblemResponse, RouteTable, authorize, method_not_allowed, path_not_found},
+    http::{
+        JsonBytesMax, LongReads, ProblemResponse, RouteTable, authorize, limit_reads, method_not_allowed,
+        path_not_found,
+    },
     routes,
 };
 use utoipa::OpenApi;
@@ -89,7 +92,8 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
     routes
         .with_state(Arc::clone(&context))
         .merge(livez)
-        // Runs after the next layer, which identifies the user.
+        // These two run after the third layer, which identifies the user.
+        .layer(middleware::from_fn_with_state(Arc::new(LongReads::default()), limit_reads))
         .layer(middleware::from_fn_with_state(Arc::clone(&context), quotas::limit))
         .layer(middleware::from_fn_with_state(authorizer, authorize))
         // Added after the layer, because unknown paths and methods need no permission.

@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-use access::{CertificateNames, RoleName, distinguished_name};
-use common::{BrokerId, ClusterMember, ListenerName, Principal, PrincipalName, ProvenBroker};
+use access::{CertificateNames, RoleName, WorkOwner, distinguished_name};
+use common::{BrokerId, ClusterMember, ListenerName, Principal, PrincipalName, ProvenBroker, pool::Owner};
 use http_api::ForwardedUser;
 use transport::{PeerCertificate, Stream};
 
@@ -85,6 +85,8 @@ pub struct ClientSession {
     principal: Principal,
     /// The roles from an OIDC token.
     roles: Arc<[RoleName]>,
+    /// See [`WorkOwner::has_stored_login`]. Unlike `login`, this is also known after forwarding.
+    has_stored_login: bool,
     via: Option<BrokerId>,
     software: OnceLock<ClientSoftware>,
 }
@@ -114,6 +116,7 @@ impl ClientSession {
             address: peer.ip().to_canonical(),
             principal: Principal::authenticated(PrincipalName::anonymous()),
             roles: Arc::default(),
+            has_stored_login: false,
             via: None,
             software: OnceLock::new(),
         }
@@ -133,7 +136,7 @@ impl ClientSession {
     /// Returns the session after a login on the same connection.
     pub fn logged_in(&self, login: Login) -> Self {
         let (principal, roles) = (login.principal().clone(), Arc::clone(login.roles()));
-        Self { principal, roles, login: Some(login), ..self.clone() }
+        Self { principal, roles, has_stored_login: login.is_stored(), login: Some(login), ..self.clone() }
     }
 
     /// Returns a session for a user whose request was forwarded by `broker`. The connection's
@@ -147,6 +150,7 @@ impl ClientSession {
             address: user.address,
             principal: Principal::authenticated(user.principal),
             roles: user.roles.into(),
+            has_stored_login: user.has_stored_login,
             via: Some(broker),
             software: OnceLock::new(),
         }
@@ -213,6 +217,14 @@ impl ClientSession {
         &self.principal
     }
 
+    /// Returns the party that is charged for the client's memory.
+    pub fn owner(&self) -> Owner {
+        match self.node() {
+            Some(_) => Owner::Cluster,
+            None => Owner::of_client(self.principal.name(), self.address),
+        }
+    }
+
     /// Returns the roles from the user's OIDC token. All other roles are in the metadata.
     pub fn roles(&self) -> &[RoleName] {
         &self.roles
@@ -232,7 +244,26 @@ impl ClientSession {
     /// Returns the user in the form in which a broker forwards it.
     pub fn to_forwarded_user(&self) -> ForwardedUser {
         let (principal, address) = (self.principal.name().clone(), self.address);
-        ForwardedUser { principal, address, roles: self.roles.to_vec() }
+        ForwardedUser {
+            principal,
+            address,
+            roles: self.roles.to_vec(),
+            has_stored_login: self.has_stored_login,
+        }
+    }
+
+    /// Returns the owner of the background work that this client sets up. `None` for a node.
+    pub fn work_owner(&self) -> Option<WorkOwner> {
+        self.node().is_none().then(|| self.to_forwarded_user().into())
+    }
+
+    /// Returns a session with the identity of a stored owner, for checks of its permissions.
+    pub(crate) fn of_work_owner(owner: &WorkOwner) -> Self {
+        Self {
+            principal: Principal::authenticated(owner.principal.clone()),
+            roles: owner.roles.as_slice().into(),
+            ..Self::anonymous(ListenerName::REST, SocketAddr::new(owner.address, 0))
+        }
     }
 }
 

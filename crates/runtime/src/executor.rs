@@ -3,7 +3,7 @@
 use std::{future::Future, process::ExitCode};
 
 use crate::{
-    StartError, open_files,
+    StartError, budget, open_files,
     telemetry::{self, LogOptions},
 };
 
@@ -14,8 +14,10 @@ use crate::{
 /// running.
 ///
 /// # Errors
-/// Returns an error if the system cannot provide threads or an event queue.
+/// Returns an error if the system cannot provide threads or an event queue, or if
+/// `DMQ_MEMORY_LIMIT_BYTES` is invalid.
 pub fn block_on<F: Future>(worker_threads: usize, main: F) -> std::io::Result<F::Output> {
+    budget::configured_limit().map_err(std::io::Error::other)?;
     open_files::raise_limit();
     let workers = std::env::var("DMQ_WORKER_THREADS").ok().and_then(|value| value.parse().ok());
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -12,6 +12,7 @@
 //! | [`quotas`] | enforce client quotas |
 //! | [`client_session`] | the listener, the address, the software and the user of a client |
 //! | [`accept_connections`] | accept the connections of a listener, for all servers |
+//! | [`connections`] | share the connections of a server fairly between clients |
 //! | [`http`] | serve an axum router with limits, timeouts and a graceful shutdown |
 //! | [`web`] | send HTTPS requests to servers outside the cluster |
 //! | [`security`] | encrypt the connections of a server; watch its certificates |
@@ -36,6 +37,7 @@ pub mod blocking;
 pub mod budget;
 pub mod client_session;
 pub mod clock;
+pub mod connections;
 pub mod executor;
 pub mod http;
 pub mod lock;

@@ -1,17 +1,21 @@
 //! [`QuotaLimiter`]: enforces quotas on the clients of a process.
 
 use std::{
+    collections::BTreeMap,
     fmt,
     future::{Future, poll_fn},
     pin::pin,
     sync::{
-        PoisonError, RwLock, RwLockReadGuard,
+        Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard,
         atomic::{AtomicU8, Ordering},
     },
     time::Duration,
 };
 
-use access::quota::{EffectiveQuota, QuotaBuckets, QuotaKey, Quotas};
+use access::{
+    WorkOwner,
+    quota::{EffectiveQuota, QuotaBuckets, QuotaKey, Quotas},
+};
 use common::PrincipalName;
 use http_api::{ErrorCode, Problem};
 use tokio::time::Instant;
@@ -46,6 +50,8 @@ impl LimitedKeys {
     }
 }
 
+type OwnerPauses = BTreeMap<(QuotaKey, PrincipalName), Duration>;
+
 /// The quotas, and how much of them the clients of this process have used.
 pub struct QuotaLimiter {
     /// See [`LimitedKeys`]. In a cluster without quotas, requests read only this field.
@@ -56,6 +62,8 @@ pub struct QuotaLimiter {
     started_at: Instant,
     quotas: RwLock<Quotas>,
     buckets: QuotaBuckets,
+    /// The time after `started_at` until which the background work of a user waits.
+    owner_pauses: Mutex<OwnerPauses>,
 }
 
 impl QuotaLimiter {
@@ -68,6 +76,7 @@ impl QuotaLimiter {
             started_at: Instant::now(),
             quotas: RwLock::default(),
             buckets: QuotaBuckets::default(),
+            owner_pauses: Mutex::default(),
         }
     }
 
@@ -111,12 +120,49 @@ impl QuotaLimiter {
         }
     }
 
+    /// Charges background work to its owner, as if it were a REST request.
+    pub fn charge_owner(&self, key: QuotaKey, owner: &WorkOwner, units: f64) {
+        let wait = self.charge_user(key, owner, units);
+        if !wait.is_zero() {
+            let (now, mut pauses) = (self.started_at.elapsed(), self.owner_pauses());
+            pauses.retain(|_, end| *end > now);
+            pauses.insert((key, owner.principal.clone()), now.saturating_add(wait));
+        }
+    }
+
+    /// Returns how long the background work of an owner must wait. A raised quota shortens this.
+    ///
+    /// Like a connection, the work waits only for the debt that it has found. The bucket of a user
+    /// with busy producers is never full, so waiting for it could take forever.
+    pub fn owner_wait(&self, key: QuotaKey, owner: &WorkOwner) -> Duration {
+        let debt = self.charge_user(key, owner, 0.0);
+        if debt.is_zero() {
+            return debt;
+        }
+        let end = self.owner_pauses().get(&(key, owner.principal.clone())).copied().unwrap_or_default();
+        debt.min(end.saturating_sub(self.started_at.elapsed()))
+    }
+
+    fn charge_user(&self, key: QuotaKey, owner: &WorkOwner, units: f64) -> Duration {
+        if !self.limited_keys().contains(key) {
+            return Duration::ZERO;
+        }
+        let quota = self.quotas().effective(key, owner.principal.user(), "");
+        quota
+            .map_or(Duration::ZERO, |quota| self.buckets.charge(key, quota, units, self.started_at.elapsed()))
+    }
+
+    fn owner_pauses(&self) -> MutexGuard<'_, OwnerPauses> {
+        // Each entry is valid on its own, even after a panic.
+        self.owner_pauses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Charges a new connection against the connection rate quota for the client's address.
     ///
     /// # Errors
     /// Returns the time after which its address can connect again.
-    pub fn connect(&self, client: &ClientSession) -> Result<(), Duration> {
-        if client.node().is_some() {
+    pub fn connect(&self, client: &ClientSession, client_id: &str) -> Result<(), Duration> {
+        if self.is_exempt(client, client_id) {
             return Ok(());
         }
         let per_second = self.quotas().connection_rate(client.address());
@@ -177,6 +223,12 @@ pub fn exhausted(key: QuotaKey, wait: Duration) -> Problem {
     Problem::new(ErrorCode::QuotaExceeded, detail).with("quota", key.name()).with("retryAfterMs", wait_ms)
 }
 
+/// Returns the reason for which background work waits for a quota.
+pub fn owner_throttled(key: QuotaKey, owner: &WorkOwner) -> String {
+    let (user, quota) = (&owner.principal, key.name());
+    format!("the owner {user} has exhausted the quota `{quota}`; wait, or raise it with `dmq quota set`")
+}
+
 /// Converts processing time to units of `request_percentage`.
 pub fn percent_of_a_thread(time: Duration) -> f64 {
     time.as_secs_f64() * 100.0
@@ -231,6 +283,23 @@ mod tests {
             limiter.update(&Quotas::default());
             assert!(limiter.limited_keys().is_empty());
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn background_work_waits_for_its_debt_but_not_for_later_requests() {
+        let all_users = QuotaEntity { user: Some(QuotaTarget::Default), ..QuotaEntity::default() };
+        let (key, owner) = (QuotaKey::ProducerByteRate, client().work_owner().unwrap());
+        let limiter = QuotaLimiter::new(true);
+        limiter.update(&quotas(&all_users, key));
+        limiter.charge_owner(key, &owner, 3.0);
+        assert_eq!(limiter.charge(key, &client(), "", 10.0), Duration::from_secs(12));
+        assert_eq!(limiter.owner_wait(key, &owner), Duration::from_secs(2));
+        tokio::time::advance(Duration::from_secs(2)).await;
+        assert_eq!(limiter.owner_wait(key, &owner), Duration::ZERO);
+        limiter.charge_owner(key, &owner, 1.0);
+        assert_eq!(limiter.owner_wait(key, &owner), Duration::from_secs(11));
+        limiter.update(&Quotas::default());
+        assert_eq!(limiter.owner_wait(key, &owner), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

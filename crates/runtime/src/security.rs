@@ -70,6 +70,7 @@ pub fn start(
     }
     let tls =
         Arc::new(Tls::load_with_listeners(security.mode, Path::new(&security.directory), name, listeners)?);
+    transport::limit_buffer_memory(crate::budget::memory_limit() / 64);
     if transport::install(Arc::clone(&tls)) {
         tracing::info!(
             event = "tls.started",

@@ -12,11 +12,13 @@ use commit_log::{AbortedTransaction, TimestampMatch, tier::LogObjectFooter};
 use common::{LeaderEpoch, Offset, TierPointer};
 use object_storage::ObjectStorage;
 use record_batch::{Batch, BatchError, ProducerId};
-use runtime::{TaskKind, Tasks, blocking, lock::abort_if_poisoned};
-use tokio::{
-    sync::Semaphore,
-    time::{Instant, timeout},
+use runtime::{
+    TaskKind, Tasks, blocking,
+    budget::{Owner, Turns},
+    connections::current_client,
+    lock::abort_if_poisoned,
 };
+use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 use crate::{
@@ -45,7 +47,8 @@ const LOADS_MAX: usize = 32;
 /// delay all others.
 const LOAD_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The maximum number of concurrent searches by timestamp.
+/// The maximum number of concurrent searches by timestamp for one client.
+/// One more can run for another client.
 const SEARCHES_MAX: usize = 4;
 
 /// The maximum size of a batch after decompression, when it is searched for a timestamp.
@@ -76,8 +79,8 @@ struct Shared {
     tasks: Tasks,
     cache: Arc<Cache>,
     loads: Mutex<Loads>,
-    load_permits: Semaphore,
-    searches: Semaphore,
+    load_turns: Turns,
+    searches: Turns,
     /// The names of objects that no manifest lists, but that could not be deleted.
     leftovers: Mutex<BTreeSet<String>>,
 }
@@ -123,8 +126,8 @@ impl TierReader {
             tasks: tasks.clone(),
             cache: Arc::new(Cache::new(cache_bytes)),
             loads: Mutex::default(),
-            load_permits: Semaphore::new(LOADS_MAX),
-            searches: Semaphore::new(SEARCHES_MAX),
+            load_turns: Turns::new(LOADS_MAX, LOADS_MAX),
+            searches: Turns::new(SEARCHES_MAX + 1, SEARCHES_MAX),
             leftovers: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
@@ -164,8 +167,9 @@ impl TierReader {
         drop(loads);
         let running = RunningLoad { shared: Arc::clone(&self.shared), partition };
         let (reader, position) = (self.clone(), *position);
+        let (owner, _) = current_client();
         self.shared.tasks.spawn(TaskKind::Background, "tier.read", move |_| async move {
-            if let Err(error) = reader.load(&position).await {
+            if let Err(error) = reader.load(&position, &owner).await {
                 tracing::warn!(
                     event = "tier.unreadable", topic_id = %partition.topic_id,
                     partition = %partition.partition, %offset, "cannot read copied records: {error}",
@@ -213,9 +217,9 @@ impl TierReader {
     }
 
     /// Loads the batches at a position into the cache.
-    async fn load(&self, position: &TierPosition) -> Result<(), TierError> {
+    async fn load(&self, position: &TierPosition, owner: &Owner) -> Result<(), TierError> {
         let TierPosition { partition, pointer, leader_epoch, mut offset } = *position;
-        let Ok(_permit) = timeout(LOAD_WAIT_MAX, self.shared.load_permits.acquire()).await else {
+        let Ok(_turn) = timeout(LOAD_WAIT_MAX, self.shared.load_turns.take(owner)).await else {
             // The reader tries again.
             return Ok(());
         };
@@ -342,8 +346,7 @@ impl TierReader {
         range: Range<Offset>,
         timestamp_ms: i64,
     ) -> Result<Option<TimestampMatch>, TierError> {
-        // The semaphore is never closed.
-        let _permit = self.shared.searches.acquire().await.ok();
+        let _turn = self.shared.searches.take(&current_client().0).await;
         let manifest = self.manifest(partition, pointer).await?;
         let is_candidate = |object: &&TierObject| {
             object.end > range.start && object.start < range.end && object.max_timestamp_ms >= timestamp_ms

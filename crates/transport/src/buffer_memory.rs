@@ -6,9 +6,14 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The maximum combined size of all large buffers.
-const BYTES_MAX: usize = 128 * 1024 * 1024;
+static BYTES_MAX: AtomicUsize = AtomicUsize::new(128 * 1024 * 1024);
 
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// Lowers the combined size of the large TLS buffers of this process to at most `bytes`.
+pub fn limit_buffer_memory(bytes: usize) {
+    BYTES_MAX.fetch_min(bytes, Ordering::Relaxed);
+}
 
 /// Reserved memory, which is released on drop.
 #[derive(Debug)]
@@ -18,7 +23,7 @@ impl BufferMemory {
     /// Reserves memory for a buffer. `None` if too much is in use.
     pub(crate) fn reserve(bytes: usize) -> Option<Self> {
         let reserved = USED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
-            used.checked_add(bytes).filter(|used| *used <= BYTES_MAX)
+            used.checked_add(bytes).filter(|used| *used <= BYTES_MAX.load(Ordering::Relaxed))
         });
         reserved.is_ok().then_some(Self(bytes))
     }

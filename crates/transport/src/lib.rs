@@ -29,6 +29,7 @@ mod verifiers;
 mod web;
 mod x509;
 
+pub use buffer_memory::limit_buffer_memory;
 pub use certificates::{CA_FILE, CertificateError, CertificateExpiry};
 pub use listener::{Listener, ReservedPort, Socket};
 pub use login::{PasswordLogin, UnencryptedLogin, log_in_as, login_at, login_user};

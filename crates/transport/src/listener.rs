@@ -117,17 +117,6 @@ impl ReservedPort {
 }
 
 impl Socket {
-    /// Sends bytes if that is possible without waiting.
-    ///
-    /// # Errors
-    /// Returns [`io::ErrorKind::WouldBlock`] if it is not, or the error of the connection.
-    pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
-        match self {
-            Self::Tcp(socket) => socket.try_write(bytes),
-            Self::Simulated(stream) => stream.socket().try_write(bytes),
-        }
-    }
-
     /// Disables Nagle's algorithm (`TCP_NODELAY`). Simulated connections never delay small packets.
     ///
     /// # Errors

@@ -19,8 +19,8 @@ const SHARDS: usize = 16;
 const SWEEP_LEN_MIN: usize = 1_000;
 
 /// The maximum number of buckets. Clients choose their own ids, so they could otherwise exhaust
-/// memory. If a map has reached its share of this limit, all of its buckets are reset. This does
-/// not weaken the quotas, because a client that changes its id gets a new bucket anyway.
+/// memory. If a map has reached its share of this limit, the buckets of client ids are reset. This
+/// does not weaken the quotas, because a client that changes its id gets a new bucket anyway.
 const BUCKETS_MAX: usize = 50_000;
 
 /// The maximum time for which a client must wait. After this time, the client can send one request,
@@ -43,8 +43,12 @@ pub struct QuotaBuckets {
 impl Default for QuotaBuckets {
     fn default() -> Self {
         Self {
-            clients: array::from_fn(|_| Mutex::new(BucketMap::new(BUCKETS_MAX / SHARDS))),
-            addresses: Mutex::new(BucketMap::new(BUCKETS_MAX)),
+            clients: array::from_fn(|_| {
+                Mutex::new(BucketMap::new(BUCKETS_MAX / SHARDS, |(_, bucket): &(QuotaKey, QuotaBucket)| {
+                    bucket.client_id.is_some()
+                }))
+            }),
+            addresses: Mutex::new(BucketMap::new(BUCKETS_MAX, |_| true)),
         }
     }
 }
@@ -127,11 +131,13 @@ struct BucketMap<K> {
     /// The map size that triggers the next removal of full buckets.
     sweep_len: usize,
     len_max: usize,
+    /// Whether a client can choose this key freely.
+    is_chosen: fn(&K) -> bool,
 }
 
 impl<K: Ord> BucketMap<K> {
-    fn new(len_max: usize) -> Self {
-        Self { buckets: BTreeMap::new(), sweep_len: SWEEP_LEN_MIN, len_max }
+    fn new(len_max: usize, is_chosen: fn(&K) -> bool) -> Self {
+        Self { buckets: BTreeMap::new(), sweep_len: SWEEP_LEN_MIN, len_max, is_chosen }
     }
 
     fn bucket(&mut self, key: K, rate: Rate, now: Duration) -> &mut TokenBucket {
@@ -146,6 +152,9 @@ impl<K: Ord> BucketMap<K> {
 
     fn sweep(&mut self, now: Duration) {
         self.buckets.retain(|_, (rate, bucket)| !bucket.is_full(*rate, now));
+        if self.buckets.len() >= self.len_max {
+            self.buckets.retain(|key, _| !(self.is_chosen)(key));
+        }
         if self.buckets.len() >= self.len_max {
             self.buckets.clear();
         }
@@ -200,10 +209,19 @@ mod tests {
     #[test]
     fn invented_client_ids_use_bounded_memory() {
         let buckets = QuotaBuckets::default();
+        let of_user = || {
+            let bucket = QuotaBucket { user: Some("alice".to_owned()), client_id: None };
+            EffectiveQuota { bucket, ..quota("", 1.0) }
+        };
+        buckets.charge(PRODUCED, of_user(), 100.0, Duration::ZERO);
         for id in 0..2 * BUCKETS_MAX {
             buckets.charge(PRODUCED, quota(&format!("{id}"), 1.0), 100.0, Duration::ZERO);
         }
         assert!(len(&buckets) <= BUCKETS_MAX);
+        assert!(
+            buckets.try_charge(PRODUCED, of_user(), 1.0, Duration::ZERO).is_err(),
+            "a user keeps its debt"
+        );
         // After this time, all buckets are full.
         let later = Duration::from_secs(200);
         for id in 0..BUCKETS_MAX {

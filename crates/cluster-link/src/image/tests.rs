@@ -64,8 +64,14 @@ impl Controller {
 
     fn apply(&mut self, command: Command) {
         self.index += 1;
-        let proposal =
-            Proposal { time_ms: 0, author: "test".into(), principal: None, request_id: None, command };
+        let proposal = Proposal {
+            time_ms: 0,
+            author: "test".into(),
+            principal: None,
+            sender: None,
+            request_id: None,
+            command,
+        };
         let applied = self.state.apply(MetadataVersion(self.index), &proposal);
         self.log.push(&applied.changes);
     }

@@ -5,8 +5,9 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use common::pool::{Owner, Shares};
 use http_api::{ErrorCode, Problem};
-use runtime::{TaskKind, Tasks};
+use runtime::{TaskKind, Tasks, connections::current_client};
 
 use super::{Observer, broker_reading::SharedReading, groups};
 use crate::{login::Login, login_attempts::LoginAttempts, upstream::Upstream};
@@ -21,7 +22,24 @@ pub(crate) struct Observers {
     login_attempts: Arc<LoginAttempts>,
     tasks: Tasks,
     shared_reading: SharedReading,
-    running: Arc<Mutex<BTreeMap<Login, Arc<Observer>>>>,
+    running: Arc<Mutex<RunningObservers>>,
+}
+
+/// The observer of each login, with the client that has started it.
+type RunningObservers = BTreeMap<Login, (Owner, Arc<Observer>)>;
+
+/// Returns the least recently used login without an open page. If there is none, returns one of the
+/// client with the most logins, unless `owner` would then have more.
+fn find_evictable(running: &RunningObservers, owner: &Owner) -> Option<Login> {
+    let mut counts = Shares::default();
+    for (holder, _) in running.values() {
+        counts.charge(holder, 1);
+    }
+    let largest = counts.largest().filter(|(_, count)| *count > counts.held(owner) + 1).map(|(it, _)| it);
+    let evictable = running.iter().filter(|(login, (holder, observer))| {
+        !login.is_anonymous() && (!observer.is_watched() || largest == Some(holder))
+    });
+    evictable.min_by_key(|(_, (_, it))| (it.is_watched(), it.used_at())).map(|(login, _)| login.clone())
 }
 
 impl Observers {
@@ -30,28 +48,28 @@ impl Observers {
         Self { upstream, login_attempts, tasks, shared_reading, running: Arc::default() }
     }
 
-    /// Returns the observer of a login. Starts it if necessary. At the limit, evicts the least
-    /// recently used observer.
+    /// Returns the observer of a login. Starts it if necessary. At the limit, evicts another one.
     ///
     /// # Errors
     /// Returns `OVERLOADED` if too many users have an open page.
     pub(crate) fn of(&self, login: &Login) -> Result<Arc<Observer>, Problem> {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(observer) = running.get(login) {
+        if let Some((_, observer)) = running.get(login) {
             observer.use_now();
             return Ok(Arc::clone(observer));
         }
+        let (owner, _) = current_client();
         if running.len() >= OBSERVERS_MAX {
-            let unused = running.iter().filter(|(login, it)| !login.is_anonymous() && !it.is_watched());
-            let unused = unused.min_by_key(|(_, it)| it.used_at()).map(|(login, _)| login.clone());
-            let ended = unused.and_then(|login| running.remove(&login)).ok_or_else(|| {
-                let detail = format!("the console already has the maximum of {OBSERVERS_MAX} users");
-                Problem::new(ErrorCode::Overloaded, detail)
-            })?;
+            let (_, ended) = find_evictable(&running, &owner)
+                .and_then(|login| running.remove(&login))
+                .ok_or_else(|| {
+                    let detail = format!("the console already has the maximum of {OBSERVERS_MAX} users");
+                    Problem::new(ErrorCode::Overloaded, detail)
+                })?;
             ended.end();
         }
         let observer = Arc::new(Observer::new());
-        running.insert(login.clone(), Arc::clone(&observer));
+        running.insert(login.clone(), (owner, Arc::clone(&observer)));
         drop(running);
         self.start(login.clone(), Arc::clone(&observer));
         Ok(observer)
@@ -60,7 +78,7 @@ impl Observers {
     /// Stops the observer of a user who has logged out.
     pub(crate) fn end(&self, login: &Login) {
         let ended = self.running.lock().unwrap_or_else(PoisonError::into_inner).remove(login);
-        if let Some(observer) = ended {
+        if let Some((_, observer)) = ended {
             observer.end();
         }
     }
@@ -77,7 +95,7 @@ impl Observers {
             }
             let mut running = running.lock().unwrap_or_else(PoisonError::into_inner);
             // After a logout and a new login, the user has a different observer.
-            if running.get(&login).is_some_and(|other| Arc::ptr_eq(other, &observer)) {
+            if running.get(&login).is_some_and(|(_, other)| Arc::ptr_eq(other, &observer)) {
                 running.remove(&login);
             }
         });
@@ -97,6 +115,11 @@ mod tests {
             (0..OBSERVERS_MAX).map(|number| observers.of(&login(number)).unwrap().subscribe()).collect();
         let refused = observers.of(&login(OBSERVERS_MAX)).unwrap_err();
         assert_eq!(refused.code, ErrorCode::Overloaded);
+        let other = "User:other".parse().unwrap();
+        assert!(
+            find_evictable(&observers.running.lock().unwrap(), &other).is_some(),
+            "another client gets room"
+        );
         drop(pages);
         for number in OBSERVERS_MAX..3 * OBSERVERS_MAX {
             assert!(observers.of(&login(number)).is_ok(), "{number}");

@@ -11,7 +11,7 @@ use prometheus_client::{
 };
 
 use super::Groups;
-use crate::{host::Stage, memory::MemoryUsage};
+use crate::host::Stage;
 
 /// Exposes the metrics of a broker's group coordinators.
 #[derive(Debug)]
@@ -21,21 +21,7 @@ impl Collector for GroupCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let name = "kafka_server_group_coordinator_metrics_num_partitions";
         let help = "Partitions of __consumer_offsets that this broker leads, by the state of their groups";
-        encode_stages(&mut encoder, name, help, &self.0.stages())?;
-        let MemoryUsage { used_bytes, max_bytes, .. } = self.0.memory();
-        let gauges = [
-            (
-                "dmq_group_memory_bytes",
-                "Memory of groups and committed offsets on their coordinator",
-                used_bytes,
-            ),
-            ("dmq_group_memory_max_bytes", "Maximum of dmq_group_memory_bytes", max_bytes),
-        ];
-        for (name, help, bytes) in gauges {
-            let gauge = ConstGauge::new(i64::try_from(bytes).unwrap_or(i64::MAX));
-            gauge.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
-        }
-        Ok(())
+        encode_stages(&mut encoder, name, help, &self.0.stages())
     }
 }
 

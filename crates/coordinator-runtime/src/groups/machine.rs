@@ -2,10 +2,10 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use common::LeaderEpoch;
+use common::{LeaderEpoch, pool::Requester};
 use coordinator::{
     Coordinator, CoordinatorConfig, Decision, Now, ProducerId, Record, Reply, Request, Token, Topics,
-    Transaction,
+    Transaction, api::OffsetCommitTopic,
 };
 
 use super::codec;
@@ -13,6 +13,12 @@ use crate::{
     memory::CoordinatorMemory,
     state_machine::{Decided, ReplayError, StateMachine, Transition},
 };
+
+/// The places in the queue for a request whose work depends on the size of its group.
+const GROUP_REQUEST_PLACES: u16 = 16;
+
+/// A commit takes another place in the queue for each this many partitions.
+const PARTITIONS_PER_PLACE: usize = 32;
 
 /// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug)]
@@ -22,7 +28,7 @@ pub(crate) struct GroupMachine {
 }
 
 impl StateMachine for GroupMachine {
-    type Request = Request;
+    type Request = (Requester, Request);
     type Reply = Reply;
     type Action = Infallible;
     type Config = CoordinatorConfig;
@@ -30,7 +36,7 @@ impl StateMachine for GroupMachine {
     type Budget = CoordinatorMemory;
 
     fn new(config: CoordinatorConfig, memory: CoordinatorMemory) -> Self {
-        let coordinator = Coordinator::new(config).with_memory_budget(memory.budget().clone());
+        let coordinator = Coordinator::new(config).with_pool(memory.pool.clone());
         Self { coordinator, memory }
     }
 
@@ -60,8 +66,13 @@ impl StateMachine for GroupMachine {
         encode(self.coordinator.activate(topics, now))
     }
 
-    fn handle(&mut self, token: Token, request: Request, now: Now) -> Decided<Self> {
-        encode(self.memory.watch(now, || self.coordinator.handle(token, request, now)))
+    fn handle(&mut self, token: Token, (requester, request): Self::Request, now: Now) -> Decided<Self> {
+        let user = requester.owner.clone();
+        let decision = self.coordinator.handle_for(requester, token, request, now);
+        if self.coordinator.take_refusal() {
+            self.memory.warn_of_refusal(&user, now);
+        }
+        encode(decision)
     }
 
     fn set_config(&mut self, config: CoordinatorConfig) {
@@ -80,20 +91,47 @@ impl StateMachine for GroupMachine {
         self.coordinator.next_deadline()
     }
 
-    fn transaction(request: &Request) -> Option<Transaction> {
+    fn transaction((_, request): &Self::Request) -> Option<Transaction> {
         match request {
             Request::TxnOffsetCommit(commit) => Some(commit.transaction),
             _ => None,
         }
     }
 
+    fn queue_places((_, request): &Self::Request) -> u16 {
+        let of_commit = |topics: &[OffsetCommitTopic]| {
+            let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+            u16::try_from(1 + partitions / PARTITIONS_PER_PLACE).unwrap_or(u16::MAX)
+        };
+        match request {
+            Request::Heartbeat(_) => 1,
+            Request::ConsumerGroupHeartbeat(it)
+                if it.member_epoch > 0
+                    && it.subscribed_topic_names.is_none()
+                    && it.subscribed_topic_regex.is_none() =>
+            {
+                1
+            }
+            Request::ShareGroupHeartbeat(it)
+                if it.member_epoch > 0 && it.subscribed_topic_names.is_none() =>
+            {
+                1
+            }
+            Request::OffsetCommit(commit) => of_commit(&commit.topics),
+            Request::TxnOffsetCommit(commit) => of_commit(&commit.topics),
+            Request::ListGroups(_) => u16::MAX,
+            Request::OffsetFetch(fetch) if fetch.topics.is_none() => u16::MAX,
+            _ => GROUP_REQUEST_PLACES,
+        }
+    }
+
     /// A consumer that resumes at a stale offset processes records twice.
-    fn needs_current_state(request: &Request) -> bool {
+    fn needs_current_state((_, request): &Self::Request) -> bool {
         // Brokers delete the states of a share group that is described as missing.
         matches!(request, Request::OffsetFetch(_) | Request::ShareGroupDescribe(_))
     }
 
-    fn is_read_only(request: &Request) -> bool {
+    fn is_read_only((_, request): &Self::Request) -> bool {
         match request {
             Request::Heartbeat(_)
             | Request::OffsetFetch(_)

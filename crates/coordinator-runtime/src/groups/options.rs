@@ -9,7 +9,7 @@ use settings::{Configs, SettingKey, broker_config, group_config};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 
-use crate::topic::record_bytes_max;
+use crate::{memory, topic::record_bytes_max};
 
 /// The maximum size of a committed offset's metadata, in bytes. The record stores the length in 16
 /// bits.
@@ -44,7 +44,7 @@ pub(super) fn coordinator_settings(
             .get(broker_config::OFFSET_METADATA_MAX_BYTES)
             .min(OFFSET_METADATA_BYTES_MAX),
         record_bytes_max: record_bytes_max(config, image, CONSUMER_OFFSETS_TOPIC),
-        memory_bytes_max: config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES),
+        memory_bytes_max: memory::bytes_max(config),
         offsets_retention_ms: if is_cleanup_paused { i64::MAX } else { minutes.saturating_mul(60_000) },
         offsets_retention_check_interval_ms: clock::as_signed_ms(
             config.get(broker_config::OFFSETS_RETENTION_CHECK_INTERVAL_MS),

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use commit_log::{RejectedBatch, TransactionGuard, TransactionMarker, TransactionVersion};
-use common::PartitionId;
+use common::{PartitionId, pool::Requester};
 use coordinator::{
     CoordinatorConfig, TopicInfo, Topics, Transaction,
     api::{Call, CollectGroupStats, GroupStats, TxnOffsetCommit, TxnOffsetCommitReply},
@@ -12,14 +12,14 @@ use coordinator::{
 use futures_util::future::join_all;
 use record_batch::{ProducerId, ProducerStamp};
 use replica_manager::partition::{PartitionError, Partitions};
-use runtime::Tasks;
+use runtime::{Tasks, budget::PoolCollector};
 use settings::broker_config;
 use tokio::time::timeout;
 
 use super::{GroupMachine, options};
 use crate::{
     host::{CoordinatorError, Host, Inputs, ReplyReceiver, Stage},
-    memory::{CoordinatorMemory, MemoryUsage},
+    memory::{self, CoordinatorMemory, MemoryUsage},
     topic::CoordinatorTopic,
 };
 
@@ -85,8 +85,13 @@ impl Groups {
     ///
     /// # Errors
     /// Returns [`CoordinatorError`].
-    pub async fn call<C: Call>(&self, group_id: &str, request: C) -> Result<C::Reply, CoordinatorError> {
-        self.submit(group_id, request).await?.reply().await
+    pub async fn call<C: Call>(
+        &self,
+        requester: Requester,
+        group_id: &str,
+        request: C,
+    ) -> Result<C::Reply, CoordinatorError> {
+        self.submit(requester, group_id, request).await?.reply().await
     }
 
     /// Queues a request for the group's owner. [`PendingReply::reply`] waits for the reply.
@@ -95,10 +100,11 @@ impl Groups {
     /// Returns [`CoordinatorError`].
     pub async fn submit<C: Call>(
         &self,
+        requester: Requester,
         group_id: &str,
         request: C,
     ) -> Result<PendingReply<C>, CoordinatorError> {
-        self.submit_to(self.shared.host.partition_of(group_id)?, request, None).await
+        self.submit_to(requester, self.shared.host.partition_of(group_id)?, request, None).await
     }
 
     /// Returns a guard for the transaction in which a producer commits a group's offsets. Verify
@@ -130,11 +136,12 @@ impl Groups {
     /// get a new guard.
     pub async fn commit_transactional(
         &self,
+        requester: Requester,
         request: TxnOffsetCommit,
         guard: Option<TransactionGuard>,
     ) -> Result<TxnOffsetCommitReply, CoordinatorError> {
         let partition = self.shared.host.partition_of(request.group_id.as_str())?;
-        self.submit_to(partition, request, guard).await?.reply().await
+        self.submit_to(requester, partition, request, guard).await?.reply().await
     }
 
     /// Ends a producer's transaction in a partition of `__consumer_offsets`. Completes when the
@@ -156,8 +163,13 @@ impl Groups {
     /// # Errors
     /// Returns [`CoordinatorError`] if an owner cannot respond. An owner that has just stopped no
     /// longer has any groups and is skipped.
-    pub async fn call_all<C: Call + Clone>(&self, request: &C) -> Result<Vec<C::Reply>, CoordinatorError> {
-        let replies = self.shared.host.call_all(request.clone().into()).await?;
+    pub async fn call_all<C: Call + Clone>(
+        &self,
+        requester: Requester,
+        request: &C,
+    ) -> Result<Vec<C::Reply>, CoordinatorError> {
+        let user = requester.owner.clone();
+        let replies = self.shared.host.call_all(&user, (requester, request.clone().into())).await?;
         Ok(replies.into_iter().filter_map(C::reply).collect())
     }
 
@@ -167,7 +179,10 @@ impl Groups {
         let partitions = self.shared.host.partitions();
         let replies = partitions.into_iter().map(|partition| {
             let reply = async move {
-                self.submit_to(partition, CollectGroupStats { with_offsets }, None).await?.reply().await
+                // This takes no places, so that no backlog of requests blinds the monitoring.
+                let request = (Requester::CLUSTER, CollectGroupStats { with_offsets }.into());
+                let reply = self.shared.host.call(partition, request).await?;
+                CollectGroupStats::reply(reply).ok_or(CoordinatorError::NotCoordinator)
             };
             timeout(time_limit, reply)
         });
@@ -198,8 +213,13 @@ impl Groups {
 
     /// Returns the memory usage of all groups that this broker coordinates.
     pub fn memory(&self) -> MemoryUsage {
-        let max_bytes = self.shared.config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES);
-        self.shared.memory.usage(max_bytes)
+        self.shared.memory.usage(memory::bytes_max(&self.shared.config))
+    }
+
+    /// Adds the pool of groups to the metrics `dmq_pool_*`.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        let (pool, config) = (self.shared.memory.pool.clone(), self.shared.config.clone());
+        pools.add("groups", move || pool.usage(memory::bytes_max(&config)));
     }
 
     /// Returns the stages of all coordinators on this broker.
@@ -214,11 +234,13 @@ impl Groups {
 
     async fn submit_to<C: Call>(
         &self,
+        requester: Requester,
         partition: PartitionId,
         request: C,
         guard: Option<TransactionGuard>,
     ) -> Result<PendingReply<C>, CoordinatorError> {
-        let reply = self.shared.host.submit(partition, request.into(), guard).await?;
+        let user = requester.owner.clone();
+        let reply = self.shared.host.submit_for(user, partition, (requester, request.into()), guard).await?;
         Ok(PendingReply { reply, of: std::marker::PhantomData })
     }
 }

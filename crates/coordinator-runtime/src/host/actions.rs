@@ -87,7 +87,7 @@ mod tests {
                 transaction_timeout_ms: 60_000,
                 producer: None,
                 spare_id: producer.id,
-                owner: "User:a".into(),
+                requester: common::pool::Requester::CLUSTER,
             }
             .into(),
             AddPartitionsToTxn { transactional_id: id(), producer, partitions }.into(),
@@ -116,7 +116,7 @@ mod tests {
         };
         for request in one_transaction() {
             let (reply_to, _) = oneshot::channel();
-            requests.try_send(Command::Request { request, guard: None, reply_to }).unwrap();
+            requests.try_send(Command::Request { request, guard: None, reply_to, places: None }).unwrap();
         }
         let machine = TransactionMachine::new(TransactionConfig::default(), TransactionMemory::default());
         tokio::select! {

@@ -24,13 +24,13 @@ use std::{
 };
 
 use commit_log::ProducerError;
-use common::{LeaderEpoch, PartitionId};
+use common::{LeaderEpoch, PartitionId, pool};
 use replica_manager::partition::Partition;
-use runtime::{RunningClock, TaskHandle, Tasks, lock::abort_if_poisoned};
+use runtime::{RunningClock, TaskHandle, Tasks, budget::KeyedSemaphore, lock::abort_if_poisoned};
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 
-use self::owner::Command;
+use self::owner::{Command, PLACES_PER_USER};
 pub(crate) use self::{leadership::Inputs, routing::ReplyReceiver, stage::Stage};
 use crate::{
     state_machine::{ActionSink, StateMachine},
@@ -62,6 +62,8 @@ pub enum CoordinatorError {
 pub(crate) struct Host<M: StateMachine> {
     topic: CoordinatorTopic,
     owners: RwLock<BTreeMap<PartitionId, Entry<M>>>,
+    /// The places of each user in the queues.
+    places: KeyedSemaphore<(PartitionId, pool::Owner)>,
     tasks: Tasks,
     clock: RunningClock,
     config: watch::Sender<M::Config>,
@@ -100,6 +102,7 @@ impl<M: StateMachine> Host<M> {
         Arc::new(Self {
             topic,
             owners: RwLock::default(),
+            places: KeyedSemaphore::new(PLACES_PER_USER),
             tasks: tasks.clone(),
             clock: tasks.running_clock(),
             config: watch::Sender::new(config),

@@ -9,7 +9,7 @@ use common::{BackOff, LeaderEpoch};
 use replica_manager::partition::{Partition, PartitionError};
 use runtime::{RunningClock, StopSignal};
 use tokio::{
-    sync::{mpsc, oneshot, watch},
+    sync::{OwnedSemaphorePermit, mpsc, oneshot, watch},
     time::Instant,
 };
 
@@ -19,6 +19,10 @@ use crate::state_machine::{ActionSink, StateMachine};
 /// The maximum number of requests in an owner's queue. Further requests wait until the queue has
 /// space.
 pub(super) const QUEUE_LENGTH: usize = 1024;
+
+/// The places that one user has in an owner's queue. Its further requests wait outside, so those of
+/// other users pass them. This is enough to fill a turn.
+pub(super) const PLACES_PER_USER: u16 = 256;
 
 /// The back-off after failures.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(50), Duration::from_secs(5));
@@ -30,8 +34,13 @@ const STABLE_AFTER: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) enum Command<M: StateMachine> {
     /// A request to the state machine. `guard` is needed if it begins a transaction in this
-    /// partition.
-    Request { request: M::Request, guard: Option<TransactionGuard>, reply_to: ReplySender<M> },
+    /// partition. `places` are those of a client, which return when the request is decided.
+    Request {
+        request: M::Request,
+        guard: Option<TransactionGuard>,
+        reply_to: ReplySender<M>,
+        places: Option<OwnedSemaphorePermit>,
+    },
     /// Appends a transaction marker and applies it to the state machine.
     EndTransaction { marker: TransactionMarker, reply_to: MarkerSender },
 }

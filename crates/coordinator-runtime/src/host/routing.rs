@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use commit_log::{TransactionGuard, TransactionMarker};
-use common::PartitionId;
+use common::{PartitionId, pool};
 use replica_manager::partition::{LeadershipCheck, Partition, PartitionError};
 use runtime::TaskKind;
 use tokio::{
     sync::{
+        OwnedSemaphorePermit,
         mpsc::{self, error::TrySendError},
         oneshot,
     },
@@ -53,6 +54,19 @@ impl<M: StateMachine> Host<M> {
         self.topic.partition_of(id).ok_or(CoordinatorError::NotCoordinator)
     }
 
+    /// Like [`submit`](Self::submit), for a request of a client. It first waits while other
+    /// requests of the same user take all of that user's places in the queue.
+    pub(crate) async fn submit_for(
+        &self,
+        user: pool::Owner,
+        partition: PartitionId,
+        request: M::Request,
+        guard: Option<TransactionGuard>,
+    ) -> Result<ReplyReceiver<M>, CoordinatorError> {
+        let places = self.places.acquire((partition, user), M::queue_places(&request)).await;
+        self.enqueue(partition, request, guard, Some(places)).await
+    }
+
     /// Queues a request for an owner, waiting if the queue is full. `guard` is needed if the
     /// request begins a transaction in the partition.
     ///
@@ -65,6 +79,16 @@ impl<M: StateMachine> Host<M> {
         request: M::Request,
         guard: Option<TransactionGuard>,
     ) -> Result<ReplyReceiver<M>, CoordinatorError> {
+        self.enqueue(partition, request, guard, None).await
+    }
+
+    async fn enqueue(
+        &self,
+        partition: PartitionId,
+        request: M::Request,
+        guard: Option<TransactionGuard>,
+        places: Option<OwnedSemaphorePermit>,
+    ) -> Result<ReplyReceiver<M>, CoordinatorError> {
         let sent = async {
             // In this order, the check cannot belong to a later owner than the queue.
             let check =
@@ -72,7 +96,7 @@ impl<M: StateMachine> Host<M> {
             let queue = self.queue_of(partition)?;
             let is_read_only = M::is_read_only(&request);
             let (reply_to, reply) = oneshot::channel();
-            let command = Command::Request { request, guard, reply_to };
+            let command = Command::Request { request, guard, reply_to, places };
             queue.send(command).await.map_err(|_| CoordinatorError::NotCoordinator)?;
             Ok(ReplyReceiver { reply, check, is_read_only })
         };
@@ -109,7 +133,11 @@ impl<M: StateMachine> Host<M> {
     ///
     /// # Errors
     /// [`CoordinatorError`] if an owner cannot respond, for example while it is loading.
-    pub(crate) async fn call_all(&self, request: M::Request) -> Result<Vec<M::Reply>, CoordinatorError>
+    pub(crate) async fn call_all(
+        &self,
+        user: &pool::Owner,
+        request: M::Request,
+    ) -> Result<Vec<M::Reply>, CoordinatorError>
     where
         M::Request: Clone,
     {
@@ -119,7 +147,10 @@ impl<M: StateMachine> Host<M> {
         let led = all.filter(|partition| self.topic.is_led_here(*partition));
         let partitions: std::collections::BTreeSet<_> = led.chain(self.partitions()).collect();
         for partition in partitions {
-            match self.call(partition, request.clone()).await {
+            let reply = async {
+                self.submit_for(user.clone(), partition, request.clone(), None).await?.receive().await
+            };
+            match reply.await {
                 Ok(reply) => replies.push(reply),
                 Err(CoordinatorError::NotCoordinator | CoordinatorError::InDoubt) => {}
                 Err(error) => return Err(error),
@@ -150,7 +181,7 @@ impl<M: StateMachine> Host<M> {
     pub(crate) fn send(&self, partition: PartitionId, request: M::Request) {
         let Ok(queue) = self.queue_of(partition) else { return };
         let (reply_to, _) = oneshot::channel();
-        let sent = queue.try_send(Command::Request { request, guard: None, reply_to });
+        let sent = queue.try_send(Command::Request { request, guard: None, reply_to, places: None });
         let Err(TrySendError::Full(command)) = sent else { return };
         // The queue can be full when thousands of clients disconnect at once, so wait for space in
         // a separate task.
@@ -206,8 +237,9 @@ mod tests {
         state_machine::LinkConfig,
     };
     use commit_log::disk::sim::SimDisk;
-    use common::{BrokerKey, ClusterId, topic_name::CONSUMER_OFFSETS_TOPIC};
+    use common::{BrokerKey, ClusterId, pool::Requester, topic_name::CONSUMER_OFFSETS_TOPIC};
     use coordinator::{CoordinatorConfig, api::ListGroups};
+    use futures_util::FutureExt as _;
     use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
     use replica_manager::partition::testing::{ME, partition};
     use runtime::Tasks;
@@ -255,7 +287,7 @@ mod tests {
     fn add_owner(host: &Host<GroupMachine>, id: i32, serves: bool) -> mpsc::Receiver<Command<GroupMachine>> {
         let partition = partition(&SimDisk::default(), &BTreeMap::new(), &[], &[ME], &[ME]);
         let epoch = partition.leader_epoch().unwrap().0;
-        let (queue, requests) = mpsc::channel(1);
+        let (queue, requests) = mpsc::channel(2);
         let stage = Stage::default();
         if serves {
             stage.serve();
@@ -264,6 +296,24 @@ mod tests {
         let entry = Entry { epoch, partition, queue, stage, task };
         host.owners.write().unwrap().insert(PartitionId(id), entry);
         requests
+    }
+
+    fn list() -> (Requester, coordinator::Request) {
+        (Requester::CLUSTER, ListGroups::default().into())
+    }
+
+    #[tokio::test]
+    async fn a_request_passes_the_backlog_of_another_user() {
+        let tasks = Tasks::new();
+        let host = host(&tasks);
+        let mut requests = add_owner(&host, 0, true);
+        let submit =
+            |user: &str| Box::pin(host.submit_for(user.parse().unwrap(), PartitionId(0), list(), None));
+        let mut flood = ["User:eve"; 3].map(submit);
+        assert_eq!(flood.each_mut().map(|sent| sent.now_or_never().is_some()), [true, false, false]);
+        assert!(submit("User:ann").now_or_never().is_some_and(|sent| sent.is_ok()));
+        drop(requests.recv().await);
+        assert!((&mut flood[1]).now_or_never().is_some(), "a decided request returns its places");
     }
 
     #[tokio::test]
@@ -276,7 +326,7 @@ mod tests {
             let Some(Command::Request { reply_to, .. }) = command else { panic!("there is no request") };
             assert!(reply_to.send(Ok(coordinator::Reply::ListGroups(Vec::new()))).is_ok());
         };
-        let (replies, ()) = tokio::join!(host.call_available(ListGroups::default().into()), owner);
+        let (replies, ()) = tokio::join!(host.call_available(list()), owner);
         assert_eq!(replies.len(), 1);
     }
 
@@ -285,10 +335,10 @@ mod tests {
         let tasks = Tasks::new();
         let host = host(&tasks);
         let mut requests = add_owner(&host, 0, true);
-        for _ in 0..3 {
-            host.send(PartitionId(0), ListGroups::default().into());
+        for _ in 0..4 {
+            host.send(PartitionId(0), list());
         }
-        for _ in 0..3 {
+        for _ in 0..4 {
             assert!(timeout(Duration::from_secs(10), requests.recv()).await.unwrap().is_some());
         }
     }

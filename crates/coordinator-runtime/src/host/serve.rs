@@ -158,7 +158,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
             Event::Requests => {
                 for command in commands.drain(..) {
                     match command {
-                        Command::Request { request, guard, reply_to } => {
+                        Command::Request { request, guard, reply_to, places: _places } => {
                             self.handle(request, guard, reply_to)?;
                         }
                         Command::EndTransaction { marker, reply_to } => {

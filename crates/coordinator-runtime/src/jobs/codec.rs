@@ -6,8 +6,9 @@
 
 use std::sync::Arc;
 
+use access::WorkOwner;
 use bytes::Bytes;
-use common::{Offset, TopicId, TopicName};
+use common::{Offset, TopicId, TopicName, pool::Owner};
 use coordinator::{
     JobId,
     jobs::{
@@ -47,6 +48,8 @@ struct QueueValue {
     paused: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     deliver_to: Option<TopicName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<Arc<WorkOwner>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -72,6 +75,8 @@ struct ContentValue {
     /// Absent if the body follows the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stored: Option<StoredBodyValue>,
+    #[serde(default)]
+    owner: Owner,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -93,6 +98,8 @@ struct FinishedValue {
     digest: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lease: Option<Uuid>,
+    #[serde(default)]
+    owner: Owner,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -144,6 +151,8 @@ struct ScheduleValue {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     max_attempts: Option<u32>,
     next_ms: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<Arc<WorkOwner>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -323,6 +332,7 @@ fn decode_job(stored: JobValue, body: &[u8]) -> StoredJob {
             expires_ms: content.expires_ms,
             max_attempts: content.max_attempts,
             order_key: content.order_key,
+            owner: content.owner,
         }),
         JobValue::Finished(finished) => StoredJob::Finished(FinishedJob {
             number: finished.number,
@@ -334,6 +344,7 @@ fn decode_job(stored: JobValue, body: &[u8]) -> StoredJob {
             finished_ms: finished.finished_ms,
             digest: finished.digest,
             lease: finished.lease.map(JobLease),
+            owner: finished.owner,
         }),
     }
 }
@@ -355,11 +366,12 @@ fn decode_schedule(schedule: ScheduleValue, body: &[u8]) -> Result<Schedule, Rep
         priority: schedule.priority,
         max_attempts: schedule.max_attempts,
         next_ms: schedule.next_ms,
+        owner: schedule.owner,
     })
 }
 
 impl From<StoredQueue> for QueueValue {
-    fn from(StoredQueue { number, settings }: StoredQueue) -> Self {
+    fn from(StoredQueue { number, settings, owner }: StoredQueue) -> Self {
         Self {
             number,
             max_attempts: settings.max_attempts,
@@ -369,6 +381,7 @@ impl From<StoredQueue> for QueueValue {
             strict: settings.is_strict,
             paused: settings.is_paused,
             deliver_to: settings.deliver_to,
+            owner,
         }
     }
 }
@@ -384,7 +397,7 @@ impl From<QueueValue> for StoredQueue {
             is_paused: value.paused,
             deliver_to: value.deliver_to,
         };
-        Self { number: value.number, settings }
+        Self { number: value.number, settings, owner: value.owner }
     }
 }
 
@@ -405,6 +418,7 @@ impl From<JobContent> for ContentValue {
             max_attempts: content.max_attempts,
             order_key: content.order_key,
             stored,
+            owner: content.owner,
         }
     }
 }
@@ -423,6 +437,7 @@ impl From<FinishedJob> for FinishedValue {
             finished_ms: finished.finished_ms,
             digest: finished.digest,
             lease,
+            owner: finished.owner,
         }
     }
 }
@@ -488,6 +503,7 @@ impl From<Schedule> for ScheduleValue {
             priority: schedule.priority,
             max_attempts: schedule.max_attempts,
             next_ms: schedule.next_ms,
+            owner: schedule.owner,
         }
     }
 }
@@ -509,7 +525,14 @@ mod tests {
     fn samples() -> Vec<JobRecord> {
         let key = JobKey { queue: queue(), id: "a/b ü".into() };
         let upload = Uuid::from_u128(7);
+        let owner = Arc::new(WorkOwner {
+            principal: "User:eve".parse().unwrap(),
+            address: [10, 0, 0, 7].into(),
+            roles: vec!["Role:staff".parse().unwrap()],
+            has_stored_login: true,
+        });
         let content = |body| JobContent {
+            owner: owner.pool_owner(),
             number: 3,
             body,
             priority: 9,
@@ -526,6 +549,7 @@ mod tests {
             finished_ms: 8,
             digest: Some(7),
             lease: Some(JobLease(upload)),
+            owner: owner.pool_owner(),
         };
         let progress = |phase, failure| JobProgress {
             phase,
@@ -543,11 +567,15 @@ mod tests {
             priority: 1,
             max_attempts: Some(1),
             next_ms: 60_000,
+            owner: Some(Arc::clone(&owner)),
         };
         let settings = QueueSettings { deliver_to: Some(queue()), ..QueueSettings::default() };
         let source = SourcePartition { topic_id: TopicId(upload), partition: 2 };
         vec![
-            JobRecord::Queue(queue(), Some(StoredQueue { number: 1, settings })),
+            JobRecord::Queue(
+                queue(),
+                Some(StoredQueue { number: 1, settings, owner: Some(Arc::clone(&owner)) }),
+            ),
             JobRecord::Job(key.clone(), Some(StoredJob::Active(content(JobBody::Stored(stored))))),
             JobRecord::Job(
                 key.clone(),
@@ -588,6 +616,17 @@ mod tests {
             let (mut object, body) = parse::<BTreeMap<String, serde_json::Value>>(&encoded).unwrap();
             object.insert("addedLater".to_owned(), true.into());
             assert_eq!(decode(&key, Some(&value(&object, body))).unwrap(), record);
+        }
+    }
+
+    #[test]
+    fn records_without_an_owner_belong_to_the_cluster() {
+        for record in samples() {
+            let (key, Some(encoded)) = encode(record) else { continue };
+            let (mut object, body) = parse::<BTreeMap<String, serde_json::Value>>(&encoded).unwrap();
+            object.remove("owner");
+            let decoded = decode(&key, Some(&value(&object, body))).unwrap();
+            assert!(!format!("{decoded:?}").contains("User:eve"), "{decoded:?}");
         }
     }
 

@@ -1,17 +1,21 @@
 //! The job queue state machine: [`Jobs`], with records as bytes.
 
-use std::convert::Infallible;
+use std::{convert::Infallible, sync::Arc};
 
-use common::{LeaderEpoch, TopicName};
+use access::WorkOwner;
+use common::{LeaderEpoch, TopicName, pool::Pool};
 use coordinator::{
-    MemoryBudget, Now, ProducerId, Token,
-    jobs::{Jobs, JobsDecision, Reply, Request},
+    Now, ProducerId, Token,
+    jobs::{Jobs, JobsDecision, OwnerRules, Reply, Request},
 };
 use runtime::blocking;
 use tokio::runtime::Handle;
 
 use super::codec;
 use crate::state_machine::{Decided, ReplayError, StateMachine, Transition};
+
+/// A request takes one more place in the queue for this many jobs or other items.
+const ITEMS_PER_PLACE: usize = 64;
 
 /// The queues of one partition of `__jobs`.
 #[derive(Debug)]
@@ -26,7 +30,7 @@ impl Drop for JobMachine {
     /// time, just when the next owner needs this broker as a follower.
     fn drop(&mut self) {
         if blocking::has_threads() && Handle::try_current().is_ok() {
-            let jobs = std::mem::replace(&mut self.jobs, Jobs::new(0, &MemoryBudget::default()));
+            let jobs = std::mem::replace(&mut self.jobs, Jobs::new(0, &Pool::default()));
             drop(blocking::run(move || drop(jobs)));
         }
     }
@@ -35,16 +39,17 @@ impl Drop for JobMachine {
 impl StateMachine for JobMachine {
     const FOLLOWS_CLOCK_BACK: bool = true;
 
-    type Request = Request;
+    /// A request with its sender.
+    type Request = (Option<Arc<WorkOwner>>, Request);
     type Reply = Reply;
     type Action = Infallible;
     /// The memory limit for all jobs on the broker, in bytes.
     type Config = usize;
     type Context = ();
-    type Budget = MemoryBudget;
+    type Budget = (Pool, Option<Arc<dyn OwnerRules>>);
 
-    fn new(memory_bytes_max: usize, budget: MemoryBudget) -> Self {
-        Self { jobs: Jobs::new(memory_bytes_max, &budget), last_queue: None }
+    fn new(memory_bytes_max: usize, (pool, rules): Self::Budget) -> Self {
+        Self { jobs: Jobs::new(memory_bytes_max, &pool).with_rules(rules), last_queue: None }
     }
 
     fn replay(
@@ -64,8 +69,8 @@ impl StateMachine for JobMachine {
         Ok(encode(self.jobs.activate(now)))
     }
 
-    fn handle(&mut self, token: Token, request: Request, now: Now) -> Decided<Self> {
-        Ok(encode(self.jobs.handle(token, request, now)))
+    fn handle(&mut self, token: Token, (sender, request): Self::Request, now: Now) -> Decided<Self> {
+        Ok(encode(self.jobs.handle(token, sender, request, now)))
     }
 
     fn set_config(&mut self, memory_bytes_max: usize) {
@@ -84,13 +89,35 @@ impl StateMachine for JobMachine {
         self.jobs.next_deadline()
     }
 
-    /// A change needs the check, too: a replaced owner would refuse it because of an unknown job
-    /// or lease. An empty take is harmless, and positions are checked when jobs are enqueued.
-    fn needs_current_state(request: &Request) -> bool {
-        !matches!(request, Request::TakeJobs(_) | Request::StopWaiting(_) | Request::FetchPositions(_))
+    fn queue_places((_, request): &Self::Request) -> u16 {
+        let items = match request {
+            Request::EnqueueJobs(it) => it.jobs.len(),
+            Request::TakeJobs(it) => it.jobs_max,
+            Request::AckJobs(it) => it.jobs.as_ref().map_or(0, Vec::len),
+            Request::FailJobs(it) => it.jobs.as_ref().map_or(0, Vec::len),
+            Request::ListJobs(it) => it.limit,
+            Request::ListQueues(it) => it.limit,
+            Request::ListSchedules(it) => it.limit,
+            // It can search all dead jobs.
+            Request::RedriveJobs(_) => usize::MAX,
+            _ => 0,
+        };
+        u16::try_from(1 + items / ITEMS_PER_PLACE).unwrap_or(u16::MAX)
     }
 
-    fn is_read_only(request: &Request) -> bool {
+    /// A change needs the check, too: a replaced owner would refuse it because of an unknown job
+    /// or lease. An empty take is harmless, and positions are checked when jobs are enqueued.
+    fn needs_current_state((_, request): &Self::Request) -> bool {
+        !matches!(
+            request,
+            Request::TakeJobs(_)
+                | Request::StopWaiting(_)
+                | Request::FetchPositions(_)
+                | Request::CountReadable(_)
+        )
+    }
+
+    fn is_read_only((_, request): &Self::Request) -> bool {
         match request {
             Request::ListQueues(_)
             | Request::DescribeQueue(_)
@@ -98,6 +125,7 @@ impl StateMachine for JobMachine {
             | Request::ListJobs(_)
             | Request::ListSchedules(_)
             | Request::FetchPositions(_)
+            | Request::CountReadable(_)
             | Request::StopWaiting(_) => true,
             Request::PutQueue(_)
             | Request::DeleteQueue(_)
@@ -132,12 +160,12 @@ mod tests {
     fn jobs_are_freed_on_a_blocking_thread() {
         let executor = Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         executor.block_on(async {
-            let budget = MemoryBudget::default();
-            let mut machine = JobMachine::new(1 << 20, budget.clone());
+            let budget = Pool::default();
+            let mut machine = JobMachine::new(1 << 20, (budget.clone(), None));
             let queue = TopicName::new("mail").unwrap();
             let put = PutQueue { queue, changes: QueueChanges::default(), deliver_to: None };
             let now = Now { monotonic_ms: 0, unix_ms: 0, is_confirmed: true };
-            machine.handle(Token(1), put.into(), now).unwrap();
+            machine.handle(Token(1), (None, put.into()), now).unwrap();
 
             let (release, released) = oneshot::channel::<()>();
             let occupied = blocking::run(move || released.blocking_recv());

@@ -1,18 +1,15 @@
 //! Sends requests to the queue owners on this broker.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, future::Future, sync::Arc};
 
+use access::WorkOwner;
 use bytes::Bytes;
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use common::PartitionId;
-use coordinator::{
-    MemoryBudget,
-    jobs::{BeginUpload, Call, JobBody, StoredBody},
-};
+use common::{PartitionId, pool::Pool};
+use coordinator::jobs::{BeginUpload, Call, JobBody, OwnerRules, StoredBody};
 use metadata_core::command::JOBS_LEVEL;
 use replica_manager::partition::Partitions;
-use runtime::{Tasks, blocking};
-use settings::broker_config;
+use runtime::{Tasks, blocking, budget::PoolCollector, connections::current_client};
 use uuid::Uuid;
 
 use super::{
@@ -21,6 +18,7 @@ use super::{
 };
 use crate::{
     host::{CoordinatorError, Host, Inputs},
+    memory,
     topic::CoordinatorTopic,
 };
 
@@ -28,6 +26,8 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct JobQueues {
     host: Arc<Host<JobMachine>>,
+    pool: Pool,
+    inputs: JobInputs,
 }
 
 impl JobQueues {
@@ -38,12 +38,20 @@ impl JobQueues {
         image: &SharedImage,
         partitions: &Partitions,
         topic: CoordinatorTopic,
+        rules: Arc<dyn OwnerRules>,
     ) -> Self {
         let inputs = JobInputs { config };
-        let budget = MemoryBudget::default();
+        let pool = Pool::default();
+        let budget = (pool.clone(), Some(rules));
         let host = Host::<JobMachine>::new(tasks, topic, inputs.config(), (), budget, Arc::new(|_, _, _| {}));
-        host.follow_leadership(image, partitions, inputs);
-        Self { host }
+        host.follow_leadership(image, partitions, inputs.clone());
+        Self { host, pool, inputs }
+    }
+
+    /// Adds the pool of jobs to the metrics `dmq_pool_*`.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        let (pool, inputs) = (self.pool.clone(), self.inputs.clone());
+        pools.add("jobs", move || pool.usage(inputs.config()));
     }
 
     /// Returns the topic that stores the queues.
@@ -64,8 +72,24 @@ impl JobQueues {
     /// # Errors
     /// Returns [`CoordinatorError`].
     pub async fn call<C: Call>(&self, queue: &str, request: C) -> Result<C::Reply, CoordinatorError> {
-        let partition = self.host.partition_of(queue)?;
-        self.call_owner(partition, request).await
+        self.submit(None, queue, request).await?.await
+    }
+
+    /// Queues a request once the current client has places for it, and returns the pending reply.
+    /// The owner receives later requests after this one. `sender` owns what the request creates,
+    /// and is charged for it.
+    ///
+    /// # Errors
+    /// Returns [`CoordinatorError`].
+    pub async fn submit<C: Call>(
+        &self,
+        sender: Option<WorkOwner>,
+        queue: &str,
+        request: C,
+    ) -> Result<impl Future<Output = Result<C::Reply, CoordinatorError>> + use<C>, CoordinatorError> {
+        let (partition, request) = (self.host.partition_of(queue)?, (sender.map(Arc::new), request.into()));
+        let pending = self.host.submit_for(current_client().0, partition, request, None).await?;
+        Ok(async move { C::reply(pending.receive().await?).ok_or(CoordinatorError::NotCoordinator) })
     }
 
     /// Sends a request to all owners on this broker and waits for their replies.
@@ -74,31 +98,22 @@ impl JobQueues {
     /// Returns [`CoordinatorError`] if an owner cannot respond. An owner that has just stopped is
     /// skipped.
     pub async fn call_all<C: Call + Clone>(&self, request: &C) -> Result<Vec<C::Reply>, CoordinatorError> {
-        let replies = self.host.call_all(request.clone().into()).await?;
+        let replies = self.host.call_all(&current_client().0, (None, request.clone().into())).await?;
         Ok(replies.into_iter().filter_map(C::reply).collect())
     }
 
     /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond. The replies
     /// can be stale.
     pub async fn call_available<C: Call + Clone>(&self, request: &C) -> Vec<C::Reply> {
-        let replies = self.host.call_available(request.clone().into()).await;
+        let replies = self.host.call_available((None, request.clone().into())).await;
         replies.into_iter().filter_map(C::reply).collect()
     }
 
     /// Sends a request to the owner of a queue, if it is on this broker, and ignores the reply.
     pub fn send(&self, queue: &str, request: impl Call) {
         if let Ok(partition) = self.host.partition_of(queue) {
-            self.host.send(partition, request.into());
+            self.host.send(partition, (None, request.into()));
         }
-    }
-
-    async fn call_owner<C: Call>(
-        &self,
-        partition: PartitionId,
-        request: C,
-    ) -> Result<C::Reply, CoordinatorError> {
-        let reply = self.host.call(partition, request.into()).await?;
-        C::reply(reply).ok_or(CoordinatorError::NotCoordinator)
     }
 
     /// Prepares the body of a new job. Large bodies are stored before this returns. A stored body
@@ -115,7 +130,7 @@ impl JobQueues {
         let partition = self.host.partition_of(queue)?;
         let upload = Uuid::new_v4();
         let chunks = u32::try_from(body.len().div_ceil(CHUNK_BYTES)).unwrap_or(u32::MAX);
-        self.call_owner(partition, BeginUpload { upload, chunks }).await?;
+        self.call(queue, BeginUpload { upload, chunks }).await?;
         let partition = self.host.partition(partition)?;
         Ok(JobBody::Stored(bodies::write(&partition, upload, &body).await?))
     }
@@ -149,13 +164,14 @@ impl JobQueues {
 
 /// Provides the memory limit for jobs. The limit has the same value as the limit for groups, but
 /// usage is counted separately.
+#[derive(Debug, Clone)]
 struct JobInputs {
     config: LiveConfig,
 }
 
 impl Inputs<JobMachine> for JobInputs {
     fn config(&self) -> usize {
-        self.config.get(broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES)
+        memory::bytes_max(&self.config)
     }
 
     fn context(&self) {}

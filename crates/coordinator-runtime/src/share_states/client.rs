@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use cluster_link::image::SharedImage;
-use common::{BrokerId, LeaderEpoch, Offset};
+use common::{
+    BrokerId, LeaderEpoch, Offset,
+    pool::{Class, Owner, Requester},
+};
 use kafka_client::{Address, Connection, ConnectionOptions};
 use kafka_wire::{
     ErrorCode, Request,
@@ -66,11 +69,11 @@ impl ShareStateClient {
     ///
     /// # Errors
     /// Returns the owner's error code, or COORDINATOR_NOT_AVAILABLE if it does not respond.
-    pub async fn initialize(&self, request: InitializeState) -> Result<(), ErrorCode> {
+    pub async fn initialize(&self, request: InitializeState, requester: &Requester) -> Result<(), ErrorCode> {
         let topic = self.shared.local.topic();
         topic.ensure().await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         let Some(owner) = self.remote_owner(&request.key)? else {
-            return flatten(self.shared.local.initialize(request).await);
+            return flatten(self.shared.local.initialize(request, requester).await);
         };
         let InitializeState { key, state_epoch, start } = request;
         let data = initialize::PartitionData {
@@ -80,7 +83,12 @@ impl ShareStateClient {
         };
         let topics =
             vec![initialize::InitializeStateData { topic_id: key.topic_id.0, partitions: vec![data] }];
-        let request = InitializeShareGroupStateRequest { group_id: key.group_id.to_string(), topics };
+        let request = InitializeShareGroupStateRequest {
+            group_id: key.group_id.to_string(),
+            topics,
+            owner_digest: requester.owner.to_digest(),
+            is_administrator: requester.class == Class::Administrator,
+        };
         let results = self.call(owner, &request).await?.results;
         let result = only(results).and_then(|topic| only(topic.partitions));
         check(result.map(|partition| partition.error_code))
@@ -113,9 +121,12 @@ impl ShareStateClient {
         };
         Ok(Some(ShareState {
             state_epoch: result.state_epoch,
+            // Only the broker that stores the state needs it.
+            charged_to: Owner::Cluster,
             leader_epoch,
             start: (result.start_offset >= 0).then_some(Offset(result.start_offset)),
             batches: result.state_batches.into_iter().map(batch).collect(),
+            leader_data: result.leader_data.to_vec(),
         }))
     }
 
@@ -129,7 +140,7 @@ impl ShareStateClient {
             return flatten(self.shared.local.write(request).await);
         };
         let finished = count_finished(&request.batches);
-        let WriteState { key, state_epoch, leader_epoch, start, batches } = request;
+        let WriteState { key, state_epoch, leader_epoch, start, batches, leader_data } = request;
         let batch = |batch: StateBatch| write::StateBatch {
             first_offset: batch.first.0,
             last_offset: batch.last.0,
@@ -143,6 +154,7 @@ impl ShareStateClient {
             start_offset: start.map_or(UNKNOWN_OFFSET, |offset| offset.0),
             delivery_complete_count: i32::try_from(finished).unwrap_or(i32::MAX),
             state_batches: batches.into_iter().map(batch).collect(),
+            leader_data: leader_data.into(),
         };
         let topics = vec![write::WriteStateData { topic_id: key.topic_id.0, partitions: vec![data] }];
         let request = WriteShareGroupStateRequest { group_id: key.group_id.to_string(), topics };

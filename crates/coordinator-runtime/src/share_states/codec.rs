@@ -4,7 +4,7 @@
 //! Each record is a snapshot of a state, so compaction keeps exactly the current states.
 
 use bytes::Bytes;
-use common::{LeaderEpoch, Offset, TopicId};
+use common::{LeaderEpoch, Offset, TopicId, pool::Owner};
 use kafka_wire::{
     DecodeError, EncodeError,
     codec::DecodeProblem,
@@ -79,7 +79,9 @@ fn into_wire(state: ShareState, unix_ms: i64) -> ShareSnapshotValue {
         leader_epoch: state.leader_epoch.map_or(NO_EPOCH, |epoch| epoch.0),
         start_offset: state.start.map_or(NO_OFFSET, |offset| offset.0),
         write_timestamp: unix_ms,
+        owner_digest: state.charged_to.to_digest(),
         state_batches: state.batches.into_iter().map(batch).collect(),
+        leader_data: state.leader_data.into(),
         ..ShareSnapshotValue::default()
     }
 }
@@ -93,9 +95,11 @@ fn from_wire(value: ShareSnapshotValue) -> ShareState {
     };
     ShareState {
         state_epoch: value.state_epoch,
+        charged_to: Owner::from_digest(value.owner_digest),
         leader_epoch: (value.leader_epoch >= 0).then_some(LeaderEpoch(value.leader_epoch)),
         start: (value.start_offset >= 0).then_some(Offset(value.start_offset)),
         batches: value.state_batches.into_iter().map(batch).collect(),
+        leader_data: value.leader_data.to_vec(),
     }
 }
 
@@ -116,11 +120,20 @@ mod tests {
         };
         let known = ShareState {
             state_epoch: 2,
+            charged_to: Owner::Digest(7),
             leader_epoch: Some(LeaderEpoch(0)),
             start: Some(Offset(0)),
             batches: vec![batch],
+            leader_data: b"{}".to_vec(),
         };
-        let initial = ShareState { state_epoch: 0, leader_epoch: None, start: None, batches: Vec::new() };
+        let initial = ShareState {
+            state_epoch: 0,
+            charged_to: Default::default(),
+            leader_epoch: None,
+            start: None,
+            batches: Vec::new(),
+            leader_data: Vec::new(),
+        };
         for state in [Some(known), Some(initial), None] {
             let (encoded_key, value) = encode((key.clone(), state.clone()), 1).unwrap();
             assert_eq!(decode(&encoded_key, value.as_deref()).unwrap(), (key.clone(), state));

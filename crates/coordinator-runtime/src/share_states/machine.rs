@@ -2,8 +2,11 @@
 
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 
-use common::{LeaderEpoch, Offset, TopicId};
-use coordinator::{MemoryBudget, MemoryShare, Now, ProducerId, Token, Topics};
+use common::{
+    LeaderEpoch, Offset, TopicId,
+    pool::{Pool, Requester},
+};
+use coordinator::{Now, ProducerId, Token, Topics};
 use share::{
     InitializeState, ReadState, ShareState, ShareStates, StateError, StateKey, StateRecord, StateSummary,
     WriteState,
@@ -21,7 +24,7 @@ const STATE_EPOCHS_BEGIN_MS: i64 = 1_767_225_600_000;
 /// A request for one state.
 #[derive(Debug)]
 pub(crate) enum StateRequest {
-    Initialize(InitializeState),
+    Initialize(InitializeState, Requester),
     Read(ReadState),
     Write(WriteState),
     Delete(StateKey),
@@ -62,10 +65,6 @@ pub(crate) struct ShareStateMachine {
     unknown_topics: BTreeSet<TopicId>,
     /// The time after which topics that are still unknown count as deleted.
     unknown_until_ms: i64,
-    /// Shared with the other partitions on this broker.
-    budget: MemoryBudget,
-    memory: MemoryShare,
-    memory_bytes_max: usize,
 }
 
 impl StateMachine for ShareStateMachine {
@@ -75,17 +74,14 @@ impl StateMachine for ShareStateMachine {
     /// The memory limit, in bytes.
     type Config = usize;
     type Context = Arc<Topics>;
-    type Budget = MemoryBudget;
+    type Budget = Pool;
 
-    fn new(memory_bytes_max: usize, budget: MemoryBudget) -> Self {
+    fn new(memory_bytes_max: usize, pool: Pool) -> Self {
         Self {
-            states: ShareStates::default(),
+            states: ShareStates::new(pool, memory_bytes_max),
             topics: Arc::default(),
             unknown_topics: BTreeSet::new(),
             unknown_until_ms: 0,
-            memory: MemoryShare::new(&budget, 0),
-            budget,
-            memory_bytes_max,
         }
     }
 
@@ -96,7 +92,6 @@ impl StateMachine for ShareStateMachine {
         _transaction: Option<ProducerId>,
     ) -> Result<(), ReplayError> {
         self.states.replay(codec::decode(key, value)?);
-        self.update_memory();
         Ok(())
     }
 
@@ -111,15 +106,12 @@ impl StateMachine for ShareStateMachine {
     }
 
     fn handle(&mut self, token: Token, request: StateRequest, now: Now) -> Decided<Self> {
-        let used_elsewhere = self.budget.used().saturating_sub(self.states.memory_bytes());
-        self.states.limit_memory(self.memory_bytes_max, used_elsewhere);
         let (record, reply) = self.decide(request, now);
-        self.update_memory();
         encode(record.into_iter().collect(), Some((token, reply)), now)
     }
 
     fn set_config(&mut self, memory_bytes_max: usize) {
-        self.memory_bytes_max = memory_bytes_max;
+        self.states.set_bytes_max(memory_bytes_max);
     }
 
     /// Removes the states of topics whose records were deleted since the last call. A topic that
@@ -128,7 +120,6 @@ impl StateMachine for ShareStateMachine {
         let before = std::mem::replace(&mut self.topics, topics);
         let after = &self.topics;
         let records = self.states.delete_topics(|id| before.has_records(id) && !after.has_records(id));
-        self.update_memory();
         encode(records, None, now)
     }
 
@@ -139,7 +130,6 @@ impl StateMachine for ShareStateMachine {
         }
         let (unknown, topics) = (std::mem::take(&mut self.unknown_topics), &self.topics);
         let records = self.states.delete_topics(|id| unknown.contains(&id) && !topics.has_records(id));
-        self.update_memory();
         encode(records, None, now)
     }
 
@@ -161,7 +151,7 @@ impl StateMachine for ShareStateMachine {
             | StateRequest::ListStarts => true,
             // A read is not read-only, because it stores the leader epoch.
             StateRequest::Read(_)
-            | StateRequest::Initialize(_)
+            | StateRequest::Initialize(..)
             | StateRequest::Write(_)
             | StateRequest::Delete(_) => false,
         }
@@ -169,17 +159,13 @@ impl StateMachine for ShareStateMachine {
 }
 
 impl ShareStateMachine {
-    fn update_memory(&mut self) {
-        self.memory.resize(self.states.memory_bytes());
-    }
-
     fn decide(&mut self, request: StateRequest, now: Now) -> (Option<StateRecord>, StateReply) {
         match request {
-            StateRequest::Initialize(mut request) => {
+            StateRequest::Initialize(mut request, requester) => {
                 if self.states.summary(&request.key).is_none() {
                     request.state_epoch = request.state_epoch.max(first_epoch(now));
                 }
-                match self.states.initialize(request) {
+                match self.states.initialize(request, &requester) {
                     Ok(record) => (record, StateReply::Changed(Ok(()))),
                     Err(error) => (None, StateReply::Changed(Err(error))),
                 }
@@ -234,9 +220,16 @@ mod tests {
     #[test]
     fn states_of_topics_that_were_deleted_during_a_failover_are_removed() {
         let key = StateKey { group_id: "g".into(), topic_id: TopicId(Uuid::nil()), partition: 0 };
-        let state = ShareState { state_epoch: 0, leader_epoch: None, start: None, batches: Vec::new() };
+        let state = ShareState {
+            state_epoch: 0,
+            charged_to: Default::default(),
+            leader_epoch: None,
+            start: None,
+            batches: Vec::new(),
+            leader_data: Vec::new(),
+        };
         let (key, value) = codec::encode((key, Some(state)), 0).unwrap();
-        let mut machine = ShareStateMachine::new(usize::MAX, MemoryBudget::default());
+        let mut machine = ShareStateMachine::new(usize::MAX, Pool::default());
         machine.replay(&key, value.as_deref(), None).unwrap();
         let at = |monotonic_ms| Now { monotonic_ms, unix_ms: 0, is_confirmed: true };
         assert!(machine.activate(Arc::default(), LeaderEpoch(1), at(5)).unwrap().records.is_empty());
@@ -249,14 +242,14 @@ mod tests {
 
     #[test]
     fn a_state_that_is_created_again_has_a_higher_epoch() {
-        let mut machine = ShareStateMachine::new(usize::MAX, MemoryBudget::default());
+        let mut machine = ShareStateMachine::new(usize::MAX, Pool::default());
         let key = StateKey { group_id: "g".into(), topic_id: TopicId(Uuid::nil()), partition: 0 };
         let mut create = |seconds: i64, start: i64| {
             let unix_ms = STATE_EPOCHS_BEGIN_MS + seconds * 1_000;
             let now = Now { monotonic_ms: 0, unix_ms, is_confirmed: true };
             let start = Some(Offset(start));
             let request = InitializeState { key: key.clone(), state_epoch: 1, start };
-            machine.handle(Token(0), StateRequest::Initialize(request), now).unwrap();
+            machine.handle(Token(0), StateRequest::Initialize(request, Requester::CLUSTER), now).unwrap();
             let summary = machine.states.summary(&key).unwrap();
             if seconds > 100 {
                 machine.handle(Token(0), StateRequest::Delete(key.clone()), now).unwrap();

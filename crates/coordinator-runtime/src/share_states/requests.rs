@@ -3,11 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use common::{Offset, PartitionId};
-use coordinator::{MemoryBudget, Topics};
+use common::{
+    Offset, PartitionId,
+    pool::{Pool, Requester},
+};
+use coordinator::Topics;
 use futures_util::future::join_all;
 use replica_manager::partition::Partitions;
-use runtime::Tasks;
+use runtime::{Tasks, budget::PoolCollector, connections::current_client};
 use share::{InitializeState, ReadState, ShareState, StateError, StateKey, StateSummary, WriteState};
 
 use super::machine::{ShareStateMachine, StateReply, StateRequest};
@@ -23,7 +26,7 @@ use crate::{
 pub struct ShareGroupStates {
     host: Arc<Host<ShareStateMachine>>,
     config: LiveConfig,
-    memory: MemoryBudget,
+    memory: Pool,
 }
 
 impl ShareGroupStates {
@@ -35,7 +38,7 @@ impl ShareGroupStates {
         partitions: &Partitions,
         topic: CoordinatorTopic,
     ) -> Self {
-        let memory = MemoryBudget::default();
+        let memory = Pool::default();
         let host = Host::<ShareStateMachine>::new(
             tasks,
             topic,
@@ -54,16 +57,17 @@ impl ShareGroupStates {
         self.host.topic()
     }
 
-    /// Creates or resets a state.
+    /// Creates or resets a state. `requester` is charged for a new one.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`], or the [`StateError`] of the owner.
     pub async fn initialize(
         &self,
         request: InitializeState,
+        requester: &Requester,
     ) -> Result<Result<(), StateError>, CoordinatorError> {
         let key = request.key.clone();
-        self.change(&key, StateRequest::Initialize(request)).await
+        self.change(&key, StateRequest::Initialize(request, requester.clone())).await
     }
 
     /// Changes a state.
@@ -74,7 +78,8 @@ impl ShareGroupStates {
         self.submit_write(request).await?.result().await
     }
 
-    /// Queues a change for the owner of the state, without waiting until it is stored.
+    /// Queues a change for the owner of the state, without waiting until it is stored. It takes no
+    /// places: writes must stay in order, and those of all users share a broker's connection.
     ///
     /// # Errors
     /// Returns [`CoordinatorError`].
@@ -167,9 +172,15 @@ impl ShareGroupStates {
         found
     }
 
-    /// Returns the memory of the states on this broker, and its maximum in bytes.
-    pub fn memory(&self) -> (&MemoryBudget, usize) {
-        (&self.memory, secondary_bytes_max(&self.config))
+    /// Whether unused states should be removed early.
+    pub fn is_memory_scarce(&self) -> bool {
+        self.memory.is_scarce(secondary_bytes_max(&self.config))
+    }
+
+    /// Adds the pool of the states to the metrics `dmq_pool_*`.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        let (pool, config) = (self.memory.clone(), self.config.clone());
+        pools.add("share_states", move || pool.usage(secondary_bytes_max(&config)));
     }
 
     async fn change(
@@ -184,7 +195,8 @@ impl ShareGroupStates {
     }
 
     async fn call(&self, key: &StateKey, request: StateRequest) -> Result<StateReply, CoordinatorError> {
-        self.host.call(self.host.partition_of(&key.to_string())?, request).await
+        let partition = self.host.partition_of(&key.to_string())?;
+        self.host.submit_for(current_client().0, partition, request, None).await?.receive().await
     }
 
     /// Returns the number of partitions of `__share_group_state` that this broker leads.

@@ -2,7 +2,7 @@
 //! `coordinator` crate's types.
 
 use bytes::Bytes;
-use common::{TopicId, TopicName, topic_name::InvalidTopicName};
+use common::{TopicId, TopicName, pool::Owner, topic_name::InvalidTopicName};
 use coordinator::{
     ProducerId,
     transactions::{
@@ -115,7 +115,7 @@ fn into_wire(value: TransactionValue) -> TransactionLogValue {
         transaction_last_update_timestamp_ms: value.last_update_timestamp_ms,
         transaction_start_timestamp_ms: value.start_timestamp_ms.unwrap_or(NO_TIME),
         client_transaction_version: value.client_transaction_version,
-        owner: value.owner.as_str().to_owned(),
+        owner: value.owner.to_string(),
         evicted_until_ms: value.evicted_until_ms.unwrap_or(NO_TIME),
         postponed_markers: postponed.collect(),
     }
@@ -154,7 +154,7 @@ fn from_wire(value: TransactionLogValue) -> Result<TransactionValue, RecordError
         last_update_timestamp_ms: value.transaction_last_update_timestamp_ms,
         start_timestamp_ms: Some(value.transaction_start_timestamp_ms).filter(|ms| *ms != NO_TIME),
         client_transaction_version: value.client_transaction_version,
-        owner: value.owner.into(),
+        owner: value.owner.parse().unwrap_or(Owner::Cluster),
         evicted_until_ms: Some(value.evicted_until_ms).filter(|ms| *ms != NO_TIME),
         postponed: postponed.collect::<Result<_, _>>()?,
     })
@@ -175,7 +175,7 @@ mod tests {
             last_update_timestamp_ms: 5,
             start_timestamp_ms: (status != TransactionStatus::Empty).then_some(4),
             client_transaction_version: 2,
-            owner: "User:a".into(),
+            owner: "User:a".parse().unwrap(),
             evicted_until_ms: Some(3),
             postponed: vec![PostponedMarkers {
                 topic: TopicName::new("bills").unwrap(),

@@ -23,27 +23,9 @@ impl Collector for TransactionCollector {
         encode_stages(&mut encoder, "dmq_transaction_coordinators", help, &self.0.stages())?;
         let help = "Partitions that still lack the marker of a transaction; reported by its coordinator";
         encode_gauge(&mut encoder, "dmq_transaction_markers_pending", help, self.0.pending_markers())?;
-        let (memory, max_bytes) = self.0.memory();
-        let help = "Memory of transactional ids on their coordinator";
-        encode_gauge(&mut encoder, "dmq_transaction_memory_bytes", help, memory.used())?;
-        let help = "Maximum of dmq_transaction_memory_bytes";
-        encode_gauge(&mut encoder, "dmq_transaction_memory_max_bytes", help, max_bytes)?;
-        let counters = [
-            (
-                "dmq_transactional_ids_evicted",
-                "Idle transactional ids that were removed before their expiry to free memory",
-                memory.evictions(),
-            ),
-            (
-                "dmq_transaction_memory_refusals",
-                "Requests that were refused because the user's open transactions use too much memory",
-                memory.refusals(),
-            ),
-        ];
-        for (name, help, count) in counters {
-            let metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            ConstCounter::new(count).encode(metric)?;
-        }
-        Ok(())
+        let help = "Idle transactional ids that were removed before their expiry to free memory";
+        let metric =
+            encoder.encode_descriptor("dmq_transactional_ids_evicted", help, None, MetricType::Counter)?;
+        ConstCounter::new(self.0.evictions()).encode(metric)
     }
 }

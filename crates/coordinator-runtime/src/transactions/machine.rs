@@ -52,6 +52,10 @@ impl StateMachine for TransactionMachine {
         encode(self.transactions.handle(token, request, now))
     }
 
+    fn queue_places(request: &Request) -> u16 {
+        if matches!(request, Request::ListTransactions(_)) { u16::MAX } else { 1 }
+    }
+
     fn set_config(&mut self, config: TransactionConfig) {
         self.transactions.set_config(config);
     }

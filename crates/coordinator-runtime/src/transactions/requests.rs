@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use common::{LeaderEpoch, PartitionId, topic_name::TRANSACTION_STATE_TOPIC};
+use common::{LeaderEpoch, PartitionId, pool::Owner, topic_name::TRANSACTION_STATE_TOPIC};
 use coordinator::transactions::{Call, TransactionConfig, TransactionMemory};
 use replica_manager::partition::Partitions;
-use runtime::{Tasks, clock};
+use runtime::{Tasks, budget::PoolCollector, clock};
 use settings::broker_config;
 
 use super::{PendingAction, actions::ActionQueue, machine::TransactionMachine, marker_hold::MarkerHold};
@@ -70,11 +70,13 @@ impl Transactions {
     /// Returns [`CoordinatorError`].
     pub async fn call<C: Call>(
         &self,
+        user: Owner,
         transactional_id: &str,
         request: C,
     ) -> Result<C::Reply, CoordinatorError> {
         let partition = self.shared.host.partition_of(transactional_id)?;
-        self.call_coordinator(partition, request).await
+        let pending = self.shared.host.submit_for(user, partition, request.into(), None).await?;
+        C::reply(pending.receive().await?).ok_or(CoordinatorError::NotCoordinator)
     }
 
     /// Sends a request to all coordinators of this broker and waits for their replies.
@@ -82,8 +84,12 @@ impl Transactions {
     /// # Errors
     /// Returns [`CoordinatorError`] if a coordinator cannot respond, for example while it is
     /// loading. A coordinator that has just stopped is skipped.
-    pub async fn call_all<C: Call + Clone>(&self, request: &C) -> Result<Vec<C::Reply>, CoordinatorError> {
-        let replies = self.shared.host.call_all(request.clone().into()).await?;
+    pub async fn call_all<C: Call + Clone>(
+        &self,
+        user: &Owner,
+        request: &C,
+    ) -> Result<Vec<C::Reply>, CoordinatorError> {
+        let replies = self.shared.host.call_all(user, request.clone().into()).await?;
         Ok(replies.into_iter().filter_map(C::reply).collect())
     }
 
@@ -122,9 +128,15 @@ impl Transactions {
         self.shared.markers.pending()
     }
 
-    /// Returns the memory of the transactional ids, and its maximum in bytes.
-    pub(super) fn memory(&self) -> (&TransactionMemory, usize) {
-        (&self.shared.memory, secondary_bytes_max(&self.shared.config))
+    /// Returns the number of ids that were removed before their expiry.
+    pub(super) fn evictions(&self) -> u64 {
+        self.shared.memory.evictions()
+    }
+
+    /// Adds the pool of transactional ids to the metrics `dmq_pool_*`.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        let (memory, config) = (self.shared.memory.clone(), self.shared.config.clone());
+        pools.add("transactional_ids", move || memory.usage(secondary_bytes_max(&config)));
     }
 
     pub(super) fn markers(&self) -> &MarkerHold {

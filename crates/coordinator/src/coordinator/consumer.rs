@@ -50,7 +50,7 @@ impl Coordinator {
                 self.groups.insert(group_id.clone(), Group::Share(group));
                 return Err(GroupError::GroupIdNotFound);
             }
-            None => ConsumerGroup::new(group_id.clone(), now.unix_ms, &self.memory),
+            None => ConsumerGroup::new(group_id.clone(), now.unix_ms, self.memory.charge(0)),
         };
         self.groups.insert(group_id.clone(), Group::Consumer(group));
         Ok(())
@@ -88,7 +88,7 @@ impl Coordinator {
                 self.groups.insert(group_id.clone(), other);
                 return;
             }
-            None => ClassicGroup::new(group_id.clone(), now.unix_ms, &self.memory),
+            None => ClassicGroup::new(group_id.clone(), now.unix_ms, self.memory.charge(0)),
         };
         self.groups.insert(group_id.clone(), Group::Classic(group));
     }

@@ -25,7 +25,7 @@ impl Coordinator {
                 self.remove_if_unused(&group_id);
             }
             Record::GroupMetadata { group_id, value: Some(value) } => {
-                let group = ClassicGroup::from_value(group_id.clone(), value, &self.memory);
+                let group = ClassicGroup::from_value(group_id.clone(), value, &self.memory.pool);
                 self.groups.insert(group_id, Group::Classic(group));
             }
             Record::GroupMetadata { group_id, value: None } => {
@@ -48,7 +48,7 @@ impl Coordinator {
         let is_deletion = matches!(record, Record::ConsumerGroupMetadata { value: None, .. });
         let exists = matches!(self.groups.get(&group_id), Some(Group::Consumer(_)));
         if !exists && ConsumerGroup::is_live_record(&record) {
-            let group = ConsumerGroup::new(group_id.clone(), -1, &self.memory);
+            let group = ConsumerGroup::new(group_id.clone(), -1, self.memory.charge(0));
             self.groups.insert(group_id.clone(), Group::Consumer(group));
         }
         if let Some(Group::Consumer(group)) = self.groups.get_mut(&group_id) {
@@ -103,6 +103,7 @@ impl Coordinator {
     ///
     /// `topics` must be at least as recent as the metadata that made this broker the coordinator.
     pub fn activate(&mut self, topics: Arc<Topics>, now: Now) -> Decision {
+        self.assign_owners();
         let group_ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         let mut decision = self.set_topics(topics, now);
         for group_id in &group_ids {

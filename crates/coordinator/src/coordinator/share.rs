@@ -25,10 +25,8 @@ impl Coordinator {
         if request.member_epoch == 0 && !self.groups.contains_key(group_id) {
             self.check_memory_for_group(group_id)?;
             let max = self.config.memory_bytes_max;
-            if !self.memory.has_room(CONSUMER_GROUP_BYTES + memory_of_share_member(request), max) {
-                return Err(GroupError::GroupMemoryExhausted { max });
-            }
-            let group = ShareGroup::new(group_id.clone(), now.unix_ms, &self.memory);
+            self.memory.check(CONSUMER_GROUP_BYTES + memory_of_share_member(request), max)?;
+            let group = ShareGroup::new(group_id.clone(), now.unix_ms, self.memory.charge(0));
             self.groups.insert(group_id.clone(), Group::Share(group));
         }
         let reply = match self.group(decision, group_id, now) {
@@ -50,9 +48,11 @@ impl Coordinator {
     ) -> ChangeShareStatesReply {
         let ChangeShareStates { group_id, added, removed } = request;
         group_id.check()?;
+        if !added.is_empty() {
+            self.check_memory_for_states(&group_id, &added)?;
+        }
         if !added.is_empty() && !self.groups.contains_key(&group_id) {
-            self.check_memory_for_group(&group_id)?;
-            let group = ShareGroup::new(group_id.clone(), now.unix_ms, &self.memory);
+            let group = ShareGroup::new(group_id.clone(), now.unix_ms, self.memory.charge(0));
             self.groups.insert(group_id.clone(), Group::Share(group));
         }
         match self.group(decision, &group_id, now) {
@@ -69,16 +69,16 @@ impl Coordinator {
     ) -> ConvertToShareGroupReply {
         let ConvertToShareGroup { group_id, topics } = request;
         group_id.check()?;
+        self.check_memory_for_states(&group_id, &topics)?;
         let known = self.groups.get(&group_id);
         if !matches!(known, Some(Group::Share(_))) {
             if known.is_some_and(|group| !group.is_abandoned(&self.topics)) {
                 return Err(GroupError::NonEmptyGroup);
             }
-            self.check_memory_for_group(&group_id)?;
             // The committed offsets are kept until the share group's start offsets have been
             // stored.
             self.remove_group(decision, &group_id, now);
-            let group = ShareGroup::new(group_id.clone(), now.unix_ms, &self.memory);
+            let group = ShareGroup::new(group_id.clone(), now.unix_ms, self.memory.charge(0));
             self.groups.insert(group_id.clone(), Group::Share(group));
         }
         let partitions = |topic: &SharedTopic| OffsetFetchTopic {
@@ -116,7 +116,7 @@ impl Coordinator {
         let ShareRecord { group_id, change } = record;
         let exists = matches!(self.groups.get(&group_id), Some(Group::Share(_)));
         if !exists && change.is_live() {
-            let group = ShareGroup::new(group_id.clone(), -1, &self.memory);
+            let group = ShareGroup::new(group_id.clone(), -1, self.memory.charge(0));
             self.groups.insert(group_id.clone(), Group::Share(group));
         }
         let is_deletion = change == ShareGroupChange::Group(None);

@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use common::pool::{Pool, Requester};
+
 use crate::{
-    CoordinatorConfig, Decision, GroupId, MemoryBudget, Now, Record, Reply, Request, Token, Topics,
+    CoordinatorConfig, Decision, GroupId, Now, Record, Reply, Request, Token, Topics,
     context::Context,
     group::{ClassicGroup, Group},
+    memory::GroupMemory,
     offsets::Offsets,
     timers::{Timer, Timers},
 };
@@ -18,8 +21,8 @@ pub struct Coordinator {
     /// All groups that have members, offsets or a record.
     pub(super) groups: BTreeMap<GroupId, Group>,
     pub(super) offsets: Offsets,
-    /// The memory budget for `groups` and `offsets`, shared with other coordinators.
-    pub(super) memory: MemoryBudget,
+    /// The pool for `groups` and `offsets`, shared with other coordinators.
+    pub(super) memory: GroupMemory,
     pub(super) timers: Timers,
     /// The last group that was searched for expired offsets, while a search is in progress.
     pub(super) last_searched: Option<GroupId>,
@@ -28,12 +31,12 @@ pub struct Coordinator {
 impl Coordinator {
     /// Creates an empty coordinator. Replay the records of its partition next.
     pub fn new(config: CoordinatorConfig) -> Self {
-        let memory = MemoryBudget::default();
+        let memory = GroupMemory::new(Pool::default());
         Self {
             config,
             topics: Arc::default(),
             groups: BTreeMap::new(),
-            offsets: Offsets::with_budget(&memory),
+            offsets: Offsets::new(&memory.pool),
             memory,
             timers: Timers::default(),
             last_searched: None,
@@ -57,7 +60,16 @@ impl Coordinator {
         self.timers.next_deadline()
     }
 
-    /// Handles a request. The decision contains the reply unless the request has to wait.
+    /// Handles a request of a client, which is charged for the memory that the request adds.
+    pub fn handle_for(&mut self, requester: Requester, token: Token, request: Request, now: Now) -> Decision {
+        self.memory.requester = requester;
+        let decision = self.handle(token, request, now);
+        self.memory.requester = Requester::CLUSTER;
+        decision
+    }
+
+    /// Handles a request of the cluster. The decision contains the reply unless the request has to
+    /// wait.
     pub fn handle(&mut self, token: Token, request: Request, now: Now) -> Decision {
         self.expire_soon_if_memory_is_scarce(now);
         let mut decision = Decision::default();
@@ -144,7 +156,7 @@ impl Coordinator {
     /// Creates a classic group if the group does not exist.
     pub(super) fn ensure_group(&mut self, group_id: &GroupId, now_unix_ms: i64) {
         if !self.groups.contains_key(group_id) {
-            let group = ClassicGroup::new(group_id.clone(), now_unix_ms, &self.memory);
+            let group = ClassicGroup::new(group_id.clone(), now_unix_ms, self.memory.charge(0));
             self.groups.insert(group_id.clone(), Group::Classic(group));
         }
     }

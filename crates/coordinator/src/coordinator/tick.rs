@@ -21,7 +21,7 @@ impl Coordinator {
     /// otherwise block new groups until the regular search.
     pub(super) fn expire_soon_if_memory_is_scarce(&mut self, now: Now) {
         let due_ms = now.monotonic_ms.saturating_add(SCARCE_MEMORY_DELAY_MS);
-        if self.memory.is_scarce(self.config.memory_bytes_max)
+        if self.memory.pool.is_scarce(self.config.memory_bytes_max)
             && !self.timers.is_due(&Timer::Retention, due_ms)
         {
             self.timers.set(Timer::Retention, due_ms);

@@ -1,5 +1,7 @@
 //! A group of any protocol.
 
+use common::pool::{Charge, Owner};
+
 use super::{ClassicGroup, ConsumerGroup, ShareGroup};
 use crate::{
     GroupError, InstanceId, MemberId, Now, Topics,
@@ -53,6 +55,20 @@ impl Group {
     /// Computes the group's memory usage from its current state, excluding its offsets.
     pub(crate) fn measure_memory(&self) -> usize {
         delegate!(self, group => group.measure_memory())
+    }
+
+    /// The memory of the group without its members and offsets.
+    pub(crate) fn own_memory(&mut self) -> &mut Charge {
+        delegate!(self, group => &mut group.memory)
+    }
+
+    /// The owner of one of the members, or of a share group's list of partitions.
+    pub(crate) fn owner_of_a_part(&self) -> Option<&Owner> {
+        match self {
+            Self::Classic(group) => group.members.values().next().map(|member| member.memory.owner()),
+            Self::Consumer(group) => group.members.values().next().map(|member| &member.metadata.owner),
+            Self::Share(group) => group.owner_of_a_part(),
+        }
     }
 
     /// Whether the group can be removed from memory, disregarding its offsets.

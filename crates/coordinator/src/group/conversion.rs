@@ -20,7 +20,6 @@ use crate::{
     assignment::Assignment,
     context::Context,
     embedded::{assigned_partitions, encode_assignment},
-    memory::MemoryShare,
     records::{ClassicMemberMetadata, ConsumerGroupMemberMetadataValue},
     sizes,
     timers::Timer,
@@ -62,7 +61,7 @@ pub(crate) fn upgrade(ctx: &mut Context<'_>, mut classic: ClassicGroup) -> Consu
     if classic.is_stored {
         ctx.decision.records.push(Record::GroupMetadata { group_id: classic.id.clone(), value: None });
     }
-    let mut group = ConsumerGroup::new(classic.id, ctx.now.unix_ms, ctx.memory);
+    let mut group = ConsumerGroup::new(classic.id, ctx.now.unix_ms, ctx.memory.charge(0));
     let mut taken = BTreeSet::new();
     // Skip new members. They do not know their id yet and will join under another one.
     for (member_id, member) in classic.members.into_iter().filter(|(_, member)| !member.is_new) {
@@ -92,6 +91,7 @@ fn consumer_metadata(member: Member) -> ConsumerGroupMemberMetadataValue {
             session_timeout_ms: member.session_timeout_ms,
             supported_protocols: member.protocols,
         }),
+        owner: member.memory.owner().clone(),
     }
 }
 
@@ -123,7 +123,8 @@ fn classic_record_size(group: &ConsumerGroup) -> usize {
 /// members have to join again.
 pub(crate) fn downgrade(ctx: &mut Context<'_>, mut group: ConsumerGroup) -> ClassicGroup {
     let is_reconciled = group.is_reconciled();
-    let mut classic = ClassicGroup::new(group.id(), ctx.now.unix_ms, ctx.memory);
+    let memory = ctx.memory.pool.charge(group.memory.owner(), 0);
+    let mut classic = ClassicGroup::new(group.id(), ctx.now.unix_ms, memory);
     classic.generation_id = group.epoch;
     classic.protocol_type = Some("consumer".to_owned());
     classic.update_memory();
@@ -145,7 +146,7 @@ pub(crate) fn downgrade(ctx: &mut Context<'_>, mut group: ConsumerGroup) -> Clas
             protocols: distinct(classic_metadata.supported_protocols),
             assignment: encode_assignment(assignment_version, &owned, ctx.topics),
             is_new: false,
-            memory: MemoryShare::new(ctx.memory, 0),
+            memory: ctx.memory.pool.charge(&metadata.owner, 0),
         };
         member.update_memory();
         classic.protocols.add(&member);

@@ -1,9 +1,11 @@
 //! The state shared by all queues in a partition, and the decision in progress.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use super::{JobKey, JobRecord, Reply};
-use crate::{MemoryBudget, Now, Token, memory::MemoryShare};
+use access::WorkOwner;
+
+use super::{JobKey, JobRecord, OwnerRules, Reply, memory::JobMemory};
+use crate::{Now, Token};
 
 /// Records to append, and replies to send once they are committed.
 #[derive(Debug, Default, PartialEq)]
@@ -19,10 +21,11 @@ pub struct JobsDecision {
 pub(super) struct QueueContext {
     /// The time of the current request.
     pub(super) now: Now,
-    /// The memory budget for all jobs on the broker.
-    pub(super) budget: MemoryBudget,
-    /// The portion of the budget that this partition's jobs use.
-    pub(super) memory: MemoryShare,
+    /// The user who has sent the current request. `None` for timers and for brokers.
+    pub(super) sender: Option<Arc<WorkOwner>>,
+    /// `None` if users have all permissions and no quotas.
+    pub(super) rules: Option<Arc<dyn OwnerRules>>,
+    pub(super) memory: JobMemory,
     pub(super) timers: JobTimers,
     /// The sequence number for the next job, queue or schedule.
     pub(super) next_number: u64,
@@ -39,6 +42,8 @@ impl QueueContext {
     }
 
     pub(super) fn take_decision(&mut self) -> JobsDecision {
+        self.sender = None;
+        self.memory.flush();
         std::mem::take(&mut self.decision)
     }
 
@@ -60,6 +65,9 @@ pub(super) struct JobTimers {
     pub(super) leases: BTreeMap<(i64, u64), JobKey>,
     /// Finished jobs, by the wall time at which their ids are forgotten.
     pub(super) finished: BTreeMap<(i64, u64), JobKey>,
+    /// Finished jobs whose owners lack memory, by the monotonic time at which they are forgotten.
+    /// They are also in `finished`.
+    pub(super) finished_early: BTreeMap<(i64, u64), JobKey>,
     /// Schedules, by wall time.
     pub(super) schedules: BTreeMap<(i64, u64), JobKey>,
 }
@@ -71,9 +79,9 @@ impl JobTimers {
         [&self.jobs, &self.schedules].into_iter().filter_map(first).min()
     }
 
-    /// Returns the earliest lease expiry on the monotonic clock.
-    pub(super) fn first_lease_ms(&self) -> Option<i64> {
-        self.leases.keys().next().map(|(ms, _)| *ms)
+    /// Returns the earliest deadline on the monotonic clock.
+    pub(super) fn first_monotonic_ms(&self) -> Option<i64> {
+        [&self.leases, &self.finished_early].into_iter().filter_map(|it| Some(it.keys().next()?.0)).min()
     }
 }
 

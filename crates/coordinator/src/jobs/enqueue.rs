@@ -1,12 +1,13 @@
 //! Adds jobs to a queue.
 
-use common::{Offset, TopicName};
+use common::{Offset, TopicName, pool::Owner};
 
 use super::{
     EnqueueJobs, JobBody, JobContent, JobRecord, JobState, Jobs, JobsError, QueueSettings, SourcePartition,
     StoredJob, StoredQueue,
     context::QueueContext,
     job::{Job, job_memory_bytes},
+    owners::pool_owner,
     queue::{Queue, queue_memory_bytes, remove_chunks},
 };
 use crate::JobId;
@@ -81,11 +82,8 @@ impl Jobs {
         let EnqueueJobs { queue, creates_queue, jobs, source } = request;
         let is_missing = creates_queue && !self.queues.contains_key(&queue);
         let created = if is_missing { self.create_queue(&queue, QueueSettings::default()) } else { Ok(()) };
-        let memory_bytes_max = self.memory_bytes_max;
         let found = match self.queues.get_mut(&queue) {
-            Some(found) => {
-                found.accept(&mut self.context, &jobs, source.as_ref(), memory_bytes_max).map(|()| found)
-            }
+            Some(found) => found.accept(&mut self.context, &jobs, source.as_ref()).map(|()| found),
             None => Err(created.err().unwrap_or(JobsError::UnknownQueue)),
         };
         let found = match found {
@@ -97,9 +95,11 @@ impl Jobs {
                 return Err(refused);
             }
         };
+        let owner =
+            if source.is_some() { pool_owner(found.owner.as_deref()) } else { self.context.sender_share() };
         let results = jobs.into_iter().map(|mut job| {
             if source.is_none() {
-                return found.enqueue(&mut self.context, job, memory_bytes_max);
+                return found.enqueue(&mut self.context, job, &owner);
             }
             // The read position proves that the record is new, so its job needs a unique id. Ids
             // can collide because a recreated topic reuses offsets, and because producers can
@@ -109,7 +109,7 @@ impl Jobs {
                 job.id = JobId::from(format!("{chosen}~{number}"));
                 number = number.wrapping_add(1);
             }
-            found.enqueue(&mut self.context, job, usize::MAX)
+            Ok(found.add_job(&mut self.context, job, &owner))
         });
         let results = results.collect();
         found.serve_workers(&mut self.context);
@@ -122,13 +122,12 @@ impl Jobs {
         name: &TopicName,
         settings: QueueSettings,
     ) -> Result<(), JobsError> {
-        let (bytes, max) = (queue_memory_bytes(name), self.memory_bytes_max);
-        if !self.context.budget.has_room(bytes, max) {
-            return Err(JobsError::MemoryExhausted { max });
-        }
-        self.context.memory.replace(0, bytes);
+        let (owner, share) = (self.context.sender.clone(), self.context.sender_share());
+        let bytes = queue_memory_bytes(name, owner.as_deref());
+        self.context.admit(&share, bytes)?;
+        self.context.memory.add(&share, bytes);
         let number = self.context.take_number();
-        let queue = Queue::new(name.clone(), StoredQueue { number, settings });
+        let queue = Queue::new(name.clone(), StoredQueue { number, settings, owner });
         self.context.record(queue.record());
         self.queues.insert(name.clone(), queue);
         Ok(())
@@ -140,7 +139,7 @@ impl Queue {
         &mut self,
         context: &mut QueueContext,
         new: NewJob,
-        memory_bytes_max: usize,
+        owner: &Owner,
     ) -> Result<JobStatus, JobsError> {
         if let Some(known) = self.status(&new.id) {
             let current = self.jobs.get(&new.id).map(|found| &found.job.content.body);
@@ -153,10 +152,15 @@ impl Queue {
                 && digest.is_none_or(|digest| digest == new.body.digest());
             return if is_same { Ok(known) } else { Err(JobsError::JobExists) };
         }
-        if !context.budget.has_room(job_memory_bytes(&new.id, &new.body), memory_bytes_max) {
+        if let Err(refused) = context.admit(owner, job_memory_bytes(&new.id, &new.body)) {
             remove_chunks(context, &new.body);
-            return Err(JobsError::MemoryExhausted { max: memory_bytes_max });
+            return Err(refused);
         }
+        Ok(self.add_job(context, new, owner))
+    }
+
+    /// Adds a job whose id is not in use.
+    fn add_job(&mut self, context: &mut QueueContext, new: NewJob, owner: &Owner) -> JobStatus {
         let now_ms = context.now.unix_ms;
         let run_at_ms = new.start.time_ms(now_ms);
         let content = JobContent {
@@ -168,11 +172,12 @@ impl Queue {
             expires_ms: new.expires_ms,
             max_attempts: new.max_attempts,
             order_key: new.order_key,
+            owner: owner.clone(),
         };
         context.record(JobRecord::Job(self.key(&new.id), Some(StoredJob::Active(content.clone()))));
         let state = self.insert(context, &new.id, Job::new(content));
         self.rates.enqueued.count(context.now);
-        Ok(JobStatus { id: new.id, state, run_at_ms: Some(run_at_ms), is_new: true })
+        JobStatus { id: new.id, state, run_at_ms: Some(run_at_ms), is_new: true }
     }
 
     /// Returns the status of a job that exists, or that has ended but whose id is still remembered.
@@ -195,7 +200,6 @@ impl Queue {
         context: &mut QueueContext,
         jobs: &[NewJob],
         source: Option<&SourceRange>,
-        memory_bytes_max: usize,
     ) -> Result<(), JobsError> {
         if self.settings.deliver_to.is_some() != source.is_some() {
             return Err(JobsError::Delivers);
@@ -205,9 +209,8 @@ impl Queue {
             return Err(JobsError::StalePosition);
         }
         let bytes = jobs.iter().map(|job| job_memory_bytes(&job.id, &job.body)).sum();
-        if !context.budget.has_room(bytes, memory_bytes_max) {
-            return Err(JobsError::MemoryExhausted { max: memory_bytes_max });
-        }
+        self.check_owner(context)?;
+        context.admit(&pool_owner(self.owner.as_deref()), bytes)?;
         self.positions.insert(source.partition, source.to);
         context.record(JobRecord::Position(self.name.clone(), source.partition, Some(source.to)));
         Ok(())

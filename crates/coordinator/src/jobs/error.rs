@@ -1,5 +1,8 @@
 //! Errors returned by queue requests.
 
+use std::time::Duration;
+
+use common::pool::Owner;
 use thiserror::Error;
 
 use crate::JobId;
@@ -46,15 +49,29 @@ pub enum JobsError {
     /// The lease no longer holds any of the jobs.
     #[error("the lease has expired, and its jobs are available to other workers")]
     LeaseExpired,
-    /// The memory for jobs is exhausted.
+    /// A share of the memory for jobs is exhausted.
     #[error(
-        "the jobs on this broker use all {max} bytes of `group.coordinator.memory.max.bytes`; \
-         finish or delete jobs, or raise the limit"
+        "the jobs of {owner} use {held} bytes on this broker, and no more fit into their share of the \
+         {max} bytes of `group.coordinator.memory.max.bytes`; finish or delete jobs, or raise the limit"
     )]
     MemoryExhausted {
-        /// The maximum, in bytes.
+        /// The party that is charged.
+        owner: Owner,
+        /// Its memory, in bytes.
+        held: usize,
+        /// The size of the pool, in bytes.
         max: usize,
     },
+    /// The sender has exhausted its `producer_byte_rate`.
+    #[error("the quota `producer_byte_rate` is exhausted")]
+    QuotaExceeded {
+        /// The time after which the request can succeed.
+        wait: Duration,
+    },
+    /// The owner of a schedule or a delay topic was deleted, lacks a permission, or has exhausted a
+    /// quota.
+    #[error("{0}")]
+    Paused(String),
     /// Too many workers are waiting for jobs from the queue.
     #[error("{max} workers are already waiting for jobs from this queue, which is the maximum")]
     TooManyWorkers {

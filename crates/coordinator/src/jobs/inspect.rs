@@ -1,15 +1,17 @@
 //! Describes queues and jobs.
 
-use std::sync::Arc;
+use std::{ops::Bound, sync::Arc};
 
+use access::WorkOwner;
 use common::TopicName;
 
 use super::{
-    JobBody, JobCounts, JobPhase, JobState, Jobs, JobsError, ListJobs, QueueSettings,
+    JobBody, JobCounts, JobPhase, JobState, Jobs, JobsError, ListJobs, ListQueues, QueueSettings,
+    context::QueueContext,
     job::{JobPlace, PAGE_BYTES},
     queue::Queue,
 };
-use crate::{JobId, Now};
+use crate::JobId;
 
 /// A queue.
 #[derive(Debug, Clone, PartialEq)]
@@ -18,6 +20,10 @@ pub struct QueueDescription {
     pub name: TopicName,
     /// The settings.
     pub settings: QueueSettings,
+    /// The user for whom a delay topic's queue delivers records.
+    pub owner: Option<Arc<WorkOwner>>,
+    /// Why a delay topic's queue cannot read or deliver records now.
+    pub pause_reason: Option<String>,
     /// The number of jobs in each state.
     pub counts: JobCounts,
     /// The number of workers that are waiting for jobs.
@@ -78,14 +84,18 @@ pub struct JobPage {
 }
 
 impl Jobs {
-    pub(super) fn describe_queues(&mut self) -> Vec<QueueDescription> {
-        let now = self.context.now;
-        self.queues.values_mut().map(|queue| queue.describe(now)).collect()
+    pub(super) fn describe_queues(&mut self, request: &ListQueues) -> Vec<QueueDescription> {
+        let start = request.after.clone().map_or(Bound::Unbounded, Bound::Excluded);
+        let queues = self.queues.range_mut((start, Bound::Unbounded)).map(|(_, queue)| queue);
+        let listed = queues.filter(|queue| !request.only_delay_topics || queue.settings.deliver_to.is_some());
+        listed.take(request.limit).map(|queue| queue.describe(&mut self.context)).collect()
     }
 
     pub(super) fn describe_queue(&mut self, name: &TopicName) -> Result<QueueDescription, JobsError> {
-        let now = self.context.now;
-        self.queues.get_mut(name).map(|queue| queue.describe(now)).ok_or(JobsError::UnknownQueue)
+        self.queues
+            .get_mut(name)
+            .map(|queue| queue.describe(&mut self.context))
+            .ok_or(JobsError::UnknownQueue)
     }
 
     pub(super) fn describe_job(&self, queue: &TopicName, id: &JobId) -> Result<JobDescription, JobsError> {
@@ -117,10 +127,14 @@ impl Jobs {
 }
 
 impl Queue {
-    pub(super) fn describe(&mut self, now: Now) -> QueueDescription {
+    fn describe(&mut self, context: &mut QueueContext) -> QueueDescription {
+        let (now, delivers) = (context.now, self.settings.deliver_to.is_some());
+        let pause = if delivers { self.readable_records(context).err() } else { None };
         QueueDescription {
             name: self.name.clone(),
             settings: self.settings.clone(),
+            owner: self.owner.clone().filter(|_| delivers),
+            pause_reason: pause.map(|error| error.to_string()),
             counts: self.counts,
             waiting_workers: self.waiting.len(),
             ready_since_ms: self.ready_since.first().map(|(ms, _)| *ms),

@@ -1,24 +1,30 @@
 //! The queues of one partition of `__jobs`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
-use common::{Offset, TopicId, TopicName};
+use access::WorkOwner;
+use common::{Offset, PrincipalName, TopicId, TopicName, pool::Pool};
 
 use super::{
-    JobRecord, JobsDecision, JobsError, Reply, Request,
+    JobRecord, JobsDecision, JobsError, OtherJobs, OwnerRules, Reply, Request,
     context::{JobTimers, QueueContext},
     load::Loading,
+    memory::JobMemory,
+    owners::OVERDRAFT_BYTES,
     queue::Queue,
 };
-use crate::{MemoryBudget, Now, Token, memory::MemoryShare};
+use crate::{Now, Token};
 
 /// The queues of one partition of `__jobs`, with their jobs.
 #[derive(Debug)]
 pub struct Jobs {
     pub(super) queues: BTreeMap<TopicName, Queue>,
     pub(super) context: QueueContext,
-    /// The memory limit for all jobs on the broker, in bytes.
-    pub(super) memory_bytes_max: usize,
+    /// The bytes that users have written since they exhausted their quotas.
+    pub(super) overdrafts: BTreeMap<PrincipalName, usize>,
     pub(super) loading: Loading,
     /// Deleted queues whose jobs have yet to be removed.
     pub(super) deleted: VecDeque<Queue>,
@@ -29,12 +35,13 @@ pub struct Jobs {
 }
 
 impl Jobs {
-    /// Creates a partition without queues. All partitions of a broker share `budget`.
-    pub fn new(memory_bytes_max: usize, budget: &MemoryBudget) -> Self {
+    /// Creates a partition without queues. All partitions of a broker share `pool`.
+    pub fn new(memory_bytes_max: usize, pool: &Pool) -> Self {
         let context = QueueContext {
             now: Now { monotonic_ms: 0, unix_ms: 0, is_confirmed: false },
-            budget: budget.clone(),
-            memory: MemoryShare::new(budget, 0),
+            sender: None,
+            rules: None,
+            memory: JobMemory::new(pool, memory_bytes_max),
             timers: JobTimers::default(),
             next_number: 1,
             decision: JobsDecision::default(),
@@ -42,7 +49,7 @@ impl Jobs {
         Self {
             queues: BTreeMap::new(),
             context,
-            memory_bytes_max,
+            overdrafts: BTreeMap::new(),
             loading: Loading::default(),
             deleted: VecDeque::new(),
             garbage: VecDeque::new(),
@@ -50,14 +57,30 @@ impl Jobs {
         }
     }
 
-    /// Sets the memory limit for all jobs on the broker, in bytes.
-    pub fn set_memory_bytes_max(&mut self, memory_bytes_max: usize) {
-        self.memory_bytes_max = memory_bytes_max;
+    /// Applies the permissions and quotas of users. Without rules, only their shares apply.
+    #[must_use]
+    pub fn with_rules(mut self, rules: Option<Arc<dyn OwnerRules>>) -> Self {
+        self.context.rules = rules;
+        self
     }
 
-    /// Handles a request. The reply may be part of a later decision.
-    pub fn handle(&mut self, token: Token, request: Request, now: Now) -> JobsDecision {
+    /// Sets the memory limit for all jobs on the broker, in bytes.
+    pub fn set_memory_bytes_max(&mut self, memory_bytes_max: usize) {
+        self.context.memory.max_bytes = memory_bytes_max;
+    }
+
+    /// Handles a request. The reply may be part of a later decision. `sender` owns what the request
+    /// creates, and is `None` for the cluster itself.
+    pub fn handle(
+        &mut self,
+        token: Token,
+        sender: Option<Arc<WorkOwner>>,
+        request: Request,
+        now: Now,
+    ) -> JobsDecision {
         self.set_time(now);
+        self.context.sender = sender;
+        let (all, errors) = (JobRecord::size_bytes, JobRecord::error_bytes);
         let reply = match request {
             Request::TakeJobs(request) => {
                 self.take(token, request);
@@ -65,7 +88,7 @@ impl Jobs {
             }
             Request::PutQueue(request) => Reply::PutQueue(self.put_queue(&request)),
             Request::DeleteQueue(request) => Reply::DeleteQueue(self.delete_queue(&request.queue)),
-            Request::ListQueues(_) => Reply::ListQueues(self.describe_queues()),
+            Request::ListQueues(request) => Reply::ListQueues(self.describe_queues(&request)),
             Request::DescribeQueue(request) => Reply::DescribeQueue(self.describe_queue(&request.queue)),
             Request::EnqueueJobs(request) => {
                 for job in &request.jobs {
@@ -81,30 +104,45 @@ impl Jobs {
                 self.return_jobs(&request);
                 Reply::ReturnJobs(())
             }
-            Request::AckJobs(request) => Reply::AckJobs(self.acknowledge(&request)),
-            Request::FailJobs(request) => Reply::FailJobs(self.fail(&request)),
-            Request::ChangeJob(request) => Reply::ChangeJob(self.change(&request)),
+            Request::AckJobs(request) => {
+                let overdraft = if request.others == OtherJobs::Keep { usize::MAX } else { OVERDRAFT_BYTES };
+                Reply::AckJobs(self.metered(overdraft, errors, |it| it.acknowledge(&request)))
+            }
+            Request::FailJobs(request) => {
+                Reply::FailJobs(self.metered(OVERDRAFT_BYTES, errors, |it| it.fail(&request)))
+            }
+            Request::ChangeJob(request) => Reply::ChangeJob(self.metered(0, all, |it| it.change(&request))),
             Request::CancelJob(request) => Reply::CancelJob(self.cancel(&request.queue, &request.id)),
             Request::DescribeJob(request) => {
                 Reply::DescribeJob(self.describe_job(&request.queue, &request.id))
             }
             Request::ListJobs(request) => Reply::ListJobs(self.list(&request)),
-            Request::RedriveJobs(request) => Reply::RedriveJobs(self.redrive(&request)),
+            Request::RedriveJobs(request) => {
+                let overdraft = if request.is_dry_run { usize::MAX } else { 0 };
+                Reply::RedriveJobs(self.metered(overdraft, all, |it| it.redrive(&request)))
+            }
             Request::BeginUpload(request) => {
                 self.loading.begin_upload(request.upload, request.chunks, now);
                 Reply::BeginUpload(())
             }
-            Request::PutSchedule(request) => Reply::PutSchedule(self.put_schedule(request)),
+            Request::PutSchedule(request) => {
+                Reply::PutSchedule(self.metered(OVERDRAFT_BYTES, all, |it| it.put_schedule(request)))
+            }
             Request::DeleteSchedule(request) => {
                 Reply::DeleteSchedule(self.delete_schedule(&request.queue, &request.name))
             }
-            Request::ListSchedules(request) => Reply::ListSchedules(self.list_schedules(&request.queue)),
+            Request::ListSchedules(request) => Reply::ListSchedules(self.list_schedules(&request)),
+            Request::CountReadable(request) => Reply::CountReadable(self.count_readable(&request.queue)),
             Request::FetchPositions(request) => {
                 Reply::FetchPositions(self.positions(&request.queue, request.topic_id))
             }
         };
         self.context.reply(token, reply);
         self.end_decision()
+    }
+
+    fn count_readable(&mut self, queue: &TopicName) -> Result<usize, JobsError> {
+        self.queues.get(queue).ok_or(JobsError::UnknownQueue)?.readable_records(&mut self.context)
     }
 
     fn positions(&self, queue: &TopicName, topic_id: TopicId) -> Result<Vec<(i32, Offset)>, JobsError> {

@@ -9,8 +9,8 @@ use super::{
     BodyChunk, ChunkState, JobBody, JobKey, JobPhase, JobProgress, JobRecord, Jobs, JobsDecision, Schedule,
     SourcePartition, StoredJob,
     job::Job,
-    queue::{IndexEntries, Queue, REMEMBERED_MS, queue_memory_bytes},
-    schedule::schedule_memory_bytes,
+    owners::pool_owner,
+    queue::{IndexEntries, Queue, REMEMBERED_MS},
 };
 use crate::{JobId, Now};
 
@@ -173,8 +173,9 @@ impl Jobs {
         for upload in self.loading.uploads.values_mut() {
             upload.ends_ms = now.monotonic_ms.saturating_add(UPLOAD_MS_MAX);
         }
-        let bytes = self.queues.keys().map(queue_memory_bytes).sum();
-        self.context.memory.replace(0, bytes);
+        for queue in self.queues.values() {
+            self.context.memory.add(&pool_owner(queue.owner.as_deref()), queue.memory_bytes());
+        }
         let mut entries = IndexEntries::default();
         for (name, jobs) in std::mem::take(&mut self.loading.jobs) {
             for (PrefixedId { id, .. }, job) in jobs {
@@ -188,10 +189,7 @@ impl Jobs {
         for (key, schedule) in std::mem::take(&mut self.loading.schedules) {
             match self.queues.get_mut(&key.queue) {
                 Some(queue) if queue.number < schedule.number => {
-                    let timer = (schedule.next_ms, schedule.number);
-                    self.context.timers.schedules.insert(timer, key.clone());
-                    self.context.memory.replace(0, schedule_memory_bytes(&key.id, &schedule.body));
-                    queue.schedules.insert(key.id, schedule);
+                    queue.insert_schedule(&mut self.context, key.id, schedule);
                 }
                 _ => self.garbage.push_back(JobRecord::Schedule(key, None)),
             }

@@ -8,8 +8,8 @@ use super::{
     ChangeJob, ChunkState, JobBody, JobKey, JobPhase, JobPlace, JobRecord, JobResult, JobState, JobStatus,
     Jobs, JobsError, PutQueue, QueueDescription, QueueSettings, RedriveJobs, Reply, StoredJob,
     context::QueueContext,
+    owners::pool_owner,
     queue::{Queue, queue_memory_bytes},
-    schedule::schedule_memory_bytes,
 };
 use crate::JobId;
 
@@ -35,13 +35,19 @@ impl Jobs {
         let queue = self.queues.get_mut(name).ok_or(JobsError::UnknownQueue)?;
         let mut settings = queue.settings.clone();
         changes.apply(&mut settings);
-        if deliver_to.is_some() {
-            if settings.deliver_to.is_none() {
-                queue.start_delivery(&mut self.context)?;
-            }
+        let has_new_owner = deliver_to.is_some() && queue.owner != self.context.sender;
+        if has_new_owner {
+            let bytes = queue_memory_bytes(name, self.context.sender.as_deref());
+            self.context.admit_replacement(queue.owner.as_deref(), queue.memory_bytes(), bytes)?;
+        }
+        if deliver_to.is_some() && *deliver_to != settings.deliver_to {
+            queue.prepare_target(&mut self.context)?;
             settings.deliver_to.clone_from(deliver_to);
         }
-        if settings != queue.settings {
+        if has_new_owner {
+            queue.take_over(&mut self.context);
+        }
+        if has_new_owner || settings != queue.settings {
             let before = std::mem::replace(&mut queue.settings, settings);
             self.context.record(queue.record());
             if !queue.settings.has_order_of(&before) {
@@ -56,11 +62,10 @@ impl Jobs {
     pub(super) fn delete_queue(&mut self, name: &TopicName) -> Result<(), JobsError> {
         let mut queue = self.queues.remove(name).ok_or(JobsError::UnknownQueue)?;
         self.context.record(JobRecord::Queue(name.clone(), None));
-        self.context.memory.replace(queue_memory_bytes(name), 0);
+        self.context.memory.remove(&pool_owner(queue.owner.as_deref()), queue.memory_bytes());
         queue.refuse_workers(&mut self.context, &JobsError::UnknownQueue);
-        for (id, schedule) in std::mem::take(&mut queue.schedules) {
-            self.context.timers.schedules.remove(&(schedule.next_ms, schedule.number));
-            self.context.memory.replace(schedule_memory_bytes(&id, &schedule.body), 0);
+        while let Some(id) = queue.schedules.keys().next().cloned() {
+            queue.remove_schedule(&mut self.context, &id);
             self.garbage.push_back(JobRecord::Schedule(queue.key(&id), None));
         }
         // A new queue with this name must not resume from these offsets, even after a failover.
@@ -146,9 +151,9 @@ impl Jobs {
 }
 
 impl Queue {
-    /// Converts a worker queue to a delay topic's queue, whose records must never reach a worker.
-    fn start_delivery(&mut self, context: &mut QueueContext) -> Result<(), JobsError> {
-        if !self.jobs.is_empty() || !self.schedules.is_empty() {
+    /// Prepares for a new target. The records must reach neither a worker nor the former target.
+    fn prepare_target(&mut self, context: &mut QueueContext) -> Result<(), JobsError> {
+        if self.settings.deliver_to.is_none() && (!self.jobs.is_empty() || !self.schedules.is_empty()) {
             return Err(JobsError::HasJobs);
         }
         self.refuse_workers(context, &JobsError::Delivers);
@@ -187,7 +192,7 @@ impl Queue {
 
     /// Fails the requests of all waiting workers.
     fn refuse_workers(&mut self, context: &mut QueueContext, error: &JobsError) {
-        while let Some((token, _)) = self.waiting.remove_first() {
+        while let Some((token, ..)) = self.waiting.remove_first() {
             context.reply(token, Reply::TakeJobs(Err(error.clone())));
         }
     }

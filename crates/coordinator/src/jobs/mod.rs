@@ -6,6 +6,7 @@
 //!
 //! - `queue.rs` holds a queue's jobs and their indexes, and `job.rs` defines the job order.
 //! - `enqueue.rs`, `take.rs` and `settle.rs` follow a job from its producer to its end.
+//! - `owners.rs` checks the permissions and quotas of users, and `memory.rs` their shares.
 //! - `tick.rs` handles timers, and `load.rs` rebuilds the state after a failover.
 //! - `tests.rs` checks random histories, including failovers, against a simple model.
 
@@ -19,6 +20,8 @@ mod job;
 mod jobs;
 mod load;
 mod manage;
+mod memory;
+mod owners;
 mod queue;
 mod rates;
 mod records;
@@ -40,17 +43,18 @@ pub use inspect::{JobDescription, JobDetails, JobPage, QueueDescription};
 pub use job::{JobPlace, JobState};
 pub use jobs::Jobs;
 pub use manage::RedrivenJobs;
+pub use owners::{OwnerRules, Throttled};
 pub use queue::JobCounts;
 pub use records::{
     BodyChunk, ChunkState, FinishedJob, JobBody, JobContent, JobFailure, JobKey, JobLease, JobPhase,
     JobProgress, JobRecord, JobResult, PartitionCounts, SourcePartition, StoredBody, StoredJob, StoredQueue,
 };
 pub use requests::{
-    AckJobs, BeginUpload, Call, CancelJob, ChangeJob, DeleteQueue, DeleteSchedule, DescribeJob,
-    DescribeQueue, EnqueueJobs, FailJobs, FetchPositions, ListJobs, ListQueues, ListSchedules, PutQueue,
-    PutSchedule, RedriveJobs, Reply, Request, ReturnJobs, StopWaiting, TakeJobs,
+    AckJobs, BeginUpload, Call, CancelJob, ChangeJob, CountReadable, DeleteQueue, DeleteSchedule,
+    DescribeJob, DescribeQueue, EnqueueJobs, FailJobs, FetchPositions, ListJobs, ListQueues, ListSchedules,
+    PutQueue, PutSchedule, RedriveJobs, Reply, Request, ReturnJobs, StopWaiting, TakeJobs,
 };
-pub use schedule::{Recurrence, Schedule};
+pub use schedule::{Recurrence, Schedule, ScheduleDescription};
 pub use settings::{QueueChanges, QueueSettings};
 pub use settle::{AckedJobs, OtherJobs};
 pub use take::TakenJob;

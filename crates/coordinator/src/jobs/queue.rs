@@ -6,8 +6,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem::take,
+    sync::Arc,
 };
 
+use access::WorkOwner;
 use common::{Offset, TopicName};
 
 use super::{
@@ -22,6 +24,13 @@ use crate::{JobId, Now};
 
 /// How long the id of a finished job is remembered, in ms.
 pub(super) const REMEMBERED_MS: i64 = 300_000;
+
+/// How long the id is remembered if its owner is short of memory, in ms. This covers the retries of
+/// brokers, and keeps ended jobs from blocking new ones.
+const REMEMBERED_MS_MIN: i64 = 30_000;
+
+/// An owner is short of memory if its room is less than this and than half of the pool, in bytes.
+const SHORT_ROOM_BYTES: usize = 64 << 20;
 
 /// The memory overhead of a remembered job id, excluding its text, in bytes.
 const FINISHED_BYTES: usize = 384;
@@ -78,6 +87,10 @@ pub(super) struct Queue {
     pub(super) name: TopicName,
     pub(super) number: u64,
     pub(super) settings: QueueSettings,
+    /// See [`StoredQueue::owner`].
+    pub(super) owner: Option<Arc<WorkOwner>>,
+    /// The memory of the jobs that have not ended, in bytes.
+    pub(super) job_bytes: usize,
     /// The jobs are boxed because B-tree nodes move their values, and are often half empty.
     pub(super) jobs: BTreeMap<JobId, Box<IndexedJob>>,
     /// Jobs that have ended and whose ids are still remembered.
@@ -94,17 +107,21 @@ pub(super) struct Queue {
     /// Workers waiting for jobs, in order of arrival.
     pub(super) waiting: WaitingWorkers,
     pub(super) schedules: BTreeMap<JobId, Schedule>,
+    /// The schedules that are due but paused, with the wall time of their next attempt in ms.
+    pub(super) postponed: BTreeMap<JobId, i64>,
     /// The next offsets to read from a delay topic.
     pub(super) positions: BTreeMap<SourcePartition, Offset>,
     pub(super) rates: JobRates,
 }
 
 impl Queue {
-    pub(super) fn new(name: TopicName, StoredQueue { number, settings }: StoredQueue) -> Self {
+    pub(super) fn new(name: TopicName, StoredQueue { number, settings, owner }: StoredQueue) -> Self {
         Self {
             name,
             number,
             settings,
+            owner,
+            job_bytes: 0,
             jobs: BTreeMap::new(),
             finished: BTreeMap::new(),
             order: BTreeMap::new(),
@@ -114,6 +131,7 @@ impl Queue {
             counts: JobCounts::default(),
             waiting: WaitingWorkers::default(),
             schedules: BTreeMap::new(),
+            postponed: BTreeMap::new(),
             positions: BTreeMap::new(),
             rates: JobRates::default(),
         }
@@ -123,9 +141,15 @@ impl Queue {
         JobKey { queue: self.name.clone(), id: id.clone() }
     }
 
+    /// Returns the memory of the queue itself, in bytes.
+    pub(super) fn memory_bytes(&self) -> usize {
+        queue_memory_bytes(&self.name, self.owner.as_deref())
+    }
+
     /// Returns the log record that describes the queue.
     pub(super) fn record(&self) -> JobRecord {
-        let stored = StoredQueue { number: self.number, settings: self.settings.clone() };
+        let stored =
+            StoredQueue { number: self.number, settings: self.settings.clone(), owner: self.owner.clone() };
         JobRecord::Queue(self.name.clone(), Some(stored))
     }
 
@@ -174,7 +198,7 @@ impl Queue {
     }
 
     /// Counts a job and its memory, and adds it to the indexes of leases.
-    fn register(&mut self, context: &mut QueueContext, id: &JobId, job: Job) -> Box<IndexedJob> {
+    fn register(&mut self, context: &mut QueueContext, id: &JobId, mut job: Job) -> Box<IndexedJob> {
         let (place, timer) = (job.place(&self.settings, context.now), job.timer(context.now));
         if let Some(JobTimer::Lease(ms)) = timer {
             context.timers.leases.insert((ms, place.number), self.key(id));
@@ -188,7 +212,9 @@ impl Queue {
         if job.progress.phase == JobPhase::Waiting && job.progress.attempt > 0 {
             self.retries.extend(job.key_order().map(|order| (order, job.progress.run_at_ms)));
         }
-        context.memory.replace(0, job.memory_bytes(id));
+        let bytes = job.memory_bytes(id);
+        job.content.owner = context.memory.add(&job.content.owner, bytes);
+        self.job_bytes = self.job_bytes.saturating_add(bytes);
         Box::new(IndexedJob { job, place, timer })
     }
 
@@ -210,7 +236,9 @@ impl Queue {
         if let Some(order) = job.key_order() {
             self.retries.remove(&order);
         }
-        context.memory.replace(job.memory_bytes(id), 0);
+        let bytes = job.memory_bytes(id);
+        context.memory.remove(&job.content.owner, bytes);
+        self.job_bytes = self.job_bytes.saturating_sub(bytes);
         self.order.remove(&place);
         Some(job)
     }
@@ -248,8 +276,9 @@ impl Queue {
             finished_ms: context.now.unix_ms,
             digest: Some(job.content.body.digest()),
             lease: job.progress.lease,
+            owner: job.content.owner.clone(),
         };
-        context.record(JobRecord::Job(self.key(id), Some(StoredJob::Finished(finished))));
+        context.record(JobRecord::Job(self.key(id), Some(StoredJob::Finished(finished.clone()))));
         if job.has_progress_record {
             context.record(JobRecord::Progress(self.key(id), None));
         }
@@ -261,10 +290,14 @@ impl Queue {
     }
 
     /// Adds the id of a finished job.
-    pub(super) fn remember(&mut self, context: &mut QueueContext, id: &JobId, finished: FinishedJob) {
+    pub(super) fn remember(&mut self, context: &mut QueueContext, id: &JobId, mut finished: FinishedJob) {
         let forgotten_ms = finished.finished_ms.saturating_add(REMEMBERED_MS);
         context.timers.finished.insert((forgotten_ms, finished.number), self.key(id));
-        context.memory.replace(0, finished_memory_bytes(id));
+        finished.owner = context.memory.add(&finished.owner, finished_memory_bytes(id));
+        if context.memory.room(&finished.owner) < SHORT_ROOM_BYTES.min(context.memory.max_bytes / 2) {
+            let early_ms = context.now.monotonic_ms.saturating_add(REMEMBERED_MS_MIN);
+            context.timers.finished_early.insert((early_ms, finished.number), self.key(id));
+        }
         if let Some(lease) = finished.lease {
             self.leases.entry(lease).or_default().insert(id.clone());
         }
@@ -286,7 +319,7 @@ impl Queue {
         if let Some(lease) = finished.lease {
             self.leave_lease(lease, id);
         }
-        context.memory.replace(finished_memory_bytes(id), 0);
+        context.memory.remove(&finished.owner, finished_memory_bytes(id));
         true
     }
 
@@ -303,8 +336,8 @@ impl Queue {
 }
 
 /// Returns the memory used by a queue, excluding its jobs, in bytes.
-pub(super) fn queue_memory_bytes(name: &TopicName) -> usize {
-    QUEUE_BYTES.saturating_add(name.as_str().len())
+pub(super) fn queue_memory_bytes(name: &TopicName, owner: Option<&WorkOwner>) -> usize {
+    QUEUE_BYTES + name.as_str().len() + owner.map_or(0, WorkOwner::size_bytes)
 }
 
 fn finished_memory_bytes(id: &JobId) -> usize {

@@ -6,12 +6,16 @@
 
 use std::sync::Arc;
 
+use access::WorkOwner;
 use bytes::Bytes;
-use common::{Fnv1a, Offset, TopicId, TopicName};
+use common::{Fnv1a, Offset, TopicId, TopicName, pool::Owner};
 use uuid::Uuid;
 
 use super::{QueueSettings, Schedule};
 use crate::JobId;
+
+/// The approximate size of a record without its id, body, error and owner, in bytes.
+const RECORD_BYTES: usize = 128;
 
 /// The key that identifies a job or a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +43,27 @@ pub enum JobRecord {
     Chunk(BodyChunk, ChunkState),
 }
 
+impl JobRecord {
+    /// Returns the approximate size in the log, in bytes.
+    pub(super) fn size_bytes(&self) -> usize {
+        let variable = match self {
+            Self::Job(key, Some(StoredJob::Active(job))) => key.id.as_str().len() + job.body.inline_bytes(),
+            Self::Schedule(key, Some(schedule)) => schedule.variable_bytes(&key.id),
+            Self::Job(key, _) | Self::Progress(key, _) | Self::Schedule(key, _) => key.id.as_str().len(),
+            Self::Queue(..) | Self::Position(..) | Self::Chunk(..) => 0,
+        };
+        RECORD_BYTES + variable + self.error_bytes()
+    }
+
+    /// Returns the size of the error message in the record, in bytes.
+    pub(super) fn error_bytes(&self) -> usize {
+        match self {
+            Self::Progress(_, Some(JobProgress { failure: Some(failure), .. })) => failure.error.len(),
+            _ => 0,
+        }
+    }
+}
+
 /// A queue in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredQueue {
@@ -46,6 +71,8 @@ pub struct StoredQueue {
     pub number: u64,
     /// The settings.
     pub settings: QueueSettings,
+    /// The user who last set the target, or else the creator. `None` for the cluster itself.
+    pub owner: Option<Arc<WorkOwner>>,
 }
 
 /// A job in the log.
@@ -87,6 +114,8 @@ pub struct JobContent {
     pub max_attempts: Option<u32>,
     /// The hash of a delayed record's key. Jobs with equal hashes do not overtake each other.
     pub order_key: Option<u64>,
+    /// The party that is charged for the job's memory.
+    pub owner: Owner,
 }
 
 /// The body of a job.
@@ -235,7 +264,7 @@ pub struct JobFailure {
 }
 
 /// A job that has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FinishedJob {
     /// The job's sequence number.
     pub number: u64,
@@ -248,6 +277,8 @@ pub struct FinishedJob {
     pub digest: Option<u64>,
     /// The last lease. Its worker can repeat the acknowledgement.
     pub lease: Option<JobLease>,
+    /// The party that is charged for the memory of the id.
+    pub owner: Owner,
 }
 
 /// How a job ended.

@@ -6,8 +6,8 @@ use uuid::Uuid;
 
 use super::{
     AckedJobs, JobDescription, JobLease, JobPage, JobPlace, JobStart, JobState, JobStatus, JobsError, NewJob,
-    OtherJobs, PartitionCounts, QueueChanges, QueueDescription, Recurrence, RedrivenJobs, Schedule,
-    SourceRange, TakenJob,
+    OtherJobs, PartitionCounts, QueueChanges, QueueDescription, Recurrence, RedrivenJobs,
+    ScheduleDescription, SourceRange, TakenJob,
 };
 use crate::{JobId, calls::calls};
 
@@ -18,7 +18,8 @@ pub struct PutQueue {
     pub queue: TopicName,
     /// The changes. New queues start with the defaults.
     pub changes: QueueChanges,
-    /// For the queue of a delay topic: the topic to which its jobs are delivered.
+    /// For the queue of a delay topic: the topic to which its jobs are delivered. The sender
+    /// becomes the owner of the delivery.
     pub deliver_to: Option<TopicName>,
 }
 
@@ -29,9 +30,24 @@ pub struct DeleteQueue {
     pub queue: TopicName,
 }
 
-/// Describes all queues.
+/// Describes queues in the order of their names.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ListQueues;
+pub struct ListQueues {
+    /// List only queues after this one.
+    pub after: Option<TopicName>,
+    /// The maximum number of queues.
+    pub limit: usize,
+    /// Whether to list only the queues of delay topics.
+    pub only_delay_topics: bool,
+}
+
+impl ListQueues {
+    /// Describes all queues.
+    pub const ALL: Self = Self { after: None, limit: usize::MAX, only_delay_topics: false };
+
+    /// Describes the queues of all delay topics.
+    pub const DELAY_TOPICS: Self = Self { after: None, limit: usize::MAX, only_delay_topics: true };
+}
 
 /// Describes a queue.
 #[derive(Debug, Clone, PartialEq)]
@@ -67,8 +83,8 @@ pub struct TakeJobs {
     pub lease_ms: i64,
     /// Whether to hold the reply until a job is ready or [`StopWaiting`] arrives.
     pub waits: bool,
-    /// Whether the jobs are taken for delivery to the queue's target topic.
-    pub is_delivery: bool,
+    /// For a delivery, the topic to which the jobs are written. It must be the queue's target.
+    pub deliver_to: Option<TopicName>,
     /// For a delivery, the current numbers of partitions. `None` if the target does not exist.
     pub partitions: Option<PartitionCounts>,
 }
@@ -196,7 +212,7 @@ pub struct BeginUpload {
     pub chunks: u32,
 }
 
-/// Creates or replaces a schedule.
+/// Creates or replaces a schedule. The sender becomes its owner.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PutSchedule {
     /// The queue.
@@ -227,6 +243,17 @@ pub struct DeleteSchedule {
 pub struct ListSchedules {
     /// The queue.
     pub queue: TopicName,
+    /// List only schedules whose names sort after this one.
+    pub after: Option<JobId>,
+    /// The maximum number of schedules.
+    pub limit: usize,
+}
+
+/// Returns how many records a queue can read from its delay topic now, or why it must wait.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CountReadable {
+    /// The queue.
+    pub queue: TopicName,
 }
 
 /// Returns the next offsets that a queue reads from a delay topic.
@@ -255,8 +282,9 @@ calls! {
     ListJobs => Result<JobPage, JobsError>,
     RedriveJobs => Result<RedrivenJobs, JobsError>,
     BeginUpload => (),
-    PutSchedule => Result<Schedule, JobsError>,
+    PutSchedule => Result<ScheduleDescription, JobsError>,
     DeleteSchedule => Result<(), JobsError>,
-    ListSchedules => Result<Vec<(JobId, Schedule)>, JobsError>,
+    ListSchedules => Result<Vec<ScheduleDescription>, JobsError>,
+    CountReadable => Result<usize, JobsError>,
     FetchPositions => Result<Vec<(i32, Offset)>, JobsError>,
 }

@@ -54,11 +54,7 @@ impl Jobs {
 
     pub(super) fn fail(&mut self, request: &FailJobs) -> Result<Vec<JobStatus>, JobsError> {
         let queue = self.queues.get_mut(&request.queue).ok_or(JobsError::UnknownQueue)?;
-        // Reporting a failure must succeed even if the error message does not fit in memory.
-        let bytes = request.error.len().saturating_mul(queue.taken_by(request.lease).len());
-        let has_room = self.context.budget.has_room(bytes, self.memory_bytes_max);
-        let error = if has_room { request.error.as_str() } else { OMITTED };
-        let failed = queue.fail(&mut self.context, request, error);
+        let failed = queue.fail(&mut self.context, request);
         queue.serve_workers(&mut self.context);
         Ok(failed)
     }
@@ -151,13 +147,16 @@ impl Queue {
 
     /// Ends attempts. Skips jobs that the worker no longer holds, so that the request can be
     /// repeated.
-    fn fail(&mut self, context: &mut QueueContext, request: &FailJobs, error: &str) -> Vec<JobStatus> {
+    fn fail(&mut self, context: &mut QueueContext, request: &FailJobs) -> Vec<JobStatus> {
         let ids = self.selected(request.lease, request.jobs.as_deref()).unwrap_or_default();
         let mut failed = Vec::new();
         for id in ids {
             if !self.holds(request.lease, &id) {
                 continue;
             }
+            // Reporting a failure must succeed even if the error message does not fit in memory.
+            let room = self.jobs.get(&id).map_or(0, |found| context.memory.room(&found.job.content.owner));
+            let error = if request.error.len() <= room { request.error.as_str() } else { OMITTED };
             self.rates.failed.count(context.now);
             self.update(context, &id, |job, settings, now| {
                 if request.is_final || job.is_last_attempt(settings) {

@@ -15,6 +15,13 @@ use crate::{JobId, Token};
 /// The maximum number of waiting workers per queue.
 const WAITING_MAX: usize = 10_000;
 
+/// The number of workers that can wait for a queue without room in their share. A user whose share
+/// is full of jobs needs workers to get rid of them.
+const WAITING_MIN: usize = 100;
+
+/// The memory of a waiting worker, in bytes.
+const WAITING_BYTES: usize = 1_024;
+
 /// A leased job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakenJob {
@@ -76,11 +83,12 @@ impl Jobs {
 
 impl Queue {
     fn take(&mut self, context: &mut QueueContext, token: Token, request: TakeJobs) {
-        if self.settings.deliver_to.is_some() != request.is_delivery {
+        if self.settings.deliver_to != request.deliver_to {
             return context.reply(token, Reply::TakeJobs(Err(JobsError::Delivers)));
         }
-        self.detach_expired(context, request.lease);
-        // The response to an earlier attempt of the same request was lost.
+        self.settle_expired(context, &request);
+        // The response to an earlier attempt of the same request was lost. A delivery also finishes
+        // these jobs during a pause, while the target still recognizes their records as duplicates.
         let held = self.taken_by(request.lease);
         if !held.is_empty() {
             let jobs = held.iter().filter_map(|id| self.taken(id)).collect();
@@ -92,47 +100,65 @@ impl Queue {
             ids.retain(|id| self.jobs.contains_key(id));
         }
         let jobs = self.grant(context, &request);
-        if !jobs.is_empty() || !request.waits {
-            return context.reply(token, Reply::TakeJobs(Ok(jobs)));
+        if !jobs.as_ref().is_ok_and(Vec::is_empty) || !request.waits {
+            return context.reply(token, Reply::TakeJobs(jobs));
         }
         if self.waiting.len() >= WAITING_MAX {
             let error = JobsError::TooManyWorkers { max: WAITING_MAX };
             return context.reply(token, Reply::TakeJobs(Err(error)));
         }
-        self.waiting.insert(token, request);
+        let owner = context.sender_share();
+        if self.waiting.len() >= WAITING_MIN
+            && let Err(refused) = context.admit(&owner, WAITING_BYTES)
+        {
+            return context.reply(token, Reply::TakeJobs(Err(refused)));
+        }
+        self.waiting.insert(token, request, context.memory.pool.charge(&owner, WAITING_BYTES));
     }
 
     /// When a lease id is reused, detaches the jobs whose lease has expired. The worker may never
     /// have received them, and an acknowledgement without ids would finish them.
-    fn detach_expired(&mut self, context: &mut QueueContext, lease: JobLease) {
+    ///
+    /// A paused delivery keeps them instead. The target may already have their records, and would
+    /// no longer recognize the duplicates after the pause.
+    fn settle_expired(&mut self, context: &mut QueueContext, request: &TakeJobs) {
         let has_expired =
             |id: &&JobId| self.jobs.get(*id).is_some_and(|found| found.place.state != JobState::Taken);
-        let ids = self.leases.get(&lease).into_iter().flatten();
+        let ids = self.leases.get(&request.lease).into_iter().flatten();
         let expired: Vec<JobId> = ids.filter(has_expired).cloned().collect();
+        let is_kept = !expired.is_empty() && self.check_delivery(context).is_err();
         for id in expired {
-            self.update(context, &id, |job, _, _| job.progress.lease = None);
+            self.update(context, &id, |job, _, now| {
+                if is_kept {
+                    let ends_ms = now.unix_ms.saturating_add(request.lease_ms);
+                    job.progress.phase = JobPhase::Taken { ends_ms, length_ms: request.lease_ms };
+                } else {
+                    job.progress.lease = None;
+                }
+            });
         }
     }
 
     /// Hands ready jobs to waiting workers, in order.
     pub(super) fn serve_workers(&mut self, context: &mut QueueContext) {
         while self.counts.ready > 0 && !self.settings.is_paused {
-            let Some((token, request)) = self.waiting.remove_first() else { return };
+            let Some((token, request, memory)) = self.waiting.remove_first() else { return };
             let jobs = self.grant(context, &request);
-            if jobs.is_empty() {
+            if jobs.as_ref().is_ok_and(Vec::is_empty) {
                 // All ready jobs had expired.
-                return self.waiting.insert(token, request);
+                return self.waiting.insert(token, request, memory);
             }
-            context.reply(token, Reply::TakeJobs(Ok(jobs)));
+            context.reply(token, Reply::TakeJobs(jobs));
         }
     }
 
     /// Leases the first ready jobs to a worker, up to [`PAGE_BYTES`].
-    fn grant(&mut self, context: &mut QueueContext, request: &TakeJobs) -> Vec<TakenJob> {
+    fn grant(&mut self, context: &mut QueueContext, request: &TakeJobs) -> Result<Vec<TakenJob>, JobsError> {
         let (mut jobs, mut bytes) = (Vec::new(), 0);
         if self.settings.is_paused {
-            return Vec::new();
+            return Ok(Vec::new());
         }
+        self.check_delivery(context)?;
         let mut start = Bound::Unbounded;
         while jobs.len() < request.jobs_max && bytes < PAGE_BYTES {
             let Some((place, id)) = self.first_ready(start) else { break };
@@ -156,7 +182,7 @@ impl Queue {
             });
             if let Some(body) = self.jobs.get(&id).map(|it| &it.job.content.body) {
                 // Deliveries also read the stored bodies of all their jobs.
-                let size = if request.is_delivery {
+                let size = if request.deliver_to.is_some() {
                     usize::try_from(body.size_bytes()).unwrap_or(usize::MAX)
                 } else {
                     body.inline_bytes()
@@ -166,7 +192,7 @@ impl Queue {
             }
         }
         // Only the jobs that are still waiting now can block others.
-        jobs.iter().filter_map(|id| self.taken(id)).collect()
+        Ok(jobs.iter().filter_map(|id| self.taken(id)).collect())
     }
 
     fn first_ready(&self, start: Bound<JobPlace>) -> Option<(JobPlace, JobId)> {

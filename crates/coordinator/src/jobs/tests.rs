@@ -5,6 +5,7 @@ mod deliveries;
 mod histories;
 mod leases;
 mod loading;
+mod owners;
 mod redrives;
 
 use std::{
@@ -12,12 +13,16 @@ use std::{
     sync::Arc,
 };
 
+use access::WorkOwner;
 use bytes::Bytes;
-use common::{Offset, TopicId, TopicName};
+use common::{
+    Offset, TopicId, TopicName,
+    pool::{Owner, Pool},
+};
 use uuid::Uuid;
 
 use super::*;
-use crate::{JobId, MemoryBudget, Now, Token};
+use crate::{JobId, Now, Token};
 
 const MEMORY_MAX: usize = 1 << 30;
 
@@ -30,12 +35,18 @@ struct Partition {
     clock_error_ms: i64,
     is_confirmed: bool,
     next_token: u64,
+    /// The sender of the next requests.
+    sender: Option<Arc<WorkOwner>>,
     /// Replies that no test has taken yet.
     replies: BTreeMap<Token, Reply>,
 }
 
 fn queue() -> TopicName {
     TopicName::new("mail").unwrap()
+}
+
+fn target_topic() -> Option<TopicName> {
+    TopicName::new("target").ok()
 }
 
 fn lease(number: u128) -> JobLease {
@@ -81,10 +92,19 @@ fn key_of(record: &JobRecord) -> String {
 
 impl Partition {
     fn new() -> Self {
-        let mut jobs = Jobs::new(MEMORY_MAX, &MemoryBudget::default());
+        let mut jobs = Jobs::new(MEMORY_MAX, &Pool::default());
         jobs.activate(now(0));
         let (log, replies) = (Vec::new(), BTreeMap::new());
-        Self { jobs, log, now_ms: 0, clock_error_ms: 0, is_confirmed: true, next_token: 0, replies }
+        Self {
+            jobs,
+            log,
+            now_ms: 0,
+            clock_error_ms: 0,
+            is_confirmed: true,
+            next_token: 0,
+            sender: None,
+            replies,
+        }
     }
 
     fn now(&self) -> Now {
@@ -104,8 +124,7 @@ impl Partition {
 
     /// Makes the queue deliver the records of a delay topic.
     fn put_delivery(&mut self) -> Result<QueueDescription, JobsError> {
-        let deliver_to = Some(TopicName::new("target").unwrap());
-        self.call(PutQueue { queue: queue(), changes: QueueChanges::default(), deliver_to })
+        self.call(PutQueue { queue: queue(), changes: QueueChanges::default(), deliver_to: target_topic() })
     }
 
     fn store(&mut self, decision: JobsDecision) {
@@ -117,7 +136,7 @@ impl Partition {
     fn send(&mut self, request: impl Into<Request>) -> Token {
         self.next_token += 1;
         let token = Token(self.next_token);
-        let decision = self.jobs.handle(token, request.into(), self.now());
+        let decision = self.jobs.handle(token, self.sender.clone(), request.into(), self.now());
         self.store(decision);
         token
     }
@@ -149,8 +168,8 @@ impl Partition {
                 (id, job)
             });
             let jobs: Vec<_> = jobs.collect();
-            let queue::Queue { number, settings, finished, schedules, positions, .. } = queue;
-            format!("{number} {settings:?} {jobs:?} {finished:?} {schedules:?} {positions:?}")
+            let queue::Queue { number, settings, owner, finished, schedules, positions, .. } = queue;
+            format!("{number} {settings:?} {owner:?} {jobs:?} {finished:?} {schedules:?} {positions:?}")
         };
         self.jobs.queues.values().map(describe).collect()
     }
@@ -168,7 +187,9 @@ impl Partition {
                 kept.contains(&(index - 1))
             });
         }
-        self.jobs = Jobs::new(MEMORY_MAX, &MemoryBudget::default());
+        let rules = self.jobs.context.rules.take();
+        self.jobs = Jobs::new(self.jobs.context.memory.max_bytes, &Pool::default());
+        self.jobs.context.rules = rules;
         for record in &self.log {
             self.jobs.replay(record.clone());
         }
@@ -269,7 +290,7 @@ fn take_request(number: u128, jobs_max: usize, waits: bool) -> TakeJobs {
         jobs_max,
         lease_ms: 10_000,
         waits,
-        is_delivery: false,
+        deliver_to: None,
         partitions: None,
     }
 }
@@ -335,7 +356,7 @@ fn a_repeated_request_gets_the_same_result() {
     assert_eq!(partition.state("a"), None);
     partition.fail_over(true);
     assert!(partition.jobs.context.timers.finished.is_empty());
-    assert_eq!(partition.jobs.context.memory.bytes(), queue::queue_memory_bytes(&queue()));
+    assert_eq!(partition.jobs.context.memory.pool.used(), queue::queue_memory_bytes(&queue(), None));
 }
 
 #[test]
@@ -352,16 +373,16 @@ fn queues_schedules_and_messages_need_memory() {
     partition.call(schedule("a")).unwrap();
     partition.enqueue(new_job("b")).unwrap();
     assert_eq!(partition.take(1, 1), ["b"]);
-    let used = partition.jobs.context.memory.bytes();
+    let used = partition.jobs.context.memory.pool.used();
     partition.jobs.set_memory_bytes_max(used);
-    let full = JobsError::MemoryExhausted { max: used };
+    let full = JobsError::MemoryExhausted { owner: Owner::Cluster, held: used, max: used };
     partition.call(schedule("a")).unwrap();
     assert_eq!(partition.call(schedule("c")), Err(full.clone()));
     let name = TopicName::new("other").unwrap();
     let other = PutQueue { queue: name, changes: QueueChanges::default(), deliver_to: None };
     assert_eq!(partition.call(other), Err(full));
     partition.wait(1_000);
-    assert_eq!(partition.state("a@1000"), None, "a time without memory is skipped");
+    assert_eq!(partition.state("a@1000"), None, "a schedule waits for memory");
     partition.fail(1).unwrap();
     let failed = partition.call(DescribeJob { queue: queue(), id: "b".into() }).unwrap();
     let error = failed.details.unwrap().error.unwrap();
@@ -370,7 +391,7 @@ fn queues_schedules_and_messages_need_memory() {
     partition.fail_over(true);
     partition.call(DeleteQueue { queue: queue() }).unwrap();
     partition.wait(0);
-    assert_eq!(partition.jobs.context.memory.bytes(), 0);
+    assert_eq!(partition.jobs.context.memory.pool.used(), 0);
 }
 
 #[test]
@@ -386,7 +407,7 @@ fn large_records_end_a_delivery() {
     let source = Some(SourceRange { partition: source, from: None, to: Offset(3) });
     let jobs = vec![job(1), job(2), job(3)];
     partition.call(EnqueueJobs { queue: queue(), creates_queue: false, jobs, source }).unwrap();
-    let take = TakeJobs { is_delivery: true, ..take_request(1, 500, false) };
+    let take = TakeJobs { deliver_to: target_topic(), ..take_request(1, 500, false) };
     assert_eq!(partition.call(take).unwrap().len(), 2);
 }
 
@@ -540,7 +561,7 @@ fn remembered_ids_are_limited_without_ticks() {
         let ack = AckJobs { queue: queue(), lease, jobs: None, others };
         let requests: [Request; 3] = [enqueue.into(), take_request(round, 1_000, false).into(), ack.into()];
         for request in requests {
-            partition.jobs.handle(Token(0), request, now(0));
+            partition.jobs.handle(Token(0), None, request, now(0));
         }
     }
     assert_eq!(partition.jobs.context.timers.finished.len(), 100_000);
@@ -675,7 +696,7 @@ fn records_of_a_delay_topic_survive_long_outages() {
     let jobs = vec![NewJob { max_attempts: Some(1), ..new_job("0-0") }];
     partition.call(EnqueueJobs { queue: queue(), creates_queue: false, jobs, source }).unwrap();
     for _ in 0..3 {
-        let take = TakeJobs { is_delivery: true, ..take_request(1, 1, false) };
+        let take = TakeJobs { deliver_to: target_topic(), ..take_request(1, 1, false) };
         assert_eq!(partition.call(take).unwrap().len(), 1);
         assert_eq!(partition.fail(1).unwrap().remove(0).state, JobState::Scheduled);
         partition.wait(10_000);

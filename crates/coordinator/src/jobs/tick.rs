@@ -39,7 +39,7 @@ impl Jobs {
         });
         let has_garbage = !self.garbage.is_empty() || !self.deleted.is_empty();
         let garbage = has_garbage.then_some(now.monotonic_ms);
-        let others = [self.context.timers.first_lease_ms(), self.loading.next_deadline(), garbage];
+        let others = [self.context.timers.first_monotonic_ms(), self.loading.next_deadline(), garbage];
         wall.into_iter().chain(others.into_iter().flatten()).min()
     }
 
@@ -173,6 +173,17 @@ impl Jobs {
 
     /// Forgets old ids. [`FINISHED_MAX`] applies even while the clock is wrong.
     fn forget_finished(&mut self) {
+        for _ in 0..JOBS_PER_TICK {
+            let now_ms = self.context.now.monotonic_ms;
+            let Some((number, key)) = take_due(&mut self.context.timers.finished_early, now_ms) else {
+                break;
+            };
+            // The id may have been forgotten and used again.
+            let finished = self.queues.get(&key.queue).and_then(|queue| queue.finished.get(&key.id));
+            if finished.is_some_and(|finished| finished.number == number) {
+                self.forget(number, &key);
+            }
+        }
         if !self.can_forget() {
             return;
         }

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use common::pool::Charge;
+
 use super::{JobLease, TakeJobs};
 use crate::Token;
 
 /// The requests of waiting workers. Later ones have higher tokens, and each has a different lease.
 #[derive(Debug, Default)]
 pub(super) struct WaitingWorkers {
-    requests: BTreeMap<Token, TakeJobs>,
+    requests: BTreeMap<Token, (TakeJobs, Charge)>,
     tokens: BTreeMap<JobLease, Token>,
 }
 
@@ -18,16 +20,16 @@ impl WaitingWorkers {
         self.requests.len()
     }
 
-    pub(super) fn insert(&mut self, token: Token, request: TakeJobs) {
+    pub(super) fn insert(&mut self, token: Token, request: TakeJobs, memory: Charge) {
         self.tokens.insert(request.lease, token);
-        self.requests.insert(token, request);
+        self.requests.insert(token, (request, memory));
     }
 
     /// Removes the worker that has waited longest.
-    pub(super) fn remove_first(&mut self) -> Option<(Token, TakeJobs)> {
-        let (token, request) = self.requests.pop_first()?;
+    pub(super) fn remove_first(&mut self) -> Option<(Token, TakeJobs, Charge)> {
+        let (token, (request, memory)) = self.requests.pop_first()?;
         self.tokens.remove(&request.lease);
-        Some((token, request))
+        Some((token, request, memory))
     }
 
     /// Removes the worker with this lease.

@@ -3,8 +3,11 @@
 //! The estimates include the overhead of the maps that hold the data. A map node has room for
 //! eleven entries, so a map with a single entry is much larger than the entry.
 
+use common::pool::Owner;
+use kafka_wire::consumer_protocol::Subscription;
+
 use crate::{
-    InstanceId,
+    InstanceId, MemberId,
     api::Protocol,
     assignment::Assignment,
     records::ConsumerGroupMemberMetadataValue,
@@ -12,10 +15,13 @@ use crate::{
 };
 
 /// A classic group without members and offsets.
-pub(crate) const GROUP_BYTES: usize = 768;
+pub(crate) const GROUP_BYTES: usize = 1_024;
 
-/// A consumer group without members and offsets.
-pub(crate) const CONSUMER_GROUP_BYTES: usize = 2_048;
+/// The first nodes of a classic group's maps. They remain after the last member has left.
+pub(crate) const MEMBER_MAPS_BYTES: usize = 3_584;
+
+/// A consumer group or a share group without members and offsets, with the first nodes of its maps.
+pub(crate) const CONSUMER_GROUP_BYTES: usize = 8_192;
 
 /// A member without its data.
 const MEMBER_BYTES: usize = 1_024;
@@ -31,7 +37,7 @@ const PENDING_MEMBER_BYTES: usize = 256;
 pub(crate) const OFFSET_TOPIC_BYTES: usize = 1_536;
 
 /// A committed offset without its metadata.
-const OFFSET_BYTES: usize = 128;
+const OFFSET_BYTES: usize = 192;
 
 /// The minimum size charged for an offset's metadata, for the same reason as for members.
 const OFFSET_METADATA_BYTES_MIN: usize = 64;
@@ -43,7 +49,7 @@ const ENTRY_BYTES: usize = 64;
 const PARTITION_BYTES: usize = 64;
 
 /// A transactional id with its timer and its place in the order of eviction, without any text.
-const TRANSACTIONAL_ID_BYTES: usize = 640;
+const TRANSACTIONAL_ID_BYTES: usize = 704;
 
 /// A partition of a transaction.
 const TRANSACTION_PARTITION_BYTES: usize = 96;
@@ -59,7 +65,15 @@ pub(crate) fn of_names<'a>(names: impl IntoIterator<Item = &'a String>) -> usize
 
 /// A member of a classic group. `ids` are its client id, its host and its instance id.
 pub(crate) fn of_classic_member(ids: [&str; 3], protocols: &[Protocol], assignment_bytes: usize) -> usize {
-    of_member(of_ids(ids) + of_protocols(protocols) + assignment_bytes)
+    // The group keeps the topics of all members in a set.
+    let subscriptions = protocols.iter().filter_map(|protocol| Subscription::parse(&protocol.metadata));
+    let topics = subscriptions.map(|it| it.topics.iter().map(|name| name.len() + ENTRY_BYTES).sum::<usize>());
+    of_member(of_ids(ids) + of_protocols(protocols) + topics.max().unwrap_or(0) + assignment_bytes)
+}
+
+/// A member id that the client has chosen. Each of the member's three records can leave a copy.
+pub(crate) fn of_member_id(member_id: &MemberId) -> usize {
+    3 * member_id.as_str().len()
 }
 
 /// A consumer group member's metadata.
@@ -78,7 +92,7 @@ pub(crate) fn of_consumer_metadata(metadata: &ConsumerGroupMemberMetadataValue) 
 
 /// A share group member's metadata.
 pub(crate) fn of_share_member(metadata: &ShareMemberMetadata) -> usize {
-    let ShareMemberMetadata { rack_id, client_id, client_host, subscribed_topic_names } = metadata;
+    let ShareMemberMetadata { rack_id, client_id, client_host, subscribed_topic_names, .. } = metadata;
     let rack = rack_id.as_ref().map_or(0, String::len);
     of_member(of_ids([client_id, client_host, ""]) + rack + of_names(subscribed_topic_names))
 }
@@ -104,12 +118,13 @@ pub(crate) fn of_offset(metadata_bytes: usize) -> usize {
 }
 
 /// A transactional id whose transaction has this number of partitions.
-pub(crate) fn of_transactional_id(id: &str, owner: &str, partitions: usize) -> usize {
+pub(crate) fn of_transactional_id(id: &str, owner: &Owner, partitions: usize) -> usize {
+    let name_bytes = if let Owner::User(name) = owner { name.as_str().len() } else { 0 };
     let partitions_bytes = match partitions {
         0 => 0,
         _ => TRANSACTION_PARTITION_BYTES.saturating_mul(partitions).max(TRANSACTION_BYTES_MIN),
     };
-    TRANSACTIONAL_ID_BYTES + id.len() + owner.len() + partitions_bytes
+    TRANSACTIONAL_ID_BYTES + id.len() + name_bytes + partitions_bytes
 }
 
 fn of_member(data_bytes: usize) -> usize {

@@ -1,7 +1,5 @@
 //! OffsetCommit and TxnOffsetCommit, after the group has accepted the request.
 
-use common::TopicName;
-
 use super::store::Offsets;
 use crate::{
     GroupError, GroupId, Record, Transaction,
@@ -35,11 +33,9 @@ impl Offsets {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for requested in topic.partitions {
                 let partition = requested.partition;
-                let mut result = check_metadata(&requested, ctx.config.offset_metadata_max_bytes);
-                if result.is_ok() {
-                    result = self.check_memory(ctx, group_id, &topic.name, &requested, transaction);
-                }
-                if result.is_ok() {
+                let claimed = check_metadata(&requested, ctx.config.offset_metadata_max_bytes)
+                    .and_then(|()| self.claim(ctx, group_id, &topic.name, &requested, transaction));
+                let result = claimed.map(|owner| {
                     if transaction.is_none() {
                         // The commit can arrive before the coordinator learns of a new topic.
                         self.retain(
@@ -57,35 +53,17 @@ impl Offsets {
                         commit_timestamp_ms: ctx.now.unix_ms,
                         expire_timestamp_ms,
                         topic_id: topic.topic_id,
+                        owner,
                     };
                     let (group_id, topic) = (group_id.clone(), topic.name.clone());
                     let record = Record::OffsetCommit { group_id, topic, partition, value: Some(value) };
                     self.write(ctx, record, transaction);
-                }
+                });
                 partitions.push(CommittedPartition { partition, result });
             }
             results.push(CommittedTopic { name: topic.name, partitions });
         }
         results
-    }
-
-    /// Checks that there is enough memory for an offset. Replacing an offset of the same size
-    /// requires none, unless the old offset must be kept until a transaction ends.
-    fn check_memory(
-        &self,
-        ctx: &Context<'_>,
-        group_id: &GroupId,
-        topic: &TopicName,
-        requested: &OffsetCommitPartition,
-        transaction: Option<Transaction>,
-    ) -> Result<(), GroupError> {
-        let growth = match transaction {
-            Some(transaction) => self.pending_growth(transaction, group_id, topic, requested),
-            None => self.growth(group_id, topic, requested.partition, requested.metadata.len()),
-        };
-        let max = ctx.config.memory_bytes_max;
-        let has_memory = growth == 0 || ctx.memory.has_room(growth, max);
-        if has_memory { Ok(()) } else { Err(GroupError::OffsetMemoryExhausted { max }) }
     }
 
     fn write(&mut self, ctx: &mut Context<'_>, record: Record, transaction: Option<Transaction>) {

@@ -176,6 +176,7 @@ mod tests {
                 commit_timestamp_ms: 0,
                 expire_timestamp_ms: None,
                 topic_id: Some(id),
+                owner: Default::default(),
             }),
         };
         let load = |later: Vec<Record>| {

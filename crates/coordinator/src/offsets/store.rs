@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use common::TopicName;
+use common::{TopicName, pool::Charges};
 
 use super::{memory, transactions::Transactions};
-use crate::{Decision, GroupId, Record, memory::MemoryShare, records::OffsetCommitValue};
+use crate::{Decision, GroupId, Record, records::OffsetCommitValue};
 
 /// The offsets of all groups.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct Offsets {
     /// The sequence number of the last record. It shows which of two commits is later in the log.
     pub(super) next_sequence: u64,
     /// The memory used by `groups` and `transactions`.
-    pub(super) memory: MemoryShare,
+    pub(super) memory: Charges,
 }
 
 pub(super) type GroupOffsets = BTreeMap<TopicName, BTreeMap<i32, Entry>>;

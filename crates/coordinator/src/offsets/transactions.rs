@@ -3,13 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::TopicName;
+use common::{TopicName, pool::Charges};
 
-use super::{
-    memory::of_pending,
-    store::{Entry, Offsets},
-};
-use crate::{GroupId, ProducerId, memory::MemoryShare, records::OffsetCommitValue};
+use super::store::{Entry, Offsets};
+use crate::{GroupId, ProducerId, records::OffsetCommitValue};
 
 /// The offsets of all open transactions.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -70,13 +67,13 @@ impl Transactions {
             .is_some_and(|partitions| partitions.contains_key(&partition))
     }
 
-    fn put(&mut self, producer_id: ProducerId, key: PartitionKey, entry: Entry, share: &mut MemoryShare) {
+    fn put(&mut self, producer_id: ProducerId, key: PartitionKey, entry: Entry, charges: &mut Charges) {
         let (group_id, topic, partition) = key.clone();
         self.producers.entry(producer_id).or_default().insert(key);
         let partitions = self.pending.entry(group_id).or_default().entry(topic).or_default();
-        let added = of_pending(&entry);
+        let added = entry.pending_charge();
         let replaced = partitions.entry(partition).or_default().insert(producer_id, entry);
-        share.replace(replaced.as_ref().map_or(0, of_pending), added);
+        charges.replace(replaced.as_ref().map(Entry::pending_charge), Some(added));
     }
 
     /// Ends a transaction and returns its offsets.
@@ -99,13 +96,13 @@ impl Transactions {
         group_id: &GroupId,
         topic: &TopicName,
         partition: i32,
-        share: &mut MemoryShare,
+        charges: &mut Charges,
     ) {
         let removed = self.remove(group_id, topic, partition);
         if removed.is_empty() {
             return;
         }
-        share.replace(removed.values().map(of_pending).sum(), 0);
+        removed.values().for_each(|entry| charges.replace(Some(entry.pending_charge()), None));
         let key = (group_id.clone(), topic.clone(), partition);
         for producer_id in removed.keys() {
             if let Some(keys) = self.producers.get_mut(producer_id) {
@@ -157,9 +154,9 @@ impl Offsets {
     /// unless a later non-transactional commit has superseded them. Returns the affected groups.
     pub(crate) fn end_transaction(&mut self, producer_id: ProducerId, committed: bool) -> BTreeSet<GroupId> {
         let ended = self.transactions.end(producer_id);
-        self.memory.replace(ended.iter().map(|(_, entry)| of_pending(entry)).sum(), 0);
         let mut group_ids = BTreeSet::new();
         for ((group_id, topic, partition), entry) in ended {
+            self.memory.replace(Some(entry.pending_charge()), None);
             let present = self.get(&group_id, &topic, partition);
             if committed && present.is_none_or(|present| present.sequence < entry.sequence) {
                 self.put(group_id.clone(), topic, partition, entry);

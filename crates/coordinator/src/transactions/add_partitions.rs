@@ -107,9 +107,14 @@ impl Transactions {
                 return Err(TransactionError::RecordTooLarge { bytes, max });
             }
             let partitions = present.len() + added.len() + entry.count_postponed();
-            let after = of_transactional_id(id.as_str(), entry.owner.as_str(), partitions);
+            let after = of_transactional_id(id.as_str(), &entry.owner, partitions);
             let before = if entry.is_idle() { 0 } else { entry.measure_memory(id) };
-            self.memory.check(&entry.owner, after.saturating_sub(before), self.config.memory_bytes_max)?;
+            self.memory.check(
+                &entry.owner,
+                entry.class,
+                after.saturating_sub(before),
+                self.config.memory_bytes_max,
+            )?;
         }
         match &mut entry.state {
             State::Ongoing { partitions, .. } => partitions.extend(added),

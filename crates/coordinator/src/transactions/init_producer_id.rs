@@ -1,11 +1,13 @@
 //! InitProducerId (22): assigns an identity to a producer and fences earlier producers with the
 //! same transactional id.
 
+use common::pool::Requester;
+
 use super::{
     ProducerIdentity, TransactionDecision, TransactionError, Transactions, Verdict,
     transactional::{State, TRANSACTIONAL_ID_BYTES_MAX, Transactional},
 };
-use crate::{IdOwner, Now, ProducerId, TransactionalId, memory::of_transactional_id};
+use crate::{Now, ProducerId, TransactionalId, memory::of_transactional_id};
 
 /// Initializes a producer with a transactional id. The caller handles requests without one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +22,7 @@ pub struct InitProducerId {
     /// A producer id that was never used.
     pub spare_id: ProducerId,
     /// The user who sends the request.
-    pub owner: IdOwner,
+    pub requester: Requester,
 }
 
 /// The reply to [`InitProducerId`]: the new identity of the producer.
@@ -47,10 +49,11 @@ impl Transactions {
             if producer.is_some() && self.may_have_evicted(now) {
                 return Err(TransactionError::ProducerFenced);
             }
-            let bytes = of_transactional_id(id.as_str(), request.owner.as_str(), 0);
-            self.memory.check(&request.owner, bytes, self.config.memory_bytes_max)?;
+            let Requester { owner, class } = &request.requester;
+            let bytes = of_transactional_id(id.as_str(), owner, 0);
+            self.memory.check(owner, *class, bytes, self.config.memory_bytes_max)?;
             let client = self.new_identity(decision)?;
-            self.ids.insert(id.clone(), Transactional::new(client, request.owner.clone()));
+            self.ids.insert(id.clone(), Transactional::new(client, owner.clone()));
             return Ok(self.initialize(decision, request, client, None, now));
         };
         let client = entry.client;
@@ -85,7 +88,8 @@ impl Transactions {
             entry.client = client;
             entry.previous = previous;
             entry.timeout_ms = request.transaction_timeout_ms;
-            entry.owner = request.owner.clone();
+            entry.owner = request.requester.owner.clone();
+            entry.class = request.requester.class;
             entry.started_ms = None;
             entry.state = State::Empty;
         }

@@ -2,11 +2,16 @@
 //!
 //! A coordinator can evict only its own ids. Each coordinator of a process therefore gets an equal
 //! part of the limit, and a flood in one partition does not affect the others.
+//!
+//! A user who exceeds its fair share of this part loses its own idle ids. Only a user who holds
+//! very little evicts those of others, so that stopped applications cannot block new ones.
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
+
+use common::pool::{Charges, Class, Owner, Pool, PoolUsage, fair_room, usable_bytes};
 
 use super::{
     TransactionDecision, TransactionError, TransactionRecord, Transactions,
@@ -14,7 +19,7 @@ use super::{
     usage::{Charge, Usage},
 };
 use crate::{
-    IdOwner, Now, TransactionalId,
+    Now, TransactionalId,
     memory::of_transactional_id,
     shared_total::{Share, SharedTotal},
 };
@@ -22,10 +27,14 @@ use crate::{
 /// How much more than its own need a request evicts after the limit has decreased, in bytes.
 const EXTRA_EVICTION_BYTES: usize = 64 << 10;
 
+/// A user can evict the ids of others until it holds this fraction (1/n) of a coordinator's memory.
+/// This is less than a user can get next to the largest share, so a flood evicts only its own ids.
+const GUARANTEED_FRACTION: usize = 16;
+
 /// The memory of all transaction coordinators of a process. Clones share their values.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionMemory {
-    used: SharedTotal,
+    pool: Pool,
     coordinators: SharedTotal,
     evictions: Arc<AtomicU64>,
     refusals: Arc<AtomicU64>,
@@ -34,7 +43,7 @@ pub struct TransactionMemory {
 impl TransactionMemory {
     /// The memory in use, in bytes.
     pub fn used(&self) -> usize {
-        self.used.get()
+        self.pool.used()
     }
 
     /// The number of ids that were removed before their expiry.
@@ -46,6 +55,11 @@ impl TransactionMemory {
     pub fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }
+
+    /// The usage, given a size of `max_bytes`.
+    pub fn usage(&self, max_bytes: usize) -> PoolUsage {
+        PoolUsage { refusals: self.refusals(), ..self.pool.usage(max_bytes) }
+    }
 }
 
 /// One coordinator's part of [`TransactionMemory`]. It is released on drop.
@@ -53,7 +67,7 @@ impl TransactionMemory {
 pub(super) struct PartitionMemory {
     pub(super) process: TransactionMemory,
     usage: Usage,
-    used: Share,
+    charges: Charges,
     _coordinator: Share,
 }
 
@@ -61,7 +75,12 @@ impl PartitionMemory {
     pub(super) fn new(process: TransactionMemory) -> Self {
         let mut coordinator = Share::new(&process.coordinators);
         coordinator.resize(1);
-        Self { used: Share::new(&process.used), process, usage: Usage::default(), _coordinator: coordinator }
+        Self {
+            charges: Charges::new(&process.pool),
+            process,
+            usage: Usage::default(),
+            _coordinator: coordinator,
+        }
     }
 
     /// Charges an id for its current state.
@@ -75,13 +94,14 @@ impl PartitionMemory {
     }
 
     fn replace(&mut self, id: &TransactionalId, entry: &mut Transactional, charge: Option<Charge>) {
+        let size = |charge: &Charge| (charge.owner.clone(), charge.bytes);
+        self.charges.replace(entry.charge.as_ref().map(size), charge.as_ref().map(size));
         if let Some(before) = std::mem::replace(&mut entry.charge, charge) {
             self.usage.remove(id, &before);
         }
         if let Some(charge) = &entry.charge {
             self.usage.add(id, charge);
         }
-        self.used.resize(self.usage.total().all);
     }
 
     /// This coordinator's part of `max` bytes.
@@ -89,12 +109,31 @@ impl PartitionMemory {
         max / self.process.coordinators.get().max(1)
     }
 
+    /// Returns the id to evict next for a request of `owner`. `None` if it is within its share.
+    fn next_victim(&self, owner: &Owner, class: Class, max: usize) -> Option<&TransactionalId> {
+        let (limit, held) = (self.limit(max), self.usage.of(owner).all);
+        if fair_room(usable_bytes(class, limit).saturating_sub(self.usage.total().all), held) > 0 {
+            return None;
+        }
+        let is_small = held <= limit / GUARANTEED_FRACTION;
+        self.usage.next_victim(if is_small { self.usage.largest_with_idle_ids()? } else { owner })
+    }
+
     /// Checks that a user can have `more` bytes that cannot be evicted. A user gets at most as much
-    /// as remains for the others. Idle ids do not count, so they never cause a refusal.
-    pub(super) fn check(&self, owner: &IdOwner, more: usize, max: usize) -> Result<(), TransactionError> {
-        let limit = self.limit(max);
-        let remaining = limit.saturating_sub(self.usage.total().open.saturating_add(more));
-        if more == 0 || self.usage.of(owner).open.saturating_add(more) <= remaining {
+    /// as remains for the others. The idle ids that it can evict do not count.
+    pub(super) fn check(
+        &self,
+        owner: &Owner,
+        class: Class,
+        more: usize,
+        max: usize,
+    ) -> Result<(), TransactionError> {
+        let (limit, total, own) = (self.limit(max), self.usage.total(), self.usage.of(owner));
+        let (usable, open) = (usable_bytes(class, limit), own.open.saturating_add(more));
+        let leaves_as_much = open <= usable.saturating_sub(total.open.saturating_add(more));
+        let free = usable.saturating_sub(total.all.saturating_sub(own.all.saturating_sub(own.open)));
+        let fits = open <= limit / GUARANTEED_FRACTION || more <= fair_room(free, own.open);
+        if more == 0 || leaves_as_much && fits {
             return Ok(());
         }
         self.process.refusals.fetch_add(1, Ordering::Relaxed);
@@ -126,14 +165,14 @@ impl Transactions {
     ) {
         let Some(entry) = self.ids.get_mut(id) else { return };
         let reduced = self.memory.usage.total().all.saturating_sub(EXTRA_EVICTION_BYTES);
-        let target = self.memory.limit(self.config.memory_bytes_max).max(reduced);
+        let (owner, class, max) = (entry.owner.clone(), entry.class, self.config.memory_bytes_max);
         // The id counts as open, so that it does not evict itself.
         let charge =
             Charge { owner: entry.owner.clone(), bytes: entry.measure_memory(id), idle_since_ms: None };
         self.memory.replace(id, entry, Some(charge));
         let mut tombstones = Vec::new();
-        while self.memory.usage.total().all > target
-            && let Some(victim) = self.memory.usage.next_victim().cloned()
+        while self.memory.usage.total().all > reduced
+            && let Some(victim) = self.memory.next_victim(&owner, class, max).cloned()
             && let Some(evicted) = self.remove(&victim)
         {
             self.evicted_until_ms = self.evicted_until_ms.max(Some(evicted.updated_ms));
@@ -167,6 +206,6 @@ impl Transactional {
             State::Ongoing { partitions, .. } | State::Ending { owed: partitions, .. } => partitions.len(),
             State::Empty | State::Ended(_) => 0,
         };
-        of_transactional_id(id.as_str(), self.owner.as_str(), partitions + self.count_postponed())
+        of_transactional_id(id.as_str(), &self.owner, partitions + self.count_postponed())
     }
 }

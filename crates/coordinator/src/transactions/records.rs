@@ -1,10 +1,10 @@
 //! The records of `__transaction_state`, with the fields of Kafka's TransactionLogKey and
 //! TransactionLogValue.
 
-use common::{TopicId, TopicName};
+use common::{TopicId, TopicName, pool::Owner};
 
 use super::{PostponedMarkers, ProducerIdentity, TransactionStatus};
-use crate::{IdOwner, ProducerId, TransactionalId};
+use crate::{ProducerId, TransactionalId};
 
 /// A record with its key and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub struct TransactionValue {
     /// `ClientTransactionVersion`: 2 if the transaction ended with an epoch of its own.
     pub client_transaction_version: i16,
     /// The user whose memory the id uses (not in Kafka).
-    pub owner: IdOwner,
+    pub owner: Owner,
     /// The last use of the newest id that the partition has evicted, in ms since 1970 (not in
     /// Kafka). Each record repeats it, because compaction removes the tombstones.
     pub evicted_until_ms: Option<i64>,

@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{LeaderEpoch, TopicId};
+use common::{
+    LeaderEpoch, TopicId,
+    pool::{Class, Owner},
+};
 
 use super::{
     Marker, PostponedMarkers, ProducerIdentity, Request, TransactionError, TransactionPartition,
     TransactionStatus, TransactionTopic, TransactionValue, Verdict, usage::Charge,
 };
-use crate::{IdOwner, Now, Token, TransactionalId};
+use crate::{Now, Token, TransactionalId};
 
 /// The maximum length of a transactional id, in bytes.
 pub(super) const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
@@ -41,7 +44,9 @@ pub(super) struct Transactional {
     /// Requests that wait until the transaction has ended. Empty unless the state is `Ending`.
     pub(super) parked: Vec<ParkedRequest>,
     pub(super) postponed: BTreeMap<TopicId, PostponedMarkers>,
-    pub(super) owner: IdOwner,
+    pub(super) owner: Owner,
+    /// The class of the owner when it initialized the id. It is not stored.
+    pub(super) class: Class,
     /// `None` until the id is stored.
     pub(super) charge: Option<Charge>,
 }
@@ -75,7 +80,7 @@ pub(super) struct ParkedRequest {
 }
 
 impl Transactional {
-    pub(super) fn new(client: ProducerIdentity, owner: IdOwner) -> Self {
+    pub(super) fn new(client: ProducerIdentity, owner: Owner) -> Self {
         Self {
             client,
             previous: None,
@@ -86,6 +91,7 @@ impl Transactional {
             parked: Vec::new(),
             postponed: BTreeMap::new(),
             owner,
+            class: Class::Ordinary,
             charge: None,
         }
     }
@@ -126,6 +132,7 @@ impl Transactional {
             parked: Vec::new(),
             postponed: value.postponed.into_iter().map(|markers| (markers.topic_id, markers)).collect(),
             owner: value.owner,
+            class: Class::Ordinary,
             charge: None,
         }
     }
@@ -265,7 +272,7 @@ mod tests {
 
     #[test]
     fn unconfirmed_clock_delays_only_ids_that_seem_to_have_expired() {
-        let entry = Transactional::new(ProducerIdentity { id: ProducerId(1), epoch: 0 }, IdOwner::default());
+        let entry = Transactional::new(ProducerIdentity { id: ProducerId(1), epoch: 0 }, Owner::Cluster);
         let at = |unix_ms| Now { monotonic_ms: 0, unix_ms, is_confirmed: false };
         assert_eq!(entry.deadline(10_000, at(1_000)), Some(9_000));
         assert_eq!(entry.deadline(10_000, at(10_000)), Some(UNCONFIRMED_CLOCK_PAUSE_MS));

@@ -1,16 +1,17 @@
 //! The memory that each user's transactional ids use in one partition, and the order of eviction.
 //!
-//! The user with the most memory loses an idle id first, so a flood evicts its own ids. Among the
-//! ids of a user, the largest series loses its oldest id. A series consists of ids that differ only
-//! in numbers, such as those of one Flink job. A running job therefore does not evict the last ids
-//! of a stopped job, which commits them again after its restore.
+//! Among the ids of a user, the largest series loses its oldest id. A series consists of ids that
+//! differ only in numbers, such as those of one Flink job. A running job therefore does not evict
+//! the last ids of a stopped job, which commits them again after its restore.
 
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
 
-use crate::{IdOwner, TransactionalId};
+use common::pool::Owner;
+
+use crate::TransactionalId;
 
 /// Series with up to this many idle ids count as equally large, so only their age matters.
 /// Otherwise, old ids with random names would displace the current ids of each series.
@@ -19,7 +20,7 @@ const SMALL_SERIES_IDS: usize = 64;
 /// The memory that an id is charged with.
 #[derive(Debug, Clone)]
 pub(super) struct Charge {
-    pub(super) owner: IdOwner,
+    pub(super) owner: Owner,
     pub(super) bytes: usize,
     /// The last use on the wall clock, in ms. `None` if the id cannot be evicted.
     pub(super) idle_since_ms: Option<i64>,
@@ -46,9 +47,9 @@ impl UsedBytes {
 #[derive(Debug, Default)]
 pub(super) struct Usage {
     total: UsedBytes,
-    owners: BTreeMap<IdOwner, (UsedBytes, IdleIds)>,
+    owners: BTreeMap<Owner, (UsedBytes, IdleIds)>,
     /// The users that have idle ids, sorted by their memory.
-    ranking: BTreeSet<(usize, IdOwner)>,
+    ranking: BTreeSet<(usize, Owner)>,
 }
 
 impl Usage {
@@ -56,7 +57,7 @@ impl Usage {
         self.total
     }
 
-    pub(super) fn of(&self, owner: &IdOwner) -> UsedBytes {
+    pub(super) fn of(&self, owner: &Owner) -> UsedBytes {
         self.owners.get(owner).map(|(used, _)| *used).unwrap_or_default()
     }
 
@@ -68,9 +69,13 @@ impl Usage {
         self.change(id, charge, false);
     }
 
-    /// Returns the id to evict next.
-    pub(super) fn next_victim(&self) -> Option<&TransactionalId> {
-        let (_, owner) = self.ranking.last()?;
+    /// Of the users that have idle ids, returns the one with the most memory.
+    pub(super) fn largest_with_idle_ids(&self) -> Option<&Owner> {
+        self.ranking.last().map(|(_, owner)| owner)
+    }
+
+    /// Returns the id that a user loses next.
+    pub(super) fn next_victim(&self, owner: &Owner) -> Option<&TransactionalId> {
         let (_, idle) = self.owners.get(owner)?;
         let (.., series) = idle.ranking.last()?;
         idle.oldest(*series)?.2.as_ref()

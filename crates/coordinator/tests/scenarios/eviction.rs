@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use common::{LeaderEpoch, TopicName};
+use common::{
+    LeaderEpoch, TopicName,
+    pool::{Class, Requester},
+};
 use coordinator::{
     Now, ProducerId, Token, TransactionalId,
     transactions::{
@@ -12,8 +15,10 @@ use coordinator::{
     },
 };
 
-/// Enough for about 400 idle ids.
 const MAX: usize = 256 * 1024;
+
+/// The share of a single user, which is enough for about 250 idle ids.
+const SHARE: usize = MAX / 16 * 15 / 4 * 3;
 
 /// A coordinator with its compacted log.
 struct Partition {
@@ -74,7 +79,7 @@ impl Partition {
             transaction_timeout_ms: 60_000,
             producer,
             spare_id: ProducerId(self.now_ms),
-            owner: user.into(),
+            requester: Requester { owner: format!("User:{user}").parse().unwrap(), class: Class::Ordinary },
         })
     }
 
@@ -137,7 +142,7 @@ fn ended_ids_make_room_but_open_transactions_stay() {
     let mut partition = Partition::new(&memory);
     let open = partition.begin("ann", "job-9-0").unwrap();
     partition.checkpoints("ann", 2_000, flink);
-    assert!((MAX - 4_096..=MAX).contains(&memory.used()));
+    assert!((SHARE - 4_096..=SHARE).contains(&memory.used()));
     assert_eq!(memory.evictions() as usize + partition.log.len(), 2_001);
     partition.fail_over();
     assert_eq!(partition.commit("job-9-0", open), Ok(()));
@@ -146,12 +151,26 @@ fn ended_ids_make_room_but_open_transactions_stay() {
 #[test]
 fn a_flood_evicts_the_ids_of_its_own_user_also_after_a_failover() {
     let mut partition = Partition::new(&TransactionMemory::default());
-    partition.checkpoints("ann", 150, flink);
+    partition.checkpoints("ann", 220, flink);
     for name in [unrelated, |number| flink(number + 1_000)] {
         partition.checkpoints("eve", 1_000, name);
         partition.fail_over();
     }
-    assert!((0..150).all(|number| partition.log.contains_key(flink(number).as_str())));
+    assert!((0..220).all(|number| partition.log.contains_key(flink(number).as_str())));
+}
+
+#[test]
+fn the_ids_of_stopped_users_never_block_a_new_one() {
+    let memory = TransactionMemory::default();
+    let mut partition = Partition::new(&memory);
+    for user in 0..30 {
+        for number in 0..100 {
+            let id = format!("job-{user}-{number}");
+            let producer = partition.begin(&user.to_string(), &id).unwrap();
+            partition.commit(&id, producer).unwrap();
+        }
+    }
+    assert!(memory.used() <= MAX && memory.refusals() == 0);
 }
 
 #[test]
@@ -200,7 +219,7 @@ fn coordinators_divide_the_memory_of_their_process() {
     let mut second = Partition::new(&memory);
     second.checkpoints("ann", 500, flink);
     first.checkpoints("ann", 2, unrelated);
-    assert!((MAX - 8_192..=MAX).contains(&memory.used()));
+    assert!((SHARE - 8_192..=SHARE).contains(&memory.used()));
     drop((first, second));
     assert_eq!(memory.used(), 0);
 }

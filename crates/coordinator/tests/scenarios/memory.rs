@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use common::{Offset, TopicName};
+use common::{
+    Offset, TopicName,
+    pool::{Class, Requester},
+};
 use coordinator::{
     CoordinatorConfig, GroupError, GroupId, MemberId, Reply,
     api::{
         ConsumerGroupHeartbeat, DeleteGroup, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, OffsetCommit,
-        OffsetCommitPartition, OffsetCommitTopic, Protocol, SyncGroup,
+        OffsetCommitPartition, OffsetCommitTopic, Protocol, ShareGroupHeartbeat, SyncGroup,
     },
 };
 use proptest::prelude::*;
@@ -173,6 +176,131 @@ fn groups_without_members_and_offsets_make_room_early() {
     harness.wait(10_000);
     assert_eq!(commit(&mut harness, "new", 0, 0), Ok(()));
     harness.ask(DeleteGroup { group_id: "reader".into() }).expect("groups with offsets stay");
+}
+
+fn log_in(harness: &mut Harness, user: &str) {
+    harness.requester = Requester { owner: format!("User:{user}").parse().unwrap(), class: Class::Ordinary };
+}
+
+/// Returns the memory of the current user.
+fn held(harness: &Harness) -> usize {
+    harness.memory.read(|shares| shares.held(&harness.requester.digest_owner()))
+}
+
+fn join_consumer_group(
+    harness: &mut Harness,
+    group: &str,
+    member: &str,
+    topic: &str,
+) -> Result<(), GroupError> {
+    let (group_id, subscribed_topic_names) = (group.into(), Some(vec![topic.to_owned()]));
+    harness
+        .ask(ConsumerGroupHeartbeat { group_id, subscribed_topic_names, ..heartbeat(member, 0, &[]) })
+        .map(drop)
+}
+
+fn join_share_group(harness: &mut Harness, group: &str, member: &str) -> Result<(), GroupError> {
+    let request = ShareGroupHeartbeat {
+        group_id: group.into(),
+        member_id: member.into(),
+        member_epoch: 0,
+        rack_id: None,
+        subscribed_topic_names: Some(vec!["t".to_owned()]),
+        client_id: String::new(),
+        client_host: String::new(),
+    };
+    harness.ask(request).map(drop)
+}
+
+#[test]
+fn a_flood_of_any_kind_stays_with_its_user_after_a_failover() {
+    type Flood = fn(&mut Harness, &str) -> Result<(), GroupError>;
+    let floods: [Flood; 5] = [
+        |harness, name| commit(harness, name, 0, 0),
+        |harness, name| join_consumer_group(harness, name, "m", "t"),
+        |harness, name| join_consumer_group(harness, "one", name, "t"),
+        |harness, name| join_share_group(harness, name, "m"),
+        |harness, name| join_share_group(harness, "one", name),
+    ];
+    for flood in floods {
+        let mut harness = harness();
+        log_in(&mut harness, "eve");
+        assert!((0..1_000).any(|number| flood(&mut harness, &format!("e{number}")).is_err()));
+        let of_eve = held(&harness);
+        harness.fail_over();
+        assert_eq!((held(&harness), harness.memory.used()), (of_eve, of_eve));
+        assert!(flood(&mut harness, "another").is_err());
+        // This includes the groups of the first user.
+        log_in(&mut harness, "ann");
+        assert_eq!((flood(&mut harness, "e0"), flood(&mut harness, "new")), (Ok(()), Ok(())));
+        assert_eq!(harness.memory.used(), harness.coordinator.measure_memory());
+    }
+}
+
+#[test]
+fn a_second_user_of_a_group_is_charged_for_what_it_adds() {
+    let mut harness = harness();
+    log_in(&mut harness, "ann");
+    assert_eq!(commit(&mut harness, "shared", 0, 0), Ok(()));
+    assert_eq!(commit(&mut harness, "shared", 1, 0), Ok(()));
+    let of_ann = held(&harness);
+    log_in(&mut harness, "eve");
+    assert_eq!(commit(&mut harness, "shared", 1, 4_000), Ok(()));
+    assert!((2..1_000).any(|partition| commit(&mut harness, "shared", partition, 4_000).is_err()));
+    harness.fail_over();
+    log_in(&mut harness, "ann");
+    assert!(held(&harness) < of_ann);
+    assert_eq!(commit(&mut harness, "shared", 1_000, 0), Ok(()));
+}
+
+#[test]
+fn a_classic_member_keeps_its_owner_after_a_failover() {
+    let mut harness = harness();
+    log_in(&mut harness, "eve");
+    assert_eq!(join(&mut harness, "g", &MemberId::default(), 20_000), None);
+    harness.wait(0);
+    let sync = SyncGroup {
+        group_id: "g".into(),
+        member_id: format!("c-{}", Uuid::nil()).into(),
+        group_instance_id: None,
+        generation_id: 1,
+        protocol_type: None,
+        protocol_name: None,
+        assignments: Vec::new(),
+    };
+    harness.ask(sync).unwrap();
+    harness.fail_over();
+    assert!(held(&harness) > 20_000 && held(&harness) == harness.memory.used());
+}
+
+#[test]
+fn administrators_have_a_reserve() {
+    let mut harness = harness();
+    for user in 0..20 {
+        log_in(&mut harness, &user.to_string());
+        assert!((0..1_000).any(|number| commit(&mut harness, &format!("{user}-{number}"), 0, 0).is_err()));
+    }
+    log_in(&mut harness, "admin");
+    harness.requester.class = Class::Administrator;
+    assert!((0..3).all(|number| commit(&mut harness, &format!("admin-{number}"), 0, 0).is_ok()));
+}
+
+#[test]
+fn new_partitions_wait_while_their_subscriber_is_far_above_its_share() {
+    let mut harness = harness();
+    log_in(&mut harness, "eve");
+    let refused = (0..1_000)
+        .find(|number| join_consumer_group(&mut harness, &format!("e{number}"), "m", "later").is_err());
+    harness.set_topics(topics(&[("t", 1, 4), ("later", 2, 200)]));
+    harness.wait(1_000);
+    log_in(&mut harness, "ann");
+    assert_eq!(join_consumer_group(&mut harness, "honest", "m", "t"), Ok(()));
+    let paused = harness.memory.used();
+    harness
+        .coordinator
+        .set_config(CoordinatorConfig { memory_bytes_max: 10 * MAX, ..harness.config.clone() });
+    harness.wait(10_000);
+    assert!(refused.is_some() && harness.memory.used() > paused + MAX / 4, "the partitions are assigned");
 }
 
 #[derive(Debug, Clone)]

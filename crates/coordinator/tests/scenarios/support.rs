@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use common::{TopicId, TopicName};
+use common::{
+    TopicId, TopicName,
+    pool::{Pool, Requester},
+};
 use coordinator::{
-    Call, Coordinator, CoordinatorConfig, Decision, GroupId, GroupState, MemoryBudget, Now, Record, Reply,
-    Request, Token, TopicInfo, Topics, Transaction,
+    Call, Coordinator, CoordinatorConfig, Decision, GroupId, GroupState, Now, Record, Reply, Request, Token,
+    TopicInfo, Topics, Transaction,
     api::{
         ConsumerGroupDescribe, ConsumerGroupHeartbeat, DescribeGroup, GroupDescription, ListGroups,
         OffsetFetch, TopicPartitions,
@@ -30,7 +33,9 @@ pub(crate) enum Entry {
 pub(crate) struct Harness {
     pub(crate) coordinator: Coordinator,
     /// The memory of all coordinators that this harness has had.
-    pub(crate) memory: MemoryBudget,
+    pub(crate) memory: Pool,
+    /// The sender of the next requests.
+    pub(crate) requester: Requester,
     pub(crate) log: Vec<Entry>,
     pub(crate) config: CoordinatorConfig,
     pub(crate) topics: Arc<Topics>,
@@ -42,10 +47,11 @@ pub(crate) struct Harness {
 
 impl Harness {
     pub(crate) fn new(config: CoordinatorConfig) -> Self {
-        let memory = MemoryBudget::default();
+        let memory = Pool::default();
         let mut harness = Self {
-            coordinator: Coordinator::new(config.clone()).with_memory_budget(memory.clone()),
+            coordinator: Coordinator::new(config.clone()).with_pool(memory.clone()),
             memory,
+            requester: Requester::CLUSTER,
             log: Vec::new(),
             config,
             topics: Arc::default(),
@@ -85,7 +91,7 @@ impl Harness {
     pub(crate) fn send(&mut self, request: impl Into<Request>) -> (Token, Vec<(Token, Reply)>) {
         self.tokens += 1;
         let token = Token(self.tokens);
-        let decision = self.coordinator.handle(token, request.into(), self.now());
+        let decision = self.coordinator.handle_for(self.requester.clone(), token, request.into(), self.now());
         (token, self.append(decision))
     }
 
@@ -126,8 +132,8 @@ impl Harness {
     }
 
     /// Loads another coordinator from the log.
-    fn loaded(&self, memory: MemoryBudget) -> Coordinator {
-        let mut coordinator = Coordinator::new(self.config.clone()).with_memory_budget(memory);
+    fn loaded(&self, memory: Pool) -> Coordinator {
+        let mut coordinator = Coordinator::new(self.config.clone()).with_pool(memory);
         for entry in self.log.clone() {
             match entry {
                 Entry::Record(None, record) => coordinator.replay(*record),
@@ -154,7 +160,7 @@ impl Harness {
     pub(crate) fn check_log(&mut self) {
         assert_eq!(self.memory.used(), self.coordinator.measure_memory(), "memory in use");
         let now = self.now();
-        let mut loaded = self.loaded(MemoryBudget::default());
+        let mut loaded = self.loaded(Pool::default());
         loaded.activate(Arc::clone(&self.topics), now);
         if self.now_ms >= self.topics_processed_ms {
             // The loaded coordinator also processes the topics, and finds them unchanged.

@@ -8,6 +8,7 @@ pub(crate) mod cut_over;
 pub(crate) mod exactly_once;
 pub(crate) mod jobs;
 pub(crate) mod network;
+pub(crate) mod noisy_neighbor;
 pub(crate) mod partition_leaders;
 pub(crate) mod quorum;
 pub(crate) mod random_kills;

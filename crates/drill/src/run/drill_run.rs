@@ -91,6 +91,11 @@ impl<'a> DrillRun<'a> {
         self.observations.timings.entry(name).or_default().push(duration);
     }
 
+    /// Adds to a measured value that is not a duration.
+    pub(crate) fn add_figure(&mut self, name: String, value: u64) {
+        *self.observations.figures.entry(name).or_default() += value;
+    }
+
     /// Records whether a check passed. `detail` explains a failure.
     pub(crate) fn check(&mut self, name: &'static str, passed: bool, detail: impl FnOnce() -> String) {
         self.observations.check(name, passed, detail);

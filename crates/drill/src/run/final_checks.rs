@@ -10,7 +10,7 @@ use http_api::{
 use local_cluster::Observer;
 use metadata_client::api;
 
-use super::{Observations, patient_client};
+use super::{DEADLINE, Observations, patient_client};
 use crate::{error::DrillError, metadata::history::MetadataHistory, topics};
 
 /// Number of log entries to compare.
@@ -32,7 +32,8 @@ pub(super) async fn compare_raft_logs(
     let mut entries: BTreeMap<u64, (NodeId, RaftLogEntry)> = BTreeMap::new();
     let mut different = Vec::new();
     for node in observer.nodes() {
-        for entry in observer.call(node, &api::raft_log(&query)).await? {
+        // The entries can be large.
+        for entry in observer.call(node, &api::raft_log(&query).timeout(DEADLINE)).await? {
             if entry.index > committed {
                 continue;
             }

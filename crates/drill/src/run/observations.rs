@@ -18,6 +18,8 @@ use crate::{
 pub(crate) struct Observations {
     /// Samples by name.
     pub(crate) timings: BTreeMap<&'static str, Vec<Duration>>,
+    /// Other measured values by name.
+    pub(crate) figures: BTreeMap<String, u64>,
     /// Checks by name.
     pub(crate) checks: BTreeMap<&'static str, Check>,
     pub(crate) violations: MetadataViolations,

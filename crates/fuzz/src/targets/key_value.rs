@@ -50,6 +50,7 @@ fn run(input: &[u8]) -> u64 {
             time_ms: index,
             author: String::new(),
             principal: None,
+            sender: None,
             request_id: None,
             kv: KvCommand::Batch(batch),
         };

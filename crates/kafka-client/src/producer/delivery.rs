@@ -1,8 +1,11 @@
 //! Reports a batch's result to the callers that sent its records, and tracks memory usage.
 
-use std::sync::{
-    Arc, Mutex, PoisonError,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    any::Any,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use common::{Offset, PartitionId};
@@ -53,6 +56,15 @@ impl Delivery {
     /// The partition of the record.
     pub fn partition(&self) -> PartitionId {
         self.batch.partition
+    }
+
+    /// Keeps `value` until the record has left the producer's buffer, even if this handle is
+    /// dropped. Callers that share a producer can use this to account for their memory.
+    pub fn hold(&self, value: Arc<dyn Any + Send + Sync>) {
+        let mut held = self.batch.held.lock().unwrap_or_else(PoisonError::into_inner);
+        if !self.batch.outcome.initialized() && !held.last().is_some_and(|last| Arc::ptr_eq(last, &value)) {
+            held.push(value);
+        }
     }
 
     fn ack(&self, outcome: &BatchOutcome) -> Result<Ack, ProduceError> {
@@ -114,6 +126,8 @@ struct BatchResult {
     topic: Arc<str>,
     partition: PartitionId,
     outcome: SetOnce<BatchOutcome>,
+    /// See [`Delivery::hold`]. It is cleared after `outcome` is set.
+    held: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
 
 /// The combined resource usage of a producer's unfinished batches.
@@ -177,7 +191,8 @@ pub(super) struct BatchCompletion {
 impl BatchCompletion {
     pub(super) fn new(topic: Arc<str>, partition: PartitionId, buffer: Arc<BufferUsage>) -> Self {
         buffer.unfinished_batches.fetch_add(1, Ordering::Relaxed);
-        let batch = Arc::new(BatchResult { topic, partition, outcome: SetOnce::new() });
+        let batch =
+            Arc::new(BatchResult { topic, partition, outcome: SetOnce::new(), held: Mutex::default() });
         Self { batch, buffer, memory_bytes: 0, maybe_written: false }
     }
 
@@ -230,9 +245,28 @@ impl Drop for BatchCompletion {
         if !self.batch.outcome.initialized() {
             let _ = self.batch.outcome.set(Err(self.produce_error("the producer was closed".into())));
         }
+        self.batch.held.lock().unwrap_or_else(PoisonError::into_inner).clear();
         self.buffer.memory.add_permits(self.memory_bytes);
         if self.buffer.unfinished_batches.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.buffer.idle.notify_waiters();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_held_exactly_until_its_batch_is_finished() {
+        let mut batch = BatchCompletion::new("orders".into(), PartitionId(0), Arc::new(BufferUsage::new(0)));
+        let value = Arc::new(());
+        let (abandoned, late) = (batch.add_record(0, 0), batch.add_record(1, 0));
+        abandoned.hold(value.clone());
+        drop(abandoned);
+        assert_eq!(Arc::strong_count(&value), 2);
+        batch.succeed(None);
+        late.hold(value.clone());
+        assert_eq!(Arc::strong_count(&value), 1);
     }
 }

@@ -29,6 +29,7 @@ pub use error::ProduceError;
 pub use handle::Producer;
 pub use options::{Acks, ProducerOptions};
 pub use partitioner::partition_of_key;
+pub use queue::estimate_size;
 pub use transactions::{TransactionError, TransactionFailure, TransactionOptions, TransactionalProducer};
 
 #[cfg(test)]

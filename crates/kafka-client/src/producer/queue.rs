@@ -358,7 +358,7 @@ fn sequence_after(base: i32, records: i32) -> i32 {
 }
 
 /// Estimates the size of a record in a batch. The estimate is never too low.
-pub(super) fn estimate_size(record: &NewRecord<'_>) -> usize {
+pub fn estimate_size(record: &NewRecord<'_>) -> usize {
     /// Length, attributes, timestamp, offset, key length, value length, number of headers.
     const FIXED_BYTES: usize = 5 + 1 + 10 + 5 + 5 + 5 + 5;
     const HEADER_FIXED_BYTES: usize = 5 + 5;

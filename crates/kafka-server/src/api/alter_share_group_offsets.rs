@@ -110,7 +110,10 @@ async fn reset(
     let deadline = context.arrived + OWNER_TIMEOUT;
     let name = &topic.topic_name;
     let audited = context.audit(format_args!("partition {name}-{index} to offset {start}, group {group_id}"));
-    let result = context.server.reset_share_offset(group_id, topic.topic_id, index, start, deadline).await;
+    let result = context
+        .server
+        .reset_share_offset(group_id, topic.topic_id, index, start, deadline, &context.requester())
+        .await;
     audited.finish(result.err().unwrap_or_default());
     result
 }

@@ -27,7 +27,7 @@ use std::{
 
 use access::{Allowed, operations::Read, quota::QuotaKey};
 use bytes::Bytes;
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, ListenerName, Offset, TopicId, TopicName};
+use common::{BrokerEpoch, BrokerId, LeaderEpoch, ListenerName, Offset, TopicId, TopicName, pool::Owner};
 use kafka_wire::{
     ErrorCode, Records,
     messages::{
@@ -61,7 +61,7 @@ use super::shared::{
 use crate::{
     cost::{Bounded, LONG_WORK_BYTES},
     errors,
-    fetch_sessions::{CaughtUpPartition, FetchContext, SessionOwner},
+    fetch_sessions::{CaughtUpPartition, FetchContext},
     memory::{FIRST_BATCH_BYTES, UNRESERVED_BYTES},
     rights::NamedTopic,
     writer::RequestOutcome,
@@ -95,8 +95,8 @@ pub(super) async fn handle(context: RequestContext, mut request: FetchRequest) -
         context.client.memory.follower.get_or_init(|| id);
     }
     let owner = match follower {
-        Some((id, _)) => SessionOwner::Follower(id),
-        None => SessionOwner::Consumer(context.client.session.principal().name().clone()),
+        Some((id, _)) => Owner::Follower(id),
+        None => context.client.session.owner(),
     };
     let session = match server.fetch_sessions.resolve(&mut request, context.version(), owner, context.arrived)
     {

@@ -65,7 +65,7 @@ async fn init_transactional(
         transaction_timeout_ms: request.transaction_timeout_ms,
         producer,
         spare_id: ProducerId(spare_id),
-        owner: context.client.session.principal().name().to_string().into(),
+        requester: context.requester(),
     };
     let audited = is_audited_abort(context, transactional_id)
         .await?

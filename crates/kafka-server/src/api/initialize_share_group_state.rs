@@ -4,7 +4,10 @@
 
 use std::sync::Arc;
 
-use common::TopicId;
+use common::{
+    TopicId,
+    pool::{Class, Owner, Requester},
+};
 use kafka_wire::messages::{
     InitializeShareGroupStateRequest, InitializeShareGroupStateResponse,
     initialize_share_group_state::{
@@ -23,7 +26,13 @@ pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
-    let InitializeShareGroupStateRequest { group_id, topics } = request;
+    let InitializeShareGroupStateRequest { group_id, topics, owner_digest, is_administrator } = request;
+    let requester = match Owner::from_digest(owner_digest) {
+        Owner::Cluster => context.requester(),
+        owner => {
+            Requester { owner, class: if is_administrator { Class::Administrator } else { Class::Ordinary } }
+        }
+    };
     let mut results = Vec::with_capacity(topics.len());
     for InitializeStateData { topic_id, partitions } in topics {
         let initialize = |data: PartitionData| {
@@ -32,11 +41,11 @@ pub(super) async fn handle(
                 state_epoch: data.state_epoch,
                 start: known_offset(data.start_offset),
             };
-            let context = Arc::clone(&context);
+            let (context, requester) = (Arc::clone(&context), requester.clone());
             context.server.forget_share_state(&request.key, Some(request.state_epoch));
             async move {
                 let started = request.start.map(|_| request.key.clone());
-                let result = flatten(context.server.share_states.initialize(request).await);
+                let result = flatten(context.server.share_states.initialize(request, &requester).await);
                 if let Some(key) = started {
                     context.server.load_share_state(&key);
                 }

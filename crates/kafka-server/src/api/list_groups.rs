@@ -19,7 +19,7 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: ListGroupsRequ
     {
         return ListGroupsResponse::default();
     }
-    match context.server.groups.call_all(&api::ListGroups { states, types }).await {
+    match context.server.groups.call_all(context.requester(), &api::ListGroups { states, types }).await {
         Ok(groups) => ListGroupsResponse {
             groups: groups.into_iter().flatten().map(listed_group).collect(),
             ..ListGroupsResponse::default()

@@ -57,7 +57,7 @@ async fn list_all(
     context: &RequestContext,
     request: &ListTransactions,
 ) -> Result<Vec<TransactionState>, ErrorCode> {
-    let replies = context.server.transactions.call_all(request).await;
+    let replies = context.server.transactions.call_all(&context.client.session.owner(), request).await;
     let mut states = Vec::new();
     for reply in replies.map_err(errors::from_coordinator_error)? {
         let listed = reply.map_err(|error| errors::from_transaction_error(&error))?;

@@ -59,7 +59,7 @@ pub(super) async fn start(context: RequestContext, request: OffsetCommitRequest)
         context.server.authorizer().record_frequent_change(&context.client.session, change);
     }
     let submitted = match commit {
-        Some(commit) => Some(context.server.groups.submit(&group_id, commit).await),
+        Some(commit) => Some(context.server.groups.submit(context.requester(), &group_id, commit).await),
         None => None,
     };
     let context = Arc::new(context);

@@ -63,6 +63,7 @@ fn respond(partition: i32, state: Option<ShareState>) -> PartitionResult {
         state_epoch: state.state_epoch,
         start_offset: offset_number(state.start),
         state_batches: state.batches.into_iter().map(batch).collect(),
+        leader_data: state.leader_data.into(),
         ..PartitionResult::default()
     }
 }

@@ -10,10 +10,9 @@ use kafka_wire::{
         share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse},
     },
 };
-use share::Owner;
 
 use super::{
-    share_fetch::{find, lock_timeout_ms, session_key},
+    share_fetch::{find, lock_timeout_ms, reader, session_key},
     shared::{
         RequestContext,
         topics::{Node, ROLE_WAIT, TopicRef, needs_new_leader},
@@ -30,7 +29,8 @@ pub(super) async fn handle(
 ) -> ShareAcknowledgeResponse {
     let (groups, connection) = (&context.server.share_groups, context.client.share.id);
     let epoch = request.share_session_epoch;
-    let begun = session_key(request.group_id.as_deref(), request.member_id.as_deref()).and_then(|key| {
+    let key = session_key(&context, request.group_id.as_deref(), request.member_id.as_deref());
+    let begun = key.and_then(|key| {
         // Only a fetch opens a session.
         if epoch == OPEN {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
@@ -44,7 +44,7 @@ pub(super) async fn handle(
             return ShareAcknowledgeResponse { error_code, ..ShareAcknowledgeResponse::default() };
         }
     };
-    let owner = Owner::from(key.member_id.as_str());
+    let reader = reader(&context);
     let (mut pending, mut lock_duration_ms) = (Vec::new(), None);
     for topic in request.topics {
         for partition in topic.partitions {
@@ -53,10 +53,11 @@ pub(super) async fn handle(
                 .map(|batch| (batch.first_offset, batch.last_offset, batch.acknowledge_types))
                 .collect();
             let id = (topic.topic_id, partition.partition_index);
-            let started = match find(&context, &key.group_id, id, context.arrived + ROLE_WAIT).await {
+            let started = match find(&context, &reader, &key.group_id, id, context.arrived + ROLE_WAIT).await
+            {
                 Ok(found) => {
                     lock_duration_ms = Some(found.settings().share.record_lock_duration_ms);
-                    PendingAcknowledgement::start(&found, &owner, batches, request.is_renew_ack)
+                    PendingAcknowledgement::start(&found, &reader, &key.holder, batches, request.is_renew_ack)
                 }
                 Err(code) => PendingAcknowledgement::Complete(code),
             };

@@ -9,9 +9,9 @@
 //! - With `IsRenewAck`, the request only extends locks and fetches nothing.
 //! - With `MaxBytes` 0, the request acquires no records. `MinBytes` has no effect.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
-use access::{operations::Read, quota::QuotaKey};
+use access::{Operation, operations::Read, quota::QuotaKey};
 use bytes::Bytes;
 use common::{TopicId, limits::GROUP_ID_BYTES_MAX};
 use futures_util::future::join_all;
@@ -26,7 +26,7 @@ use kafka_wire::{
 };
 use runtime::budget::Reservation;
 use settings::broker_config;
-use share::{Owner, StateError};
+use share::StateError;
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::{
@@ -34,11 +34,13 @@ use super::shared::{
     topics::{Node, ROLE_WAIT, TopicRef, needs_new_leader},
 };
 use crate::{
+    cost::LONG_WORK_BYTES,
     errors,
     rights::{self, Verdict},
     share_groups::{
-        AcquireOptions, GroupPartition, MissingStart, OWNER_TIMEOUT, PendingAcknowledgement, RecordWaiter,
-        RequestedBatch, ShareGroupSettings, retry_until_owned,
+        AcquireOptions, GroupPartition, MissingStart, NO_MEMORY, OWNER_TIMEOUT, PendingAcknowledgement,
+        RecordWaiter, RequestedBatch, SHARE_MEMORY_EXHAUSTED, ShareGroupSettings, ShareReader,
+        retry_until_owned,
         sessions::{CLOSE, OPEN, PartitionKey, Reported, SessionKey, SessionPartition},
     },
     writer::RequestOutcome,
@@ -49,6 +51,9 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The number of states that are loaded at the same time.
 const CONCURRENT_LOADS: usize = 32;
+
+/// The cost of a partition of the session, in bytes.
+const PARTITION_COST_BYTES: usize = 512;
 
 /// `ShareAcquireMode` that makes `MaxRecords` a strict limit.
 const RECORD_LIMIT: i8 = 1;
@@ -73,10 +78,11 @@ async fn fetch(
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
     let deadline = context.arrived + wait;
     let (groups, connection) = (&context.server.share_groups, context.client.share.id);
-    let begun = check(&request).and_then(|key| {
+    let (reader, release) = (reader(context), |key: &SessionKey| groups.release(key));
+    let begun = check(context, &request).and_then(|key| {
         if request.share_session_epoch == OPEN {
             let sessions_max = context.server.config.get(broker_config::GROUP_SHARE_MAX_SHARE_SESSIONS);
-            groups.sessions.open(&key, connection, sessions_max)?;
+            groups.sessions.open(&reader, &key, connection, sessions_max, release)?;
         } else {
             groups.sessions.begin(&key, request.share_session_epoch, connection)?;
         }
@@ -86,8 +92,7 @@ async fn fetch(
         Ok(key) => key,
         Err(error_code) => return (reject(context, error_code, deadline).await, Reservation::default()),
     };
-    let owner = Owner::from(key.member_id.as_str());
-    let acknowledged = acknowledge(context, &key, &owner, &mut request).await;
+    let acknowledged = acknowledge(context, &key, &reader, &mut request).await;
     let mut result = FetchResult::default();
     if request.share_session_epoch == CLOSE {
         groups.close(&key, connection);
@@ -99,7 +104,7 @@ async fn fetch(
         let removed = request.forgotten_topics_data.iter();
         let removed = removed.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
         let removed: Vec<PartitionKey> = removed.collect();
-        let partitions = match groups.sessions.update(&key, &added, &removed) {
+        let partitions = match groups.sessions.update(&reader, &key, &added, &removed, release) {
             Ok(partitions) => partitions,
             Err(code) => return (reject(context, code, deadline).await, Reservation::default()),
         };
@@ -107,8 +112,8 @@ async fn fetch(
         let is_throttled = !context.charge(QuotaKey::ConsumerByteRate, 0.0).is_zero();
         if !request.is_renew_ack && !is_throttled {
             let fetch =
-                ShareFetch { context, key: &key, owner, options: options(context, &request), deadline };
-            result = fetch.read_until_available(&partitions, !acknowledged.is_empty()).await;
+                ShareFetch { context, key: &key, reader, options: options(context, &request), deadline };
+            result = fetch.run(&partitions, !acknowledged.is_empty()).await;
             context.charge_silently(QuotaKey::ConsumerByteRate, result.bytes as f64);
         }
     }
@@ -121,7 +126,7 @@ async fn fetch(
 }
 
 /// Checks the fields that do not depend on the session.
-fn check(request: &ShareFetchRequest) -> Result<SessionKey, ErrorCode> {
+fn check(context: &RequestContext, request: &ShareFetchRequest) -> Result<SessionKey, ErrorCode> {
     let has_acknowledgements = || {
         let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.any(|partition| !partition.acknowledgement_batches.is_empty())
@@ -134,15 +139,24 @@ fn check(request: &ShareFetchRequest) -> Result<SessionKey, ErrorCode> {
     if request.is_renew_ack && fetches || request.share_session_epoch == OPEN && has_acknowledgements() {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    session_key(request.group_id.as_deref(), request.member_id.as_deref())
+    session_key(context, request.group_id.as_deref(), request.member_id.as_deref())
+}
+
+/// Returns the client as a reader of share groups.
+pub(super) fn reader(context: &RequestContext) -> ShareReader {
+    ShareReader::new(context.client.session.work_owner(), context.accounts.class)
 }
 
 /// Returns the key of a session. Both ids are required.
-pub(super) fn session_key(group_id: Option<&str>, member_id: Option<&str>) -> Result<SessionKey, ErrorCode> {
+pub(super) fn session_key(
+    context: &RequestContext,
+    group_id: Option<&str>,
+    member_id: Option<&str>,
+) -> Result<SessionKey, ErrorCode> {
     match (group_id, member_id) {
         (Some(group_id), _) if group_id.len() > GROUP_ID_BYTES_MAX => Err(ErrorCode::INVALID_GROUP_ID),
         (Some(group_id), Some(member_id)) if !group_id.is_empty() && !member_id.is_empty() => {
-            Ok(SessionKey { group_id: group_id.to_owned(), member_id: member_id.to_owned() })
+            Ok(SessionKey::new(group_id, context.client.session.principal().name(), member_id))
         }
         _ => Err(ErrorCode::INVALID_REQUEST),
     }
@@ -177,7 +191,7 @@ fn options(context: &RequestContext, request: &ShareFetchRequest) -> AcquireOpti
 async fn acknowledge(
     context: &RequestContext,
     key: &SessionKey,
-    owner: &Owner,
+    reader: &ShareReader,
     request: &mut ShareFetchRequest,
 ) -> Vec<(PartitionKey, PendingAcknowledgement)> {
     let mut pending = Vec::new();
@@ -191,8 +205,10 @@ async fn acknowledge(
                 continue;
             }
             let id = (topic.topic_id, partition.partition_index);
-            let started = match find(context, &key.group_id, id, context.arrived + ROLE_WAIT).await {
-                Ok(found) => PendingAcknowledgement::start(&found, owner, batches, request.is_renew_ack),
+            let started = match find(context, reader, &key.group_id, id, context.arrived + ROLE_WAIT).await {
+                Ok(found) => {
+                    PendingAcknowledgement::start(&found, reader, &key.holder, batches, request.is_renew_ack)
+                }
                 Err(code) => PendingAcknowledgement::Complete(code),
             };
             pending.push((id, started));
@@ -204,20 +220,26 @@ async fn acknowledge(
 /// Returns the state of a partition for a group, if the client may read the topic.
 pub(super) async fn find(
     context: &RequestContext,
+    reader: &ShareReader,
     group_id: &str,
     (topic_id, index): PartitionKey,
     deadline: Instant,
 ) -> Result<Arc<GroupPartition>, ErrorCode> {
     let allowed = context.check_topic::<Read>(TopicRef::Id(topic_id))?;
     let partition = context.server.leader_partition_until(allowed.resource().topic, index, deadline).await?;
-    context.server.share_groups.partitions.get(group_id, &partition, MissingStart::Determine).await
+    context
+        .server
+        .share_groups
+        .partitions
+        .get(reader, group_id, &partition, MissingStart::Determine(&context.requester()))
+        .await
 }
 
 /// A fetch in progress.
 struct ShareFetch<'a> {
     context: &'a RequestContext,
     key: &'a SessionKey,
-    owner: Owner,
+    reader: ShareReader,
     options: AcquireOptions,
     deadline: Instant,
 }
@@ -244,6 +266,21 @@ impl FetchResult {
 }
 
 impl ShareFetch<'_> {
+    /// Pays for the partitions of the session, which a small request can stand for, and reads them.
+    /// Without memory, the response has no records.
+    async fn run(&self, partitions: &[SessionPartition], is_urgent: bool) -> FetchResult {
+        let (context, cost) = (self.context, partitions.len() * PARTITION_COST_BYTES);
+        let is_long = cost >= LONG_WORK_BYTES;
+        if is_long && !context.try_raise_cost(cost) {
+            return FetchResult::default();
+        }
+        let result = pin!(self.read_until_available(partitions, is_urgent));
+        match (is_long && !context.is_long_work).then(|| context.long_work_thread()).flatten() {
+            Some(thread) => thread.run(result).await,
+            None => result.await,
+        }
+    }
+
     /// Reads the partitions until records are available or the timeout expires.
     async fn read_until_available(&self, partitions: &[SessionPartition], is_urgent: bool) -> FetchResult {
         let stop = &self.context.client.stop;
@@ -263,6 +300,10 @@ impl ShareFetch<'_> {
                 // The request itself uses memory while it waits.
                 () = self.context.client.memory.release_requested(self.context.arrived) => true,
             };
+            // The client can lose its permission while it waits. Each read checks the topics.
+            if !self.context.permissions().group(Operation::Read, &self.key.group_id) {
+                return FetchResult::default();
+            }
         }
     }
 
@@ -277,8 +318,11 @@ impl ShareFetch<'_> {
         let new: Vec<PartitionKey> = new.map(|partition| partition.key).collect();
         let wait = self.context.arrived + ROLE_WAIT;
         let deadline = self.deadline.min(self.context.arrived + OWNER_TIMEOUT);
-        let load =
-            |key| retry_until_owned(deadline, move || find(self.context, &self.key.group_id, key, wait));
+        let load = |key| {
+            retry_until_owned(deadline, move || {
+                find(self.context, &self.reader, &self.key.group_id, key, wait)
+            })
+        };
         for keys in new.chunks(CONCURRENT_LOADS) {
             // Errors are ignored here, because reading the partition reports them.
             let _ = self.context.client.stop.or(join_all(keys.iter().copied().map(&load))).await;
@@ -299,6 +343,9 @@ impl ShareFetch<'_> {
                 result.data(*key).error_code = fetch_error(code);
                 if code == ErrorCode::GROUP_MAX_SIZE_REACHED {
                     result.data(*key).error_message = Some(StateError::MemoryExhausted.to_string());
+                }
+                if code == NO_MEMORY {
+                    result.data(*key).error_message = Some(SHARE_MEMORY_EXHAUSTED.to_owned());
                 }
                 result.is_urgent |= *reported != Reported::Error;
             }
@@ -321,7 +368,7 @@ impl ShareFetch<'_> {
         result: &mut FetchResult,
     ) -> Result<(), ErrorCode> {
         let wait = self.context.arrived + ROLE_WAIT;
-        let partition = find(self.context, &self.key.group_id, key, wait).await?;
+        let partition = find(self.context, &self.reader, &self.key.group_id, key, wait).await?;
         if self.options.bytes_max == 0 {
             return Ok(());
         }
@@ -332,7 +379,9 @@ impl ShareFetch<'_> {
             may_wait: result.records == 0,
             ..self.options
         };
-        let acquired = partition.acquire(&self.owner, options, &self.context.accounts.responses).await;
+        let acquired = partition
+            .acquire(&self.reader, &self.key.holder, options, &self.context.accounts.responses)
+            .await;
         let acquired = acquired.map_err(|error| errors::from_partition_error(&error))?;
         if acquired.ranges.is_empty() {
             return Ok(());

@@ -54,13 +54,14 @@ async fn start_added_partitions(
 ) -> Result<(), ErrorCode> {
     let Some(assignment) = &update.assignment else { return Ok(()) };
     let group = context.share_group(group_id).await.map_err(|(error_code, _)| error_code)?;
+    let requester = context.requester();
     let mut starts = Vec::new();
     for topic in &group.topics {
         let assigned = assignment.iter().filter(|assigned| assigned.topic_id == topic.topic_id);
         for id in assigned.flat_map(|assigned| &assigned.partitions) {
             if topic.added.binary_search(id).is_ok() {
                 let (topic_id, id) = (topic.topic_id, PartitionId(*id));
-                starts.push(context.server.start_share_group(group_id, topic_id, id, Offset(0)));
+                starts.push(context.server.start_share_group(group_id, topic_id, id, Offset(0), &requester));
             }
         }
     }

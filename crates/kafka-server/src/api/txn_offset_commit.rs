@@ -139,7 +139,7 @@ async fn commit_offsets(
                     let checked = context.server.verifier.check(check).await;
                     checked.map_err(|code| check_error(context.version(), code))?;
                 }
-                groups.commit_transactional(commit.clone(), guard).await
+                groups.commit_transactional(context.requester(), commit.clone(), guard).await
             }
             Err(error) => Err(error),
         };

@@ -91,5 +91,6 @@ fn write_state(group_id: &str, topic_id: Uuid, data: PartitionData) -> WriteStat
         leader_epoch: known_epoch(data.leader_epoch),
         start: known_offset(data.start_offset),
         batches: data.state_batches.into_iter().map(batch).collect(),
+        leader_data: data.leader_data.to_vec(),
     }
 }

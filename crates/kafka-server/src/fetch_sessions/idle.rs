@@ -79,7 +79,7 @@ mod tests {
     use settings::Configs;
 
     use super::*;
-    use crate::fetch_sessions::{FetchContext, FetchSessions, SessionOwner};
+    use crate::fetch_sessions::{FetchContext, FetchSessions};
 
     const FOLLOWERS: [BrokerId; 2] = [BrokerId(2), BrokerId(3)];
 
@@ -130,7 +130,7 @@ mod tests {
                 ..FetchRequest::default()
             };
             self.epoch += 1;
-            let owner = SessionOwner::Follower(self.broker_id);
+            let owner = common::pool::Owner::Follower(self.broker_id);
             (self.sessions.resolve(&mut request, 18, owner, Instant::now()).unwrap(), request)
         }
 

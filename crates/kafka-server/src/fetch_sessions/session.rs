@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use common::{BrokerId, PrincipalName};
+use common::pool::Owner;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -24,6 +24,18 @@ use super::{
 
 /// A partition, identified by either topic name or topic id. The unused one is empty.
 type PartitionKey = (Arc<str>, Uuid, i32);
+
+/// The memory of a session without its partitions, in bytes.
+const SESSION_BYTES: usize = 2 << 10;
+
+/// The memory of a partition without the name of its topic, in bytes.
+const PARTITION_BYTES: usize = 400;
+
+/// Returns the memory of the session that a request creates, in bytes.
+pub(super) fn session_bytes(request: &FetchRequest) -> usize {
+    let bytes = |topic: &FetchTopic| topic.partitions.len() * (PARTITION_BYTES + topic.topic.len());
+    SESSION_BYTES + request.topics.iter().map(bytes).sum::<usize>()
+}
 
 /// Returns the epoch after `epoch`.
 pub(super) fn next_epoch(epoch: i32) -> i32 {
@@ -51,6 +63,8 @@ struct SessionState {
     partitions: BTreeMap<u64, SessionPartition>,
     positions: HashMap<PartitionKey, u64>,
     next_position: u64,
+    /// The combined length of the topic names of all partitions.
+    name_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -64,23 +78,6 @@ struct SessionPartition {
     idle: Option<IdlePartition>,
 }
 
-/// The client that can continue and end a session. Ownership is checked because a follower's
-/// session reveals how many records it has replicated, and a consumer's session reveals which
-/// topics its user reads.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SessionOwner {
-    /// A follower.
-    Follower(BrokerId),
-    /// All consumers of a user.
-    Consumer(PrincipalName),
-}
-
-impl SessionOwner {
-    pub(super) fn is_follower(&self) -> bool {
-        matches!(self, Self::Follower(_))
-    }
-}
-
 /// The session of a Fetch request.
 #[derive(Debug)]
 pub(crate) enum FetchContext {
@@ -89,7 +86,7 @@ pub(crate) enum FetchContext {
     /// The request contains all partitions and creates a session.
     Full {
         /// The owner of the session.
-        owner: SessionOwner,
+        owner: Owner,
         /// See [`Session::by_id`].
         by_id: bool,
     },
@@ -147,9 +144,11 @@ impl Session {
         Ok(state.epoch)
     }
 
-    /// Returns the number of partitions.
-    pub(super) fn len(&self) -> usize {
-        self.lock().partitions.len()
+    /// Returns the number of partitions, and the memory in bytes.
+    pub(super) fn size(&self) -> (usize, usize) {
+        let state = self.lock();
+        let len = state.partitions.len();
+        (len, SESSION_BYTES + len * PARTITION_BYTES + state.name_bytes)
     }
 
     fn lock(&self) -> MutexGuard<'_, SessionState> {
@@ -178,6 +177,7 @@ impl SessionState {
                             last_sent: None,
                             idle: None,
                         };
+                        self.name_bytes += name.len();
                         self.positions.insert(key, self.next_position);
                         self.partitions.insert(self.next_position, entry);
                         self.next_position += 1;
@@ -190,6 +190,7 @@ impl SessionState {
     fn remove_partition(&mut self, key: &PartitionKey) {
         if let Some(position) = self.positions.remove(key) {
             self.partitions.remove(&position);
+            self.name_bytes = self.name_bytes.saturating_sub(key.0.len());
         }
     }
 
@@ -321,7 +322,7 @@ impl FetchContext {
         match self {
             Self::Sessionless => {}
             Self::Full { owner, by_id } => {
-                response.session_id = sessions.create_session(owner, by_id, request, response, now);
+                response.session_id = sessions.create_session(&owner, by_id, request, response, now);
             }
             Self::Incremental(ActiveSession { session, epoch }) => {
                 let mut state = session.lock();

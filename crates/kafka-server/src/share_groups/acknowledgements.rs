@@ -5,7 +5,7 @@ use kafka_wire::ErrorCode;
 use share::{AcknowledgeError, AcknowledgeKind, AcknowledgedRange, Owner};
 use tokio::sync::oneshot;
 
-use super::{GroupPartition, group_partition::StoreResult};
+use super::{GroupPartition, ShareReader, group_partition::StoreResult};
 
 /// An acknowledgement batch in a request: the first offset, the last offset, and the
 /// acknowledgement types.
@@ -24,6 +24,7 @@ impl PendingAcknowledgement {
     /// Applies acknowledgements.
     pub(crate) fn start(
         partition: &GroupPartition,
+        reader: &ShareReader,
         owner: &Owner,
         batches: Vec<RequestedBatch>,
         is_renewal: bool,
@@ -32,7 +33,7 @@ impl PendingAcknowledgement {
         if let Err(code) = check_renewals(&ranges, is_renewal, || partition.settings().allows_renewal) {
             return Self::Complete(code);
         }
-        match partition.acknowledge(owner, &ranges) {
+        match partition.acknowledge(reader, owner, &ranges) {
             Ok(None) => Self::Complete(ErrorCode::NONE),
             Ok(Some(stored)) => Self::Storing(stored),
             Err(AcknowledgeError::NotHeld(_)) => Self::Complete(ErrorCode::INVALID_RECORD_STATE),

@@ -2,27 +2,20 @@
 
 use std::{fmt, sync::Arc};
 
-use coordinator_runtime::ShareGroupStates;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},
     metrics::{MetricType, gauge::ConstGauge},
 };
-use runtime::metrics::encode_gauge;
 
 use super::ShareGroups;
 
-/// Counts the records that share groups are processing, and the memory of their states.
+/// Counts the records that share groups are processing.
 #[derive(Debug)]
-pub(crate) struct ShareGroupCollector(pub(crate) Arc<ShareGroups>, pub(crate) ShareGroupStates);
+pub(crate) struct ShareGroupCollector(pub(crate) Arc<ShareGroups>);
 
 impl Collector for ShareGroupCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let (memory, max_bytes) = self.1.memory();
-        let help = "Memory of the states of share groups that this broker stores";
-        encode_gauge(&mut encoder, "dmq_share_state_memory_bytes", help, memory.used())?;
-        let help = "Maximum of dmq_share_state_memory_bytes";
-        encode_gauge(&mut encoder, "dmq_share_state_memory_max_bytes", help, max_bytes)?;
         let (in_progress, dead) = self.0.partitions.count_records();
         let help = "Share group records whose dead letters have not been written yet";
         let metric = encoder.encode_descriptor("dmq_dead_letters_waiting", help, None, MetricType::Gauge)?;

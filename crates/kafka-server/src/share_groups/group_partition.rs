@@ -11,7 +11,7 @@ use std::{
 };
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use common::{BackOff, LeaderEpoch, Offset};
+use common::{BackOff, LeaderEpoch, Offset, pool::Charge};
 use coordinator_runtime::ShareStateClient;
 use kafka_wire::ErrorCode;
 use replica::Isolation;
@@ -19,14 +19,20 @@ use replica_manager::partition::{OffsetLookup, OffsetSpec, Partition, PartitionE
 use runtime::{RunningClock, lock::abort_if_poisoned};
 use share::{
     AcknowledgeError, AcknowledgeKind, AcknowledgedRange, AcquiredRange, OffsetRange, Owner, SharePartition,
-    StateKey, StateWrite, WriteId, WriteState,
+    ShareState, StateKey, StateWrite, WriteId, WriteState,
 };
 use tokio::{
     sync::{Notify, oneshot},
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{dead_letters::DeadLetterTopics, settings::ShareGroupSettings, waiting_fetches::WaitingFetches};
+use super::{
+    dead_letters::{DeadLetterTopics, OwnerRules},
+    leader_data::LeaderData,
+    memory::{SharePool, ShareReader},
+    settings::ShareGroupSettings,
+    waiting_fetches::WaitingFetches,
+};
 
 /// The back-off after failed writes.
 pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(2));
@@ -36,6 +42,18 @@ pub(crate) const OWNER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long an idle state stays in memory. The next request loads it again.
 const IDLE_MS: i64 = 600_000;
+
+/// How long an idle state stays in memory if another state needs the memory.
+const SCARCE_IDLE_MS: i64 = 10_000;
+
+/// The memory of a state with its task and [`INCLUDED_RANGES`], without the group id.
+pub(super) const STATE_BYTES: usize = 8 << 10;
+
+/// The number of ranges that need no further memory.
+const INCLUDED_RANGES: usize = 16;
+
+/// The memory of a range of records, with its entries in indexes.
+const RANGE_BYTES: usize = 192;
 
 /// The default reason for a rejection.
 pub(super) const REJECTED: &str = "rejected by a consumer";
@@ -82,6 +100,9 @@ pub(crate) struct ShareServices {
     pub(super) partitions: Partitions,
     pub(super) states: ShareStateClient,
     pub(super) dead_letter_topics: DeadLetterTopics,
+    pub(super) owner_rules: OwnerRules,
+    /// The pool for the states.
+    pub(super) memory: SharePool,
     /// Time during which this broker is paused does not count towards record lock timeouts.
     pub(super) clock: RunningClock,
 }
@@ -97,6 +118,13 @@ pub(super) struct State {
     pub(super) fetches: WaitingFetches,
     /// Why the last attempt to write dead letters has failed.
     pub(super) letter_error: Option<String>,
+    pub(super) leader_data: LeaderData,
+    /// Whether the reader who owns the dead letters is deleted or lacks a permission.
+    pub(super) is_reader_refused: bool,
+    /// Charged to the reader of the latest delivery.
+    memory: Charge,
+    /// The part of `memory` that does not depend on the records.
+    base_bytes: usize,
     /// When a read last held the records of the group.
     pub(super) held_ms: Option<i64>,
     pub(super) loaded_ms: i64,
@@ -115,11 +143,58 @@ impl State {
         self.has_ended
     }
 
-    /// Stores why records were rejected. If no reason is given, any earlier reason is kept.
-    pub(super) fn note_rejection(&mut self, range: OffsetRange, reason: Option<&str>) {
-        let Self { records, reasons, .. } = self;
+    /// Returns how many more records fit into `room_bytes`. A partition without records in progress
+    /// can always deliver one.
+    pub(super) fn records_max(&self, room_bytes: usize) -> i64 {
+        let included = INCLUDED_RANGES.saturating_sub(self.records.count_ranges_max());
+        let records = i64::try_from(room_bytes / RANGE_BYTES + included).unwrap_or(i64::MAX);
+        records.max(i64::from(self.records.count_in_progress() == 0))
+    }
+
+    /// Charges a delivery to its reader. The reader also owns the dead letters that expired locks
+    /// cause, but does not take over pending ones.
+    pub(super) fn note_delivery(&mut self, reader: &ShareReader) {
+        self.memory.transfer(&reader.owner);
+        self.update_memory();
+        if self.reasons.is_empty() && self.records.dead_records(1).is_empty() {
+            self.leader_data.reader.clone_from(&reader.user);
+        }
+    }
+
+    /// Lets a reader take over the dead letters of a user who cannot write them any more.
+    pub(super) fn replace_refused_reader(&mut self, reader: &ShareReader) {
+        if std::mem::take(&mut self.is_reader_refused) {
+            self.leader_data.reader.clone_from(&reader.user);
+        }
+    }
+
+    fn update_memory(&mut self) {
+        if self.has_ended {
+            return;
+        }
+        // The records of one rejection share their reason.
+        let mut previous = None;
+        let distinct = self.reasons.values().filter(|it| previous.replace(it.as_ptr()) != Some(it.as_ptr()));
+        let reason_bytes: usize = distinct.map(|reason| reason.len()).sum();
+        let ranges = self.records.count_ranges_max().saturating_sub(INCLUDED_RANGES);
+        self.memory.resize(ranges.saturating_mul(RANGE_BYTES).saturating_add(self.base_bytes + reason_bytes));
+    }
+
+    /// Stores who has rejected records, and why. If no reason is given, any earlier reason is kept.
+    pub(super) fn note_rejection(
+        &mut self,
+        ranges: impl Iterator<Item = OffsetRange>,
+        reason: Option<&str>,
+        reader: &ShareReader,
+    ) {
+        let Self { records, reasons, leader_data, .. } = self;
+        let mut offsets = ranges.flat_map(|range| records.archiving_offsets(range)).peekable();
+        if offsets.peek().is_none() {
+            return;
+        }
+        leader_data.reader.clone_from(&reader.user);
         let text: Arc<str> = reason.unwrap_or(REJECTED).into();
-        for Offset(offset) in records.archiving_offsets(range) {
+        for Offset(offset) in offsets {
             if reason.is_some() {
                 reasons.insert(offset, Arc::clone(&text));
             } else {
@@ -145,6 +220,7 @@ impl ShareServices {
         partitions: &Partitions,
         states: ShareStateClient,
         dead_letter_topics: DeadLetterTopics,
+        owner_rules: OwnerRules,
         clock: RunningClock,
     ) -> Self {
         Self {
@@ -153,6 +229,8 @@ impl ShareServices {
             partitions: partitions.clone(),
             states,
             dead_letter_topics,
+            owner_rules,
+            memory: SharePool::for_partitions(),
             clock,
         }
     }
@@ -167,26 +245,31 @@ impl GroupPartition {
         key: StateKey,
         partition: Arc<Partition>,
         leader_epoch: LeaderEpoch,
-        state_epoch: i32,
-        records: SharePartition,
+        stored: &ShareState,
+        memory: Charge,
         services: Arc<ShareServices>,
     ) -> Self {
-        let state = State {
-            records,
+        let mut state = State {
+            records: SharePartition::new(stored.start.unwrap_or_default(), &stored.batches),
             stores: BTreeMap::new(),
             reasons: BTreeMap::new(),
             fetches: WaitingFetches::default(),
             letter_error: None,
+            leader_data: LeaderData::load(&stored.leader_data),
+            is_reader_refused: false,
+            base_bytes: memory.bytes(),
+            memory,
             held_ms: None,
             loaded_ms: services.now_ms(),
             used_ms: services.now_ms(),
             has_ended: false,
         };
+        state.update_memory();
         Self {
             key,
             partition,
             leader_epoch,
-            state_epoch,
+            state_epoch: stored.state_epoch,
             services,
             state: Mutex::new(state),
             settings: Mutex::default(),
@@ -229,6 +312,7 @@ impl GroupPartition {
     /// Returns [`AcknowledgeError`].
     pub(crate) fn acknowledge(
         &self,
+        reader: &ShareReader,
         owner: &Owner,
         ranges: &[AcknowledgedRange],
     ) -> Result<Option<oneshot::Receiver<StoreResult>>, AcknowledgeError> {
@@ -240,9 +324,8 @@ impl GroupPartition {
             self.changed.notify_one();
             return Ok(None);
         };
-        for range in ranges.iter().filter(|range| range.kind == AcknowledgeKind::Reject) {
-            state.note_rejection(OffsetRange { first: range.first, last: range.last }, None);
-        }
+        let rejected = ranges.iter().filter(|range| range.kind == AcknowledgeKind::Reject);
+        state.note_rejection(rejected.map(|it| OffsetRange { first: it.first, last: it.last }), None, reader);
         let stored = state.wait_for(write);
         drop(state);
         self.changed.notify_one();
@@ -266,6 +349,22 @@ impl GroupPartition {
     pub(super) fn stop(&self) {
         self.lock().has_ended = true;
         self.changed.notify_one();
+    }
+
+    /// Ends the state and releases its memory if it has been idle for a while. Returns whether it
+    /// has done so.
+    pub(super) fn evict_if_idle(&self, now_ms: i64) -> bool {
+        let mut state = self.lock();
+        let is_idle = now_ms - state.used_ms >= SCARCE_IDLE_MS
+            && state.records.count_in_progress() == 0
+            && state.fetches.is_empty()
+            && state.stores.is_empty();
+        if is_idle {
+            state.has_ended = true;
+            state.memory.resize(0);
+            self.changed.notify_one();
+        }
+        is_idle
     }
 
     /// Wakes the task to store pending decisions.
@@ -333,7 +432,7 @@ impl GroupPartition {
                 let (config, now_ms) = (self.settings().share, self.services.now_ms());
                 let mut state = self.lock();
                 state.records.tick(&config, now_ms);
-                let write = state.records.take_write();
+                let write = state.records.take_write().map(|write| (write, state.leader_data.to_bytes()));
                 let idle_ms = state.used_ms.saturating_add(IDLE_MS);
                 let deadline_ms = state.records.next_deadline();
                 let is_idle = deadline_ms.is_none() && idle_ms <= now_ms && state.records.count_dead() == 0;
@@ -345,11 +444,11 @@ impl GroupPartition {
                 // The idle timeout may already have expired while dead letters are pending.
                 (write, deadline_ms.unwrap_or_else(|| idle_ms.max(now_ms.saturating_add(1_000))))
             };
-            let Some(write) = write else {
+            let Some((write, leader_data)) = write else {
                 self.wait_for_change(deadline_ms).await;
                 continue;
             };
-            match self.store(write).await {
+            match self.store(write, leader_data).await {
                 Ok(()) => failures = 0,
                 // Another leader uses the state, or an administrator has reset or deleted it.
                 Err(
@@ -376,7 +475,7 @@ impl GroupPartition {
     }
 
     /// Stores a state and reports the result to the requests that wait for it.
-    async fn store(&self, write: StateWrite) -> StoreResult {
+    async fn store(&self, write: StateWrite, leader_data: Vec<u8>) -> StoreResult {
         let StateWrite { id, start, batches } = write;
         let request = WriteState {
             key: self.key.clone(),
@@ -384,6 +483,7 @@ impl GroupPartition {
             leader_epoch: Some(self.leader_epoch),
             start: Some(start),
             batches,
+            leader_data,
         };
         let result = self.write_until_owned(request).await;
         if let Err(code) = result {
@@ -402,7 +502,10 @@ impl GroupPartition {
             if records.count_dead() > 0 {
                 self.has_dead_records.notify_one();
             }
-            stores.remove(&id).unwrap_or_default()
+            let waiting = stores.remove(&id).unwrap_or_default();
+            state.leader_data.is_stored |= result.is_ok();
+            state.update_memory();
+            waiting
         };
         for sender in waiting {
             let _ = sender.send(result);

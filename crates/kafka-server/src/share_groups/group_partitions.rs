@@ -5,19 +5,20 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use common::{LeaderEpoch, Offset, TopicId};
+use common::{LeaderEpoch, Offset, TopicId, pool::Charge, pool::Requester};
 use kafka_wire::ErrorCode;
 use replica::Isolation;
 use replica_manager::partition::{OffsetLookup, OffsetSpec, Partition, PartitionError};
 use runtime::{TaskKind, Tasks, clock, lock::abort_if_poisoned};
 use settings::OffsetReset;
-use share::{InitializeState, Owner, ReadState, SharePartition, ShareState, StateKey, WriteState};
+use share::{InitializeState, Owner, ReadState, ShareState, StateKey, WriteState};
 use tokio::sync::OnceCell;
 use uuid::Uuid;
 
 use super::{
     dead_letters,
-    group_partition::{GroupPartition, RunningPartition, ShareServices},
+    group_partition::{GroupPartition, RunningPartition, STATE_BYTES, ShareServices},
+    memory::{NO_MEMORY, ShareReader},
     settings::ShareGroupSettings,
 };
 use crate::errors;
@@ -25,11 +26,14 @@ use crate::errors;
 /// The minimum number of slots before ended slots are swept.
 const SWEEP_LEN_MIN: usize = 64;
 
+/// The minimum time between two searches for idle states, in ms.
+const EVICTION_INTERVAL_MS: i64 = 1_000;
+
 /// The share group states for the partitions that this broker leads.
 #[derive(Debug)]
 pub(crate) struct GroupPartitions {
     pub(super) tasks: Tasks,
-    services: Arc<ShareServices>,
+    pub(super) services: Arc<ShareServices>,
     slots: Mutex<Slots>,
 }
 
@@ -39,6 +43,8 @@ struct Slots {
     by_key: BTreeMap<StateKey, Slot>,
     /// When there are this many slots, adding a state first removes the slots that have ended.
     sweep_len: usize,
+    /// The time of the last search for idle states.
+    evicted_ms: Option<i64>,
 }
 
 /// A state that is loaded or being loaded. Concurrent requests share the load.
@@ -57,6 +63,15 @@ impl Slots {
             self.sweep_len = self.by_key.len().saturating_mul(2).max(SWEEP_LEN_MIN);
         }
         self.by_key.insert(key, slot);
+    }
+
+    /// Removes the states that are idle or have ended. The next request loads them again.
+    fn evict_idle(&mut self, now_ms: i64) {
+        if self.evicted_ms.is_none_or(|evicted_ms| now_ms - evicted_ms >= EVICTION_INTERVAL_MS) {
+            self.evicted_ms = Some(now_ms);
+            let is_evicted = |slot: &Slot| slot.loaded.get().is_some_and(|it| it.evict_if_idle(now_ms));
+            self.by_key.retain(|_, slot| slot.is_in_use() && !is_evicted(slot));
+        }
     }
 
     /// Returns the loaded states of a group.
@@ -80,9 +95,10 @@ impl Slot {
 
 /// How to continue if the stored state has no start offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MissingStart {
-    /// Start at `share.auto.offset.reset`, or at the first dead letter.
-    Determine,
+pub enum MissingStart<'a> {
+    /// Start at `share.auto.offset.reset`, or at the first dead letter. The requester is charged
+    /// for a new state.
+    Determine(&'a Requester),
     /// Return GROUP_ID_NOT_FOUND, because the group coordinator determines the offset.
     Refuse,
 }
@@ -95,13 +111,14 @@ impl GroupPartitions {
     /// Returns the state of a partition for a group. Loads it if necessary.
     ///
     /// # Errors
-    /// Returns NOT_LEADER_OR_FOLLOWER if this broker does not lead the partition, or the error from
-    /// the state's owner.
+    /// Returns NOT_LEADER_OR_FOLLOWER if this broker does not lead the partition, [`NO_MEMORY`],
+    /// or the error from the state's owner.
     pub(crate) async fn get(
         &self,
+        reader: &ShareReader,
         group_id: &str,
         partition: &Arc<Partition>,
-        missing_start: MissingStart,
+        missing_start: MissingStart<'_>,
     ) -> Result<Arc<GroupPartition>, ErrorCode> {
         let name = partition.name();
         let key = StateKey::new(group_id, name.topic_id, name.partition.0);
@@ -111,7 +128,8 @@ impl GroupPartitions {
             };
             let slot = self.slot(&key, epoch);
             let load = || async {
-                let loaded = Arc::new(self.load(&key, partition, epoch, missing_start).await?);
+                let memory = self.charge(reader, &key)?;
+                let loaded = Arc::new(self.load(&key, partition, epoch, missing_start, memory).await?);
                 self.spawn(&loaded);
                 Ok::<_, ErrorCode>(loaded)
             };
@@ -122,6 +140,15 @@ impl GroupPartitions {
             // An administrator has changed the stored state while it was being loaded.
             loaded.stop();
         }
+    }
+
+    /// Reserves the memory for a state. Idle states make room for it.
+    fn charge(&self, reader: &ShareReader, key: &StateKey) -> Result<Charge, ErrorCode> {
+        let (memory, bytes) = (&self.services.memory, STATE_BYTES + key.group_id.len());
+        if memory.room(reader) < bytes {
+            self.lock().evict_idle(self.services.now_ms());
+        }
+        memory.try_charge(reader, bytes).ok_or(NO_MEMORY)
     }
 
     /// Starts the task of a state.
@@ -203,10 +230,11 @@ impl GroupPartitions {
         key: &StateKey,
         partition: &Arc<Partition>,
         epoch: LeaderEpoch,
-        missing_start: MissingStart,
+        missing_start: MissingStart<'_>,
+        memory: Charge,
     ) -> Result<GroupPartition, ErrorCode> {
         let mut stored = match missing_start {
-            MissingStart::Determine => self.read_state(key, epoch).await?,
+            MissingStart::Determine(requester) => self.read_state(key, epoch, requester).await?,
             MissingStart::Refuse => self.read_started(key, epoch).await?,
         };
         if stored.start.is_none() {
@@ -216,26 +244,29 @@ impl GroupPartitions {
         if let Some(reset) = reset_after_loss(key, partition, epoch, &stored)? {
             let withdrawal = WriteState { leader_epoch: Some(epoch), ..stored.withdrawal(key.clone()) };
             self.services.states.write(withdrawal).await?;
-            self.initialize(reset).await?;
+            self.initialize(reset, &Requester::CLUSTER).await?;
             stored = self.read_started(key, epoch).await?;
         }
-        let ShareState { state_epoch, start, batches, .. } = stored;
-        let records = SharePartition::new(start.ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?, &batches);
         let services = Arc::clone(&self.services);
-        Ok(GroupPartition::new(key.clone(), Arc::clone(partition), epoch, state_epoch, records, services))
+        Ok(GroupPartition::new(key.clone(), Arc::clone(partition), epoch, &stored, memory, services))
     }
 
     /// Reads a state, and initializes it if the group coordinator has not done so. This can happen
     /// because records can be fetched without an assignment.
-    async fn read_state(&self, key: &StateKey, epoch: LeaderEpoch) -> Result<ShareState, ErrorCode> {
-        self.initialize(InitializeState { key: key.clone(), state_epoch: 0, start: None }).await?;
+    async fn read_state(
+        &self,
+        key: &StateKey,
+        epoch: LeaderEpoch,
+        requester: &Requester,
+    ) -> Result<ShareState, ErrorCode> {
+        self.initialize(InitializeState { key: key.clone(), state_epoch: 0, start: None }, requester).await?;
         let stored = self.services.states.read(ReadState { key: key.clone(), leader_epoch: Some(epoch) });
         stored.await?.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Initializes a state, unless it already has this epoch or a higher one.
-    async fn initialize(&self, request: InitializeState) -> Result<(), ErrorCode> {
-        match self.services.states.initialize(request).await {
+    async fn initialize(&self, request: InitializeState, requester: &Requester) -> Result<(), ErrorCode> {
+        match self.services.states.initialize(request, requester).await {
             Ok(()) | Err(ErrorCode::FENCED_STATE_EPOCH) => Ok(()),
             Err(code) => Err(code),
         }
@@ -273,7 +304,11 @@ impl GroupPartitions {
         let start = first_offset(partition, reset, epoch).await;
         let start = start.map_err(|error| errors::from_partition_error(&error))?;
         let state_epoch = state_epoch.saturating_add(1);
-        self.initialize(InitializeState { key: key.clone(), state_epoch, start: Some(start) }).await
+        self.initialize(
+            InitializeState { key: key.clone(), state_epoch, start: Some(start) },
+            &Requester::CLUSTER,
+        )
+        .await
     }
 }
 
@@ -349,8 +384,14 @@ mod tests {
         let partition = testing::partition(&SimDisk::new(), &Configs::default(), &[], &replicas, &replicas);
         let (leader_epoch, _) = partition.leader_epoch().unwrap();
         let key = StateKey::new("g", TopicId(Uuid::nil()), 0);
-        let stored =
-            ShareState { state_epoch: 1, leader_epoch: None, start: Some(Offset(5)), batches: Vec::new() };
+        let stored = ShareState {
+            state_epoch: 1,
+            charged_to: Default::default(),
+            leader_epoch: None,
+            start: Some(Offset(5)),
+            batches: Vec::new(),
+            leader_data: Vec::new(),
+        };
         let reset = || reset_after_loss(&key, &partition, leader_epoch, &stored);
         assert_eq!(reset().unwrap().unwrap().start, Some(Offset(0)), "no replica has reported the records");
         let fetch = FollowerFetch {

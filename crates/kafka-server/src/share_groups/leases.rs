@@ -1,5 +1,5 @@
 //! Leases: the REST API reads the records of a share group without a session. Each response has its
-//! own owner, and its records are acknowledged by position.
+//! own owner, and its records are acknowledged by position. A signature proves the positions.
 
 use std::sync::Arc;
 
@@ -9,12 +9,15 @@ use kafka_wire::ErrorCode;
 use metadata_core::command::SHARE_GROUPS_LEVEL;
 use replica::Isolation;
 use replica_manager::partition::{Partition, PartitionError, ReadRecords};
-use runtime::budget::{self, Account, Class, Reservation};
+use runtime::budget::{Account, Reservation};
 use share::{
     AcknowledgedRange, AcquiredRange, LeaseAcknowledgement, LeaseReply, OffsetRange, Owner, StateBatch,
 };
+use uuid::Uuid;
 
-use super::{AcquireOptions, GroupPartition, MissingStart, PendingAcknowledgement, RecordWaiter};
+use super::{
+    AcquireOptions, GroupPartition, MissingStart, PendingAcknowledgement, RecordWaiter, ShareReader,
+};
 use crate::{Server, api::TopicRef};
 
 /// The maximum size of the batches for one lease, in bytes. A single larger batch is still read.
@@ -24,6 +27,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Clone)]
 pub struct SharedPartition {
     state: Arc<GroupPartition>,
+    reader: ShareReader,
     /// Memory for leased records.
     memory: Account,
 }
@@ -51,17 +55,19 @@ impl Server {
     /// # Errors
     /// Returns NOT_LEADER_OR_FOLLOWER if another broker leads the partition, and GROUP_ID_NOT_FOUND
     /// if the group has no start offset and `missing_start` is [`MissingStart::Refuse`].
+    /// THROTTLING_QUOTA_EXCEEDED means that the reader has no memory for the state.
     pub async fn shared_partition(
         &self,
+        reader: &ShareReader,
         group_id: &str,
         topic: TopicId,
         partition: PartitionId,
-        missing_start: MissingStart,
+        missing_start: MissingStart<'_>,
     ) -> Result<SharedPartition, ErrorCode> {
         let partition = self.leader_partition(TopicRef::Id(topic.0), partition.0).await?;
-        let state = self.share_groups.partitions.get(group_id, &partition, missing_start).await?;
-        let memory = self.memory.responses.account(budget::Owner::Cluster, Class::Ordinary);
-        Ok(SharedPartition { state, memory })
+        let state = self.share_groups.partitions.get(reader, group_id, &partition, missing_start).await?;
+        let memory = self.memory.responses.account(reader.owner.clone(), reader.class);
+        Ok(SharedPartition { state, reader: reader.clone(), memory })
     }
 }
 
@@ -101,14 +107,20 @@ impl SharedPartition {
             isolation: Some(Isolation::ReadCommitted),
             may_wait: true,
         };
-        let acquired = self.state.acquire(owner, options, &self.memory).await?;
+        let acquired = self.state.acquire(&self.reader, owner, options, &self.memory).await?;
         let mut read = ReadRecords { pieces: acquired.pieces, aborted: None };
         let batches = read.take_batches();
         Ok(LeasedRecords { batches, ranges: acquired.ranges, _memory: acquired.memory })
     }
 
-    /// Lets the next leader keep the records of a long lease. Call this after leasing records or
-    /// extending their lease, and before the response.
+    /// Returns the proof that a lease contains these records. It is valid on later leaders after
+    /// [`store_lease`](Self::store_lease), until the offsets are reset.
+    pub fn sign(&self, lease: Uuid, ranges: &[OffsetRange]) -> u128 {
+        self.state.lock().leader_data.sign(lease, ranges)
+    }
+
+    /// Lets the next leader verify a lease, and keep the records of a long one. Call this after
+    /// leasing records or extending their lease, and before the response.
     ///
     /// # Errors
     /// Returns the reason why the lease was not stored.
@@ -127,13 +139,13 @@ impl SharedPartition {
     /// Marks offsets that hold no record as finished. Does not wait for the change to be stored.
     pub fn settle(&self, owner: &Owner, ranges: &[AcknowledgedRange]) {
         // The lock may have expired. The records are then delivered again.
-        let _ = self.state.acknowledge(owner, ranges);
+        let _ = self.state.acknowledge(&self.reader, owner, ranges);
     }
 
     /// Rejects records that cannot be returned to the reader. Does not wait for the change to be
     /// stored.
     pub fn reject(&self, owner: &Owner, ranges: &[OffsetRange], reason: &str) {
-        self.state.acknowledge_lease(owner, ranges, LeaseReply::Reject, Some(reason));
+        self.state.acknowledge_lease(&self.reader, owner, ranges, LeaseReply::Reject, Some(reason));
     }
 
     /// Applies a reader's reply, and waits until it is stored. `reason` explains a rejection. A
@@ -154,7 +166,7 @@ impl SharedPartition {
         if ranges.iter().any(|range| range.last >= committed) {
             return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
         }
-        let (result, pending) = self.state.acknowledge_lease(owner, ranges, reply, reason);
+        let (result, pending) = self.state.acknowledge_lease(&self.reader, owner, ranges, reply, reason);
         match pending.result().await {
             ErrorCode::NONE if reason.is_some() => self.state.wait_for_letters(ranges).await?,
             ErrorCode::NONE => {}
@@ -227,19 +239,20 @@ impl SharedPartition {
 impl GroupPartition {
     fn acknowledge_lease(
         &self,
+        reader: &ShareReader,
         owner: &Owner,
         ranges: &[OffsetRange],
         reply: LeaseReply,
         reason: Option<&str>,
     ) -> (LeaseAcknowledgement, PendingAcknowledgement) {
         let (config, now_ms) = (self.settings().share, self.services.now_ms());
+        // Without memory, the dead letters get the default reason.
+        let reason = reason.filter(|reason| reason.len() <= self.services.memory.room(reader));
         let mut state = self.lock();
         state.touch(now_ms);
         let result = state.records.acknowledge_lease(owner, ranges, reply, &config);
         if reply == LeaseReply::Reject {
-            for range in ranges {
-                state.note_rejection(*range, reason);
-            }
+            state.note_rejection(ranges.iter().copied(), reason, reader);
         }
         let pending = match result.write {
             Some(write) => PendingAcknowledgement::Storing(state.wait_for(write)),

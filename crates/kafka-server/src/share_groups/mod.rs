@@ -7,6 +7,8 @@
 //! - [`acknowledgements`]: applies the acknowledgements of a request.
 //! - [`waiting_fetches`]: long polls, which new records wake one after the other.
 //! - [`leases`]: the same for the REST API, whose readers have no sessions.
+//! - [`leader_data`]: the key that signs leases, and the reader who owns the dead letters.
+//! - [`memory`]: the pools for sessions, waiting polls and partitions.
 //! - [`dead_letters`]: records that are copied before they are archived.
 //! - [`stored_states`]: changes of stored states, for administrators.
 //! - [`orphaned_states`]: deletes states without a group when memory is scarce.
@@ -17,7 +19,9 @@ mod collector;
 mod dead_letters;
 mod group_partition;
 mod group_partitions;
+mod leader_data;
 mod leases;
+mod memory;
 mod orphaned_states;
 mod read;
 pub(crate) mod sessions;
@@ -30,9 +34,10 @@ mod waiting_fetches;
 pub(crate) use self::{
     acknowledgements::{PendingAcknowledgement, RequestedBatch},
     collector::ShareGroupCollector,
-    dead_letters::{DeadLetterTopics, dead_letter_configs},
+    dead_letters::{DeadLetterTopics, OwnerRules, dead_letter_configs},
     group_partition::{GroupPartition, OWNER_TIMEOUT, ShareServices},
     group_partitions::GroupPartitions,
+    memory::NO_MEMORY,
     read::AcquireOptions,
     settings::ShareGroupSettings,
     share_groups::{ShareConnection, ShareGroups},
@@ -42,5 +47,6 @@ pub use self::{
     dead_letters::{DeadLetterOrigin, start_dead_letter_recovery},
     group_partitions::MissingStart,
     leases::{LeasedRecords, SharedPartition},
+    memory::{SHARE_MEMORY_EXHAUSTED, ShareReader},
     waiting_fetches::RecordWaiter,
 };

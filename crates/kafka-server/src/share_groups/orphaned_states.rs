@@ -29,8 +29,7 @@ impl Server {
         let mut missing = BTreeSet::new();
         loop {
             sleep(SEARCH_INTERVAL).await;
-            let (memory, max_bytes) = self.share_states.memory();
-            missing = if memory.is_scarce(max_bytes) {
+            missing = if self.share_states.is_memory_scarce() {
                 self.search_orphans(&missing).await
             } else {
                 BTreeSet::new()

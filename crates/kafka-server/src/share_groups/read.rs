@@ -13,9 +13,9 @@ use runtime::{
     blocking,
     budget::{Account, Reservation},
 };
-use share::{AcquiredRange, Acquisition, Owner, ReadBatch};
+use share::{AcquiredRange, Acquisition, Owner, ReadBatch, ShareConfig};
 
-use super::GroupPartition;
+use super::{GroupPartition, ShareReader};
 use crate::memory::FIRST_BATCH_BYTES;
 
 /// The maximum number of reads in one call. Several can be needed, because a read may return only
@@ -66,6 +66,7 @@ impl GroupPartition {
     /// Returns [`PartitionError`].
     pub(crate) async fn acquire(
         &self,
+        reader: &ShareReader,
         owner: &Owner,
         options: AcquireOptions,
         memory: &Account,
@@ -83,8 +84,9 @@ impl GroupPartition {
         for _ in 0..READS_MAX {
             let settings = self.settings();
             let (from, last) = {
-                let records = &self.lock().records;
-                (records.next_read(&settings.share), records.last_to_read(wanted))
+                let mut state = self.lock();
+                state.replace_refused_reader(reader);
+                (state.records.next_read(&settings.share), state.records.last_to_read(wanted))
             };
             let Some(from) = from else { return Ok(AcquiredRecords::default()) };
             wanted = wanted.saturating_mul(READ_GROWTH);
@@ -97,12 +99,9 @@ impl GroupPartition {
                 return Ok(AcquiredRecords::default());
             }
             let log_batches: Vec<ReadBatch> = batches.iter().map(|parsed| parsed.batch).collect();
-            let fetch = Acquisition {
-                owner,
-                from,
-                records_max: options.records_max,
-                is_strict: options.is_strict,
-                lock_duration_ms: options.lock_duration_ms.unwrap_or(settings.share.record_lock_duration_ms),
+            let Some(fetch) = self.acquisition(reader, owner, from, options, &settings.share) else {
+                // The end of a delivery in progress wakes the fetch.
+                return Ok(AcquiredRecords::default());
             };
             let ranges = {
                 let now_ms = self.services.now_ms();
@@ -112,7 +111,11 @@ impl GroupPartition {
                     return Err(PartitionError::NotLeader);
                 }
                 state.touch(now_ms);
-                state.records.acquire(fetch, &log_batches, &settings.share, now_ms)
+                let ranges = state.records.acquire(fetch, &log_batches, &settings.share, now_ms);
+                if !ranges.is_empty() {
+                    state.note_delivery(reader);
+                }
+                ranges
             };
             let Some(last) = ranges.last() else {
                 // The start offset may have moved.
@@ -130,6 +133,28 @@ impl GroupPartition {
         // would wake it.
         self.after_acquisition();
         Ok(AcquiredRecords::default())
+    }
+
+    /// Limits a fetch to the records that fit into the reader's memory. `None` if none fits.
+    fn acquisition<'a>(
+        &self,
+        reader: &ShareReader,
+        owner: &'a Owner,
+        from: Offset,
+        options: AcquireOptions,
+        config: &ShareConfig,
+    ) -> Option<Acquisition<'a>> {
+        let room_bytes = self.services.memory.room(reader);
+        let fitting = self.lock().records_max(room_bytes);
+        // Otherwise, a fetch that is not strict takes a whole batch of up to this size.
+        let is_scarce = usize::try_from(fitting).is_ok_and(|it| it < config.stored_ranges_max);
+        (fitting > 0).then(|| Acquisition {
+            owner,
+            from,
+            records_max: options.records_max.min(fitting),
+            is_strict: options.is_strict || is_scarce,
+            lock_duration_ms: options.lock_duration_ms.unwrap_or(config.record_lock_duration_ms),
+        })
     }
 
     /// Plans a read. Returns `None` if the log now starts after `from`.

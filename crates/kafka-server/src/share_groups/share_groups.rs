@@ -6,11 +6,14 @@ use std::sync::{
 };
 
 use replica_manager::partition::Partition;
-use runtime::TaskKind;
-use share::Owner;
+use runtime::{
+    TaskKind,
+    budget::{Class, PoolCollector},
+};
 
 use super::{
-    GroupPartitions, MissingStart,
+    GroupPartitions, MissingStart, ShareReader,
+    memory::SharePool,
     sessions::{SessionKey, ShareSessions},
 };
 
@@ -31,7 +34,16 @@ pub(crate) struct ShareConnection {
 
 impl ShareGroups {
     pub(crate) fn new(partitions: GroupPartitions) -> Self {
-        Self { partitions, sessions: ShareSessions::default(), connections: AtomicU64::new(0) }
+        Self {
+            partitions,
+            sessions: ShareSessions::new(SharePool::for_sessions()),
+            connections: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn report_pools(&self, pools: &mut PoolCollector) {
+        self.partitions.services.memory.report("share_partitions", pools);
+        self.sessions.memory.report("share_sessions", pools);
     }
 
     /// Returns the identity of a new connection.
@@ -45,8 +57,11 @@ impl ShareGroups {
     pub(crate) fn load(self: &Arc<Self>, group_id: &Arc<str>, partition: Arc<Partition>) {
         let (groups, group_id) = (Arc::clone(self), Arc::clone(group_id));
         self.partitions.tasks.spawn(TaskKind::Background, "share.load", move |_| async move {
+            let node = ShareReader::new(None, Class::Administrator);
             // After an error, the next fetch or the next search for dead letters loads the state.
-            if let Ok(loaded) = groups.partitions.get(&group_id, &partition, MissingStart::Refuse).await {
+            if let Ok(loaded) =
+                groups.partitions.get(&node, &group_id, &partition, MissingStart::Refuse).await
+            {
                 loaded.skip_expired();
             }
         });
@@ -55,8 +70,12 @@ impl ShareGroups {
     /// Ends a session and releases its records, unless another connection has opened a new session
     /// for the member.
     pub(crate) fn close(&self, key: &SessionKey, connection: u64) {
-        let release = || self.partitions.release(&key.group_id, &Owner::from(key.member_id.as_str()));
-        self.sessions.close(key, connection, release);
+        self.sessions.close(key, connection, || self.release(key));
+    }
+
+    /// Releases the records of a session that has ended.
+    pub(crate) fn release(&self, key: &SessionKey) {
+        self.partitions.release(&key.group_id, &key.holder);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::future::Future;
 
-use common::{BrokerId, Offset, PartitionId, Topic, TopicId};
+use common::{BrokerId, Offset, PartitionId, Topic, TopicId, pool::Requester};
 use coordinator::share_records::SharedTopic;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_wire::{
@@ -111,6 +111,7 @@ impl Server {
         topic_id: TopicId,
         partition: PartitionId,
         start: Offset,
+        requester: &Requester,
     ) -> Result<(), ErrorCode> {
         let progress = self.share_progress(group_id, topic_id, partition, Instant::now()).await?;
         if progress.is_some_and(|progress| progress.start.is_some()) {
@@ -119,7 +120,11 @@ impl Server {
         // Concurrent requests all use the same epoch, so only the first takes effect.
         let state_epoch = progress.map_or(0, |progress| progress.state_epoch).saturating_add(1);
         let key = StateKey::new(group_id, topic_id, partition.0);
-        match self.share_client.initialize(InitializeState { key, state_epoch, start: Some(start) }).await {
+        match self
+            .share_client
+            .initialize(InitializeState { key, state_epoch, start: Some(start) }, requester)
+            .await
+        {
             Ok(()) | Err(ErrorCode::FENCED_STATE_EPOCH) => Ok(()),
             Err(code) => Err(code),
         }
@@ -137,11 +142,12 @@ impl Server {
         partition: PartitionId,
         start: Offset,
         deadline: Instant,
+        requester: &Requester,
     ) -> Result<(), ErrorCode> {
         let (states, key) = (&self.share_client, StateKey::new(group_id, topic_id, partition.0));
         // The first request also creates `__share_group_state`.
         let first = InitializeState { key: key.clone(), state_epoch: 0, start: None };
-        match retry_until_owned(deadline, || states.initialize(first.clone())).await {
+        match retry_until_owned(deadline, || states.initialize(first.clone(), requester)).await {
             Ok(()) | Err(ErrorCode::FENCED_STATE_EPOCH) => {}
             Err(code) => return Err(code),
         }
@@ -149,10 +155,11 @@ impl Server {
         let before = states.summary(key.clone()).await?.map_or(0, |summary| summary.state_epoch);
         let state_epoch = before.saturating_add(1);
         let reset = InitializeState { key: key.clone(), state_epoch, start: Some(start) };
-        states.initialize(reset).await?;
+        states.initialize(reset, requester).await?;
         let data = initialize::PartitionData { partition: key.partition, state_epoch, start_offset: start.0 };
         let topics = vec![initialize::InitializeStateData { topic_id: topic_id.0, partitions: vec![data] }];
-        let request = InitializeShareGroupStateRequest { group_id: group_id.to_owned(), topics };
+        let request =
+            InitializeShareGroupStateRequest { group_id: group_id.to_owned(), topics, ..Default::default() };
         // A leader that misses this notification detects the change when it next stores the state.
         let _ = self.notify_leader(&key, Some(state_epoch), &request).await;
         Ok(())

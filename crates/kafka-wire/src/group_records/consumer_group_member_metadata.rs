@@ -58,6 +58,8 @@ pub struct ConsumerGroupMemberMetadataValue {
     pub server_assignor: Option<String>,
     /// `ClassicMemberMetadata`, of type `ClassicMemberMetadata`.
     pub classic_member_metadata: Option<ClassicMemberMetadata>,
+    /// `OwnerDigest`, of type `int64`.
+    pub owner_digest: i64,
 }
 
 impl Default for ConsumerGroupMemberMetadataValue {
@@ -72,6 +74,7 @@ impl Default for ConsumerGroupMemberMetadataValue {
             rebalance_timeout_ms: -1,
             server_assignor: Some(Default::default()),
             classic_member_metadata: Some(Default::default()),
+            owner_digest: 0,
         }
     }
 }
@@ -90,6 +93,7 @@ impl Struct for ConsumerGroupMemberMetadataValue {
         decoder.tags(|tag, decoder| {
             match tag {
                 0 => this.classic_member_metadata = decoder.read_nullable_tag("ClassicMemberMetadata")?,
+                1000 => this.owner_digest = decoder.read("OwnerDigest")?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -114,6 +118,7 @@ impl Struct for ConsumerGroupMemberMetadataValue {
             &self.classic_member_metadata,
             self.classic_member_metadata == Some(Default::default()),
         )?;
+        encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
         encoder.end_tags(tags);
         Ok(())
     }

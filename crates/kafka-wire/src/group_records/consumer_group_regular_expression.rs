@@ -46,6 +46,8 @@ pub struct ConsumerGroupRegularExpressionValue {
     pub version: i64,
     /// `Timestamp`, of type `int64`.
     pub timestamp: i64,
+    /// `OwnerDigest`, of type `int64`.
+    pub owner_digest: i64,
 }
 
 impl Struct for ConsumerGroupRegularExpressionValue {
@@ -54,7 +56,13 @@ impl Struct for ConsumerGroupRegularExpressionValue {
         this.topics = decoder.read("Topics")?;
         this.version = decoder.read("Version")?;
         this.timestamp = decoder.read("Timestamp")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 => this.owner_digest = decoder.read("OwnerDigest")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
@@ -62,7 +70,9 @@ impl Struct for ConsumerGroupRegularExpressionValue {
         encoder.write("Topics", &self.topics)?;
         encoder.write("Version", &self.version)?;
         encoder.write("Timestamp", &self.timestamp)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -119,6 +119,8 @@ pub struct MemberMetadata {
     pub subscription: Bytes,
     /// `assignment`, of type `bytes`.
     pub assignment: Bytes,
+    /// `OwnerDigest`, of type `int64` (since v4).
+    pub owner_digest: i64,
 }
 
 impl Default for MemberMetadata {
@@ -132,6 +134,7 @@ impl Default for MemberMetadata {
             session_timeout: 0,
             subscription: Default::default(),
             assignment: Default::default(),
+            owner_digest: 0,
         }
     }
 }
@@ -152,7 +155,13 @@ impl Struct for MemberMetadata {
         this.session_timeout = decoder.read("sessionTimeout")?;
         this.subscription = decoder.read("subscription")?;
         this.assignment = decoder.read("assignment")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 if version >= 4 => this.owner_digest = decoder.read("OwnerDigest")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
@@ -170,7 +179,11 @@ impl Struct for MemberMetadata {
         encoder.write("sessionTimeout", &self.session_timeout)?;
         encoder.write("subscription", &self.subscription)?;
         encoder.write("assignment", &self.assignment)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        if version >= 4 {
+            encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
+        }
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -56,6 +56,10 @@ pub struct OffsetCommitValue {
     pub expire_timestamp: i64,
     /// `topicId`, of type `uuid` (since v4).
     pub topic_id: Uuid,
+    /// `OwnerDigest`, of type `int64` (since v4).
+    pub owner_digest: i64,
+    /// `ExpireTimestampMs`, of type `int64` (since v4).
+    pub expire_timestamp_ms: i64,
 }
 
 impl Default for OffsetCommitValue {
@@ -67,6 +71,8 @@ impl Default for OffsetCommitValue {
             commit_timestamp: 0,
             expire_timestamp: -1,
             topic_id: Default::default(),
+            owner_digest: 0,
+            expire_timestamp_ms: -1,
         }
     }
 }
@@ -87,6 +93,8 @@ impl Struct for OffsetCommitValue {
         decoder.tags(|tag, decoder| {
             match tag {
                 0 if version >= 4 => this.topic_id = decoder.read("topicId")?,
+                1000 if version >= 4 => this.owner_digest = decoder.read("OwnerDigest")?,
+                1001 if version >= 4 => this.expire_timestamp_ms = decoder.read("ExpireTimestampMs")?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -108,6 +116,14 @@ impl Struct for OffsetCommitValue {
         let mut tags = encoder.begin_tags();
         if version >= 4 {
             encoder.tag(&mut tags, 0, "topicId", &self.topic_id, self.topic_id.is_nil())?;
+            encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
+            encoder.tag(
+                &mut tags,
+                1001,
+                "ExpireTimestampMs",
+                &self.expire_timestamp_ms,
+                self.expire_timestamp_ms == -1,
+            )?;
         }
         encoder.end_tags(tags);
         Ok(())

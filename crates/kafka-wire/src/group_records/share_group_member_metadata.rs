@@ -48,6 +48,8 @@ pub struct ShareGroupMemberMetadataValue {
     pub client_host: String,
     /// `SubscribedTopicNames`, of type `[]string`.
     pub subscribed_topic_names: Vec<String>,
+    /// `OwnerDigest`, of type `int64`.
+    pub owner_digest: i64,
 }
 
 impl Default for ShareGroupMemberMetadataValue {
@@ -57,6 +59,7 @@ impl Default for ShareGroupMemberMetadataValue {
             client_id: Default::default(),
             client_host: Default::default(),
             subscribed_topic_names: Default::default(),
+            owner_digest: 0,
         }
     }
 }
@@ -68,7 +71,13 @@ impl Struct for ShareGroupMemberMetadataValue {
         this.client_id = decoder.read("ClientId")?;
         this.client_host = decoder.read("ClientHost")?;
         this.subscribed_topic_names = decoder.read("SubscribedTopicNames")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 => this.owner_digest = decoder.read("OwnerDigest")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
@@ -77,7 +86,9 @@ impl Struct for ShareGroupMemberMetadataValue {
         encoder.write("ClientId", &self.client_id)?;
         encoder.write("ClientHost", &self.client_host)?;
         encoder.write("SubscribedTopicNames", &self.subscribed_topic_names)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -42,6 +42,8 @@ pub struct ShareGroupStatePartitionMetadataValue {
     pub initialized_topics: Vec<TopicPartitionsInfo>,
     /// `DeletingTopics`, of type `[]TopicInfo`.
     pub deleting_topics: Vec<TopicInfo>,
+    /// `OwnerDigest`, of type `int64`.
+    pub owner_digest: i64,
 }
 
 impl Struct for ShareGroupStatePartitionMetadataValue {
@@ -50,7 +52,13 @@ impl Struct for ShareGroupStatePartitionMetadataValue {
         this.initializing_topics = decoder.read("InitializingTopics")?;
         this.initialized_topics = decoder.read("InitializedTopics")?;
         this.deleting_topics = decoder.read("DeletingTopics")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 => this.owner_digest = decoder.read("OwnerDigest")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
@@ -58,7 +66,9 @@ impl Struct for ShareGroupStatePartitionMetadataValue {
         encoder.write("InitializingTopics", &self.initializing_topics)?;
         encoder.write("InitializedTopics", &self.initialized_topics)?;
         encoder.write("DeletingTopics", &self.deleting_topics)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -12,6 +12,10 @@ pub struct InitializeShareGroupStateRequest {
     pub group_id: String,
     /// `Topics`, of type `[]InitializeStateData`.
     pub topics: Vec<InitializeStateData>,
+    /// `OwnerDigest`, of type `int64`.
+    pub owner_digest: i64,
+    /// `IsAdministrator`, of type `bool`.
+    pub is_administrator: bool,
 }
 
 impl Struct for InitializeShareGroupStateRequest {
@@ -19,14 +23,24 @@ impl Struct for InitializeShareGroupStateRequest {
         let mut this = Self::default();
         this.group_id = decoder.read("GroupId")?;
         this.topics = decoder.read("Topics")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 => this.owner_digest = decoder.read("OwnerDigest")?,
+                1001 => this.is_administrator = decoder.read("IsAdministrator")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
     fn encode(&self, encoder: &mut Encoder) -> Result<(), EncodeError> {
         encoder.write("GroupId", &self.group_id)?;
         encoder.write("Topics", &self.topics)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
+        encoder.tag(&mut tags, 1001, "IsAdministrator", &self.is_administrator, !self.is_administrator)?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -166,6 +166,8 @@ pub struct PartitionResult {
     pub start_offset: i64,
     /// `StateBatches`, of type `[]StateBatch`.
     pub state_batches: Vec<StateBatch>,
+    /// `LeaderData`, of type `bytes`.
+    pub leader_data: Bytes,
 }
 
 impl Struct for PartitionResult {
@@ -177,7 +179,13 @@ impl Struct for PartitionResult {
         this.state_epoch = decoder.read("StateEpoch")?;
         this.start_offset = decoder.read("StartOffset")?;
         this.state_batches = decoder.read("StateBatches")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1001 => this.leader_data = decoder.read("LeaderData")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
@@ -188,7 +196,9 @@ impl Struct for PartitionResult {
         encoder.write("StateEpoch", &self.state_epoch)?;
         encoder.write("StartOffset", &self.start_offset)?;
         encoder.write("StateBatches", &self.state_batches)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1001, "LeaderData", &self.leader_data, self.leader_data.is_empty())?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

@@ -83,6 +83,8 @@ pub struct PartitionData {
     pub delivery_complete_count: i32,
     /// `StateBatches`, of type `[]StateBatch`.
     pub state_batches: Vec<StateBatch>,
+    /// `LeaderData`, of type `bytes`.
+    pub leader_data: Bytes,
 }
 
 impl Default for PartitionData {
@@ -94,6 +96,7 @@ impl Default for PartitionData {
             start_offset: 0,
             delivery_complete_count: -1,
             state_batches: Default::default(),
+            leader_data: Default::default(),
         }
     }
 }
@@ -110,7 +113,13 @@ impl Struct for PartitionData {
             this.delivery_complete_count = decoder.read("DeliveryCompleteCount")?;
         }
         this.state_batches = decoder.read("StateBatches")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1001 => this.leader_data = decoder.read("LeaderData")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
@@ -124,7 +133,9 @@ impl Struct for PartitionData {
             encoder.write("DeliveryCompleteCount", &self.delivery_complete_count)?;
         }
         encoder.write("StateBatches", &self.state_batches)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1001, "LeaderData", &self.leader_data, self.leader_data.is_empty())?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

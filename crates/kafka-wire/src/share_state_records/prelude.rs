@@ -2,6 +2,7 @@
 
 pub(super) use std::ops::RangeInclusive;
 
+pub(super) use bytes::Bytes;
 pub(super) use uuid::Uuid;
 
 pub(super) use crate::{

@@ -58,6 +58,10 @@ pub struct ShareSnapshotValue {
     pub write_timestamp: i64,
     /// `StateBatches`, of type `[]StateBatch`.
     pub state_batches: Vec<StateBatch>,
+    /// `OwnerDigest`, of type `int64`.
+    pub owner_digest: i64,
+    /// `LeaderData`, of type `bytes`.
+    pub leader_data: Bytes,
 }
 
 impl Struct for ShareSnapshotValue {
@@ -70,7 +74,14 @@ impl Struct for ShareSnapshotValue {
         this.create_timestamp = decoder.read("CreateTimestamp")?;
         this.write_timestamp = decoder.read("WriteTimestamp")?;
         this.state_batches = decoder.read("StateBatches")?;
-        decoder.skip_tags()?;
+        decoder.tags(|tag, decoder| {
+            match tag {
+                1000 => this.owner_digest = decoder.read("OwnerDigest")?,
+                1001 => this.leader_data = decoder.read("LeaderData")?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(this)
     }
 
@@ -82,7 +93,10 @@ impl Struct for ShareSnapshotValue {
         encoder.write("CreateTimestamp", &self.create_timestamp)?;
         encoder.write("WriteTimestamp", &self.write_timestamp)?;
         encoder.write("StateBatches", &self.state_batches)?;
-        encoder.no_tags();
+        let mut tags = encoder.begin_tags();
+        encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
+        encoder.tag(&mut tags, 1001, "LeaderData", &self.leader_data, self.leader_data.is_empty())?;
+        encoder.end_tags(tags);
         Ok(())
     }
 }

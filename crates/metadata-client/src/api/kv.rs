@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use common::{Revision, SessionId};
+use common::{Revision, SessionId, pool::Owner};
 use http::Method;
 use http_api::{
     backups::KeyRevision,
     kv::{
-        AddRequest, BatchRequest, BatchResult, ChangeList, ChangesQuery, DeleteKeyQuery, DeleteResult,
-        KeyInfo, KeyList, KeyQuery, KeysQuery, KvStatus, PutKeyRequest, SessionInfo, StartSessionRequest,
-        WriteResult,
+        AddRequest, BatchQuery, BatchRequest, BatchResult, ChangeList, ChangesQuery, DeleteKeyQuery,
+        DeleteResult, KeyInfo, KeyList, KeyQuery, KeysQuery, KvStatus, PutKeyRequest, SessionInfo,
+        StartSessionRequest, WriteResult,
     },
     paths,
 };
@@ -48,6 +48,12 @@ pub fn list(query: &KeysQuery) -> Call<KeyList> {
 /// Performs several operations atomically.
 pub fn batch(request: &BatchRequest) -> Call<BatchResult> {
     Call::write(Method::POST, paths::KV_BATCH).json(request)
+}
+
+/// Like [`batch`], but charges the keys to `owner`, even beyond its share. Only administrators can
+/// send it.
+pub fn restore(owner: Owner, request: &BatchRequest) -> Call<BatchResult> {
+    batch(request).query(&BatchQuery { owner: Some(owner) })
 }
 
 /// Returns recent changes.

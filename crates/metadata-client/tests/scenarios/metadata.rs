@@ -94,6 +94,22 @@ fn calls_without_a_key_are_not_retried_if_the_outcome_is_unknown() {
 }
 
 #[test]
+fn the_client_waits_for_a_quota_beyond_its_retry_period() {
+    with_paused_clock(async {
+        let node = Node::start().await;
+        node.set_controller(&node.url, 1, 1);
+        let pause = Duration::from_secs(4);
+        node.will_respond((0..20).map(|_| MockResponse::Throttled(pause)));
+        node.will_respond([MockResponse::Json(serde_json::json!({"value": 1, "revision": 1}))]);
+        let started = Instant::now();
+        client(&[&node]).call(&api::kv::add("visits", 1)).await.unwrap();
+        assert!(Instant::now() >= started + 20 * pause);
+        let keys = keys(&node);
+        assert!(keys.len() == 21 && keys.iter().all(|key| *key == keys[0]), "{keys:?}");
+    });
+}
+
+#[test]
 fn a_rejection_is_returned_immediately() {
     with_paused_clock(async {
         let node = Node::start().await;

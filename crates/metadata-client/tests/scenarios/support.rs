@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use access::quota::QuotaKey;
 use axum::{
     Json, Router,
     body::Body,
@@ -18,7 +19,11 @@ use axum::{
 };
 use common::{NodeId, Term};
 use http_api::{ControllerInfo, ErrorCode, Problem, headers};
-use runtime::{Tasks, http::HttpLimits};
+use runtime::{
+    Tasks,
+    http::{HttpLimits, ProblemResponse},
+    quotas::exhausted,
+};
 use tokio::{sync::Notify, time::timeout};
 use transport::Listener;
 
@@ -31,6 +36,8 @@ pub(crate) enum MockResponse {
     Json(serde_json::Value),
     /// An error with this code.
     Problem(ErrorCode),
+    /// 429 for `producer_byte_rate`, with this time to wait.
+    Throttled(Duration),
     /// 503 with the URL of the controller.
     NotController(String),
     /// 307 to the same path at this URL.
@@ -133,6 +140,9 @@ async fn respond(State(script): State<Arc<Script>>, request: Request) -> Respons
     match next.unwrap_or(MockResponse::Json(serde_json::Value::Null)) {
         MockResponse::Json(value) => Json(value).into_response(),
         MockResponse::Problem(code) => problem(code).into_response(),
+        MockResponse::Throttled(wait) => {
+            ProblemResponse::from(exhausted(QuotaKey::ProducerByteRate, wait)).into_response()
+        }
         MockResponse::NotController(url) => {
             let headers = [(headers::CONTROLLER_LEADER, "9".to_owned()), (headers::CONTROLLER_URL, url)];
             (headers, problem(ErrorCode::NotController)).into_response()

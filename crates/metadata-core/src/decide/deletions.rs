@@ -17,14 +17,14 @@ use super::{
     topics::{check_name, check_not_internal, existing},
 };
 use crate::{
-    CommandOutcome, Event, Rejection, State,
+    CommandOutcome, Event, MetadataPool, Rejection, Sender, State,
     election::{ElectionRules, update_leadership, with_leader_and_isr},
-    state::DeletedTopic,
+    state::{DeletedTopic, deleted_size},
 };
 
 /// Deletes a topic. If a time is given, the topic can be restored for `deletion.retention.ms` after
 /// it.
-pub(super) fn delete(state: &State, name: &TopicName, time_ms: Option<u64>) -> Decision {
+pub(super) fn delete(state: &State, sender: &Sender, name: &TopicName, time_ms: Option<u64>) -> Decision {
     let topic = existing(state, name)?;
     check_not_internal(state, name, "deleted")?;
     let config = effective_config(state, &topic.configs);
@@ -35,7 +35,7 @@ pub(super) fn delete(state: &State, name: &TopicName, time_ms: Option<u64>) -> D
     let restorable_until_ms =
         time_ms.filter(|_| retention_ms > 0).map(|time_ms| time_ms.saturating_add(retention_ms));
     let mut events = match restorable_until_ms {
-        Some(_) => make_room(state, topic.partitions.len())?,
+        Some(_) => make_room(state, sender, topic)?,
         None => Vec::new(),
     };
     let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
@@ -74,25 +74,42 @@ fn remove_unused_denials(state: &State, events: &[Event]) -> Option<Event> {
     (!removed.is_empty()).then_some(Event::AclsChanged { added: Vec::new(), removed })
 }
 
-/// Purges the oldest deleted topics if adding one with this many partitions would exceed a limit.
-/// While the cleanup is paused, the deletion is refused instead.
-fn make_room(state: &State, added_partitions: usize) -> Result<Vec<Event>, Rejection> {
-    let deleted = state.deleted_topics();
+/// Purges deleted topics to make room for `added`. While the cleanup is paused, the deletion is
+/// refused instead.
+///
+/// A sender whose share is full replaces its own oldest topics, but no more than it adds, so that
+/// other users cannot shrink what it holds. If the limits are still exceeded, which takes an
+/// administrator or several users, the owner that holds the most loses its oldest topics.
+fn make_room(state: &State, sender: &Sender, added: &Topic) -> Result<Vec<Event>, Rejection> {
+    let (deleted, pool) = (state.deleted_topics(), MetadataPool::DeletedTopics);
+    let (mut shares, size) = (state.shares(pool), deleted_size(added));
     let mut topics = deleted.len() + 1;
-    let mut partitions = deleted.partition_count() + added_partitions;
+    let mut partitions = deleted.partition_count() + added.partitions.len();
     if state.is_cleanup_paused() {
         let advice = "while `log.cleanup.paused` is set (purge some with `dmq topic delete ID --purge`)";
         check_limit(&format!("deleted topics {advice}"), topics, DELETED_TOPICS_MAX)?;
         check_limit(&format!("partitions of deleted topics {advice}"), partitions, DELETED_PARTITIONS_MAX)?;
+        pool.check_growth(sender, &shares, size)?;
     }
-    let mut events = Vec::new();
-    for oldest in deleted.iter() {
-        if topics <= DELETED_TOPICS_MAX && partitions <= DELETED_PARTITIONS_MAX {
-            break;
-        }
+    let mut kept: Vec<_> =
+        deleted.iter().map(|it| (state.owners.of_topic(it.topic.topic_id), &it.topic)).collect();
+    let (mut events, mut freed) = (Vec::new(), 0);
+    loop {
+        let is_replacing = freed < size && pool.check_growth(sender, &shares, size).is_err();
+        let loser = if is_replacing && shares.held(&sender.owner) > 0 {
+            Some(&sender.owner)
+        } else if topics > DELETED_TOPICS_MAX || partitions > DELETED_PARTITIONS_MAX {
+            shares.largest().map(|(owner, _)| owner)
+        } else {
+            None
+        };
+        let Some(position) = kept.iter().position(|(owner, _)| Some(owner) == loser) else { break };
+        let (owner, oldest) = kept.remove(position);
+        shares.refund(&owner, deleted_size(oldest));
+        freed += deleted_size(oldest);
         topics -= 1;
-        partitions -= oldest.topic.partitions.len();
-        events.push(purged(&oldest.topic));
+        partitions -= oldest.partitions.len();
+        events.push(purged(oldest));
     }
     Ok(events)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::limits::GROUPS_WITH_CONFIGS_MAX;
-use settings::group_config::{self, InvalidGroupConfig};
+use settings::group_config::{self, DEAD_LETTER_OWNER, InvalidGroupConfig};
 
 use super::{Decision, check_limit, done};
 use crate::{Event, Rejection, State, command::SHARE_GROUPS_LEVEL};
@@ -22,7 +22,9 @@ pub(super) fn alter(state: &State, group_id: &str, changes: &BTreeMap<String, Op
             return Err(InvalidGroupConfig::Unknown(name.clone()).into());
         }
         // Check removed settings as well: only known settings can be removed.
-        group_config::setting(name)?;
+        if name != DEAD_LETTER_OWNER {
+            group_config::setting(name)?;
+        }
         match value {
             Some(value) => configs.insert(name.clone(), value.clone()),
             None => configs.remove(name),

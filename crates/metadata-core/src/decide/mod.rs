@@ -21,7 +21,7 @@ use common::{Broker, BrokerEpoch, BrokerId, MetadataVersion};
 use settings::{Configs, Setting, ValueKind};
 
 use crate::{
-    Command, CommandOutcome, Event, Rejection, State, command::RELAXED_CONFIGS_LEVEL,
+    Command, CommandOutcome, Event, Rejection, Sender, State, command::RELAXED_CONFIGS_LEVEL,
     election::ElectionCandidates,
 };
 
@@ -29,12 +29,8 @@ use crate::{
 pub type Decision = Result<(CommandOutcome, Vec<Event>), Rejection>;
 
 impl State {
-    /// Decides what `command` does at Raft index `index`.
-    ///
-    /// # Errors
-    /// Returns the [`Rejection`] if the command is not valid.
-    pub fn decide(&self, index: MetadataVersion, command: &Command) -> Decision {
-        self.check_level(command)?;
+    /// Decides what a command does, apart from the feature level and the shares of its sender.
+    pub(crate) fn dispatch(&self, sender: &Sender, index: MetadataVersion, command: &Command) -> Decision {
         match command {
             Command::CreateTopic {
                 topic_name,
@@ -62,7 +58,9 @@ impl State {
             }
             Command::AlterBrokerConfigs { broker_id: id, configs } => brokers::configure(self, *id, configs),
             Command::AlterGroupConfigs { group_id: id, configs } => group_configs::alter(self, id, configs),
-            Command::DeleteTopic { topic_name, time_ms } => deletions::delete(self, topic_name, *time_ms),
+            Command::DeleteTopic { topic_name, time_ms } => {
+                deletions::delete(self, sender, topic_name, *time_ms)
+            }
             Command::RestoreTopic { topic_id, topic_name } => deletions::restore(self, *topic_id, topic_name),
             Command::PurgeTopics { topic_ids } => deletions::purge(self, topic_ids),
             Command::RegisterBroker { .. } => brokers::register(self, index, command),

@@ -10,8 +10,9 @@ use super::{
     command::at_most,
     limits::{BATCH_BYTES_MAX, COUNTER_MAX, KEYS_MAX, SESSION_KEYS_MAX, SESSIONS_MAX, STORE_BYTES_MAX},
     requests::RememberedRequest,
-    store::is_restore_key,
+    store::{is_restore_key, share_bytes},
 };
+use crate::{Sender, sender::FullShare};
 
 /// A change to a key, as reported to watching clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +88,8 @@ impl KeyValueStore {
             };
             return AppliedKvCommand { result, changes: Vec::new() };
         }
-        let decision = match self.decide(index, principal, &proposal.kv) {
+        let sender = Sender::or_cluster(proposal.sender.as_ref());
+        let decision = match self.decide(index, principal, sender, &proposal.kv) {
             Ok(decision) => decision,
             Err(rejection) => {
                 let result = KvResult { result: Err(rejection), revision: self.revision };
@@ -101,6 +103,7 @@ impl KeyValueStore {
             self.requests.remember(RememberedRequest {
                 request_id,
                 principal: proposal.principal.clone(),
+                owner: sender.owner.clone(),
                 time_ms: proposal.time_ms,
                 fingerprint,
                 revision: self.revision,
@@ -114,17 +117,22 @@ impl KeyValueStore {
         &self,
         index: Revision,
         principal: Option<&PrincipalName>,
+        sender: &Sender,
         command: &KvCommand,
     ) -> Result<Decision, KvRejection> {
         command.check()?;
         match command {
-            KvCommand::Batch(batch) => self.decide_batch(index, principal, batch),
+            KvCommand::Batch(batch) => self.decide_batch(index, principal, sender, batch),
             KvCommand::StartSession { session, ttl_ms } => {
                 let value = self.session_count() + 1;
                 if value > SESSIONS_MAX {
                     return Err(full("sessions", value, SESSIONS_MAX));
                 }
-                let started = Session { principal: principal.cloned(), ttl_ms: *ttl_ms, keys: [].into() };
+                let has_room = sender.check_growth(&self.session_shares, 1, SESSIONS_MAX);
+                has_room.map_err(|share| share_full(sender, "sessions", &share))?;
+                let owner = sender.owner.clone();
+                let started =
+                    Session { principal: principal.cloned(), owner, ttl_ms: *ttl_ms, keys: [].into() };
                 let mut decision = Decision::new(KvOutcome::SessionStarted { session: *session });
                 decision.started = Some((*session, started)).filter(|_| self.session(*session).is_none());
                 Ok(decision)
@@ -145,14 +153,16 @@ impl KeyValueStore {
         &self,
         index: Revision,
         principal: Option<&PrincipalName>,
+        sender: &Sender,
         batch: &KvBatch,
     ) -> Result<Decision, KvRejection> {
         let failed = batch.conditions.iter().find(|condition| !self.holds(condition));
         let operations = if failed.is_some() { &batch.otherwise } else { &batch.operations };
         let mut draft =
-            Draft { store: self, index, principal, keys: BTreeMap::new(), added: BTreeMap::new() };
+            Draft { store: self, index, principal, sender, keys: BTreeMap::new(), added: BTreeMap::new() };
         let results =
             operations.iter().map(|operation| draft.perform(operation)).collect::<Result<_, _>>()?;
+        draft.check_share()?;
         draft.check_size()?;
         let outcome = match failed {
             None => KvOutcome::Done { results },
@@ -220,6 +230,7 @@ struct Draft<'a> {
     store: &'a KeyValueStore,
     index: Revision,
     principal: Option<&'a PrincipalName>,
+    sender: &'a Sender,
     keys: BTreeMap<Key, Option<Arc<KeyEntry>>>,
     /// The number of keys that the batch adds to each session.
     added: BTreeMap<SessionId, usize>,
@@ -268,7 +279,10 @@ impl Draft<'_> {
 
     fn put(&mut self, key: &Key, value: JsonText, session: Option<SessionId>, ttl_ms: Option<u64>) {
         let created_revision = self.get(key).map_or(self.index, |entry| entry.created_revision);
-        let entry = KeyEntry { value, revision: self.index, created_revision, session, ttl_ms };
+        // A key that does not grow keeps its owner, so that such a write needs no room.
+        let kept = self.get(key).filter(|entry| share_bytes(key, &value) <= share_bytes(key, &entry.value));
+        let owner = kept.map_or(&self.sender.owner, |entry| &entry.owner).clone();
+        let entry = KeyEntry { value, revision: self.index, created_revision, session, ttl_ms, owner };
         self.keys.insert(key.clone(), Some(Arc::new(entry)));
     }
 
@@ -286,6 +300,23 @@ impl Draft<'_> {
         }
         let what = format!("keys of session {id}");
         Err(KvRejection::LimitExceeded { what, value: signed(value), bound: signed(SESSION_KEYS_MAX) })
+    }
+
+    /// Rejects changes that would grow the sender's share beyond its room.
+    fn check_share(&self) -> Result<(), KvRejection> {
+        let charged = |key: &Key, entry: Option<&Arc<KeyEntry>>| {
+            let own = entry.filter(|entry| entry.owner == self.sender.owner);
+            own.map_or(0, |entry| share_bytes(key, &entry.value))
+        };
+        for of_restores in [false, true] {
+            let keys = || self.keys.iter().filter(move |(key, _)| is_restore_key(key) == of_restores);
+            let before: usize = keys().map(|(key, _)| charged(key, self.store.get(key.as_str()))).sum();
+            let after: usize = keys().map(|(key, entry)| charged(key, entry.as_ref())).sum();
+            let (shares, growth) = (self.store.shares(of_restores), after.saturating_sub(before));
+            let has_room = self.sender.check_growth(shares, growth, STORE_BYTES_MAX);
+            has_room.map_err(|share| share_full(self.sender, "bytes", &share))?;
+        }
+        Ok(())
     }
 
     /// Rejects changes that would grow a full store. Shrinking or deleting values is always
@@ -315,6 +346,11 @@ impl Draft<'_> {
 
 fn full(what: &str, value: usize, bound: usize) -> KvRejection {
     KvRejection::StoreFull { what: what.to_owned(), value: value as u64, bound: bound as u64 }
+}
+
+fn share_full(sender: &Sender, what: &str, share: &FullShare) -> KvRejection {
+    let (owner, what) = (sender.owner.clone(), what.to_owned());
+    KvRejection::ShareFull { owner, what, value: share.value as u64, bound: share.bound as u64 }
 }
 
 /// Converts a limit or a count to `i64` for an error message.

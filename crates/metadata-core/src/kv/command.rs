@@ -14,7 +14,7 @@ use super::{
     apply::signed,
     limits::{BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, KEY_TTL_MS, RAISED_REVISION_MAX, SESSION_TTL_MS},
 };
-use crate::{RequestId, digest::DigestWriter};
+use crate::{RequestId, Sender, digest::DigestWriter};
 
 /// A command with the data that the node adds. The `kv` field distinguishes it from a
 /// [`Proposal`](crate::Proposal).
@@ -29,6 +29,9 @@ pub struct KvProposal {
     /// The user who sent the request, or `None` if the controller proposed the command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<PrincipalName>,
+    /// The party that is charged, or `None` for the cluster itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender: Option<Sender>,
     /// The idempotency key of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<RequestId>,

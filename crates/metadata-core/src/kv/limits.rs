@@ -17,11 +17,16 @@ pub const BATCH_BYTES_MAX: usize = 512 * 1_024;
 pub const KEYS_MAX: usize = 1_000_000;
 /// Maximum total length of all keys and values in the store, in bytes.
 pub const STORE_BYTES_MAX: usize = 64 * 1_024 * 1_024;
+/// The least that a key counts in its owner's share of [`STORE_BYTES_MAX`], in bytes. It keeps
+/// users from reaching [`KEYS_MAX`].
+pub const KEY_SHARE_BYTES_MIN: usize = 64;
 /// The prefix of the keys with which a restore records its progress. They have their own space, so
 /// that the backup of a full store can be restored.
 pub const RESTORE_KEYS: &str = "_restores/";
 /// Maximum number of sessions.
 pub const SESSIONS_MAX: usize = 16_384;
+/// The estimated memory of a session without its keys, in bytes.
+pub const SESSION_BYTES: usize = 256;
 /// Maximum number of keys attached to one session.
 pub const SESSION_KEYS_MAX: usize = 1_000;
 /// Minimum and maximum time to live of a session, in ms.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use common::{Revision, SessionId};
+use common::{Revision, SessionId, pool::Owner};
 use serde::{Deserialize, Serialize};
 
 use super::{Key, KeyEntry};
@@ -112,6 +112,21 @@ pub enum KvRejection {
     /// The store would exceed its size limit.
     #[error("the store would have {value} {what}; the maximum is {bound}. Delete keys first")]
     StoreFull {
+        /// The limited quantity.
+        what: String,
+        /// The quantity that the change would result in.
+        value: u64,
+        /// The maximum.
+        bound: u64,
+    },
+    /// The sender would exceed its share of the store or of the sessions.
+    #[error(
+        "{owner} would have {value} {what}, but its share of the store is now {bound}; a user can hold three \
+         times as much as remains free. Delete keys or end sessions first"
+    )]
+    ShareFull {
+        /// The party that would be charged.
+        owner: Owner,
         /// The limited quantity.
         what: String,
         /// The quantity that the change would result in.

@@ -8,7 +8,10 @@
 //! Large results have a table and a size limit of their own. When one is removed, its request stays
 //! remembered as [`KvOutcome::Forgotten`], so that a retry is not applied again.
 
-use common::{PrincipalName, Revision};
+use common::{
+    PrincipalName, Revision,
+    pool::{Owner, PoolUsage},
+};
 
 use super::{
     KvOutcome,
@@ -23,12 +26,16 @@ use crate::{
 /// The memory overhead of a [`LargeResult`] and its index entries, in bytes.
 const LARGE_RESULT_BYTES: usize = 256;
 
+/// The estimated memory of a [`RememberedRequest`] and its index entries, in bytes.
+const REQUEST_BYTES: usize = 384;
+
 /// A request and its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RememberedRequest {
     pub(super) request_id: RequestId,
     /// The user who sent the request.
     pub(super) principal: Option<PrincipalName>,
+    pub(super) owner: Owner,
     /// When the request was applied, in wall-clock Unix milliseconds.
     pub(super) time_ms: u64,
     /// The command's fingerprint, used to tell whether a later request with this key is a retry.
@@ -49,12 +56,17 @@ pub(super) struct Requests {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct LargeResult {
     key: RequestKey,
+    owner: Owner,
     outcome: KvOutcome,
 }
 
 impl AppliedRequest for RememberedRequest {
-    const LIMITS: TableLimits =
-        TableLimits { requests: REQUESTS_MAX, size: usize::MAX, age_ms: REQUESTS_AGE_MS_MAX };
+    const LIMITS: TableLimits = TableLimits {
+        requests: REQUESTS_MAX,
+        size: usize::MAX,
+        age_ms: REQUESTS_AGE_MS_MAX,
+        share_bytes: REQUESTS_MAX * REQUEST_BYTES,
+    };
 
     fn key(&self) -> RequestKey {
         (self.request_id, self.principal.clone())
@@ -72,18 +84,30 @@ impl AppliedRequest for RememberedRequest {
         self.outcome.memory_bytes()
     }
 
+    fn owner(&self) -> &Owner {
+        &self.owner
+    }
+
+    fn share_bytes(&self) -> usize {
+        REQUEST_BYTES
+    }
+
     fn digest(&self) -> u64 {
         let (upper, lower) = self.request_id.as_u64_pair();
         let principal = self.principal.as_ref().map_or("", PrincipalName::as_str);
         let digest = Digest::new(23).word(upper).word(lower).bytes(principal.as_bytes());
-        digest.word(self.time_ms).word(self.fingerprint).word(self.revision.0).finish()
+        digest.word(self.time_ms).word(self.fingerprint).word(self.revision.0).owner(&self.owner).finish()
     }
 }
 
 /// It needs no time and no digest, because the requests determine which results are kept.
 impl AppliedRequest for LargeResult {
-    const LIMITS: TableLimits =
-        TableLimits { requests: usize::MAX, size: LARGE_RESULTS_BYTES_MAX, age_ms: u64::MAX };
+    const LIMITS: TableLimits = TableLimits {
+        requests: usize::MAX,
+        size: LARGE_RESULTS_BYTES_MAX,
+        age_ms: u64::MAX,
+        share_bytes: LARGE_RESULTS_BYTES_MAX,
+    };
 
     fn key(&self) -> RequestKey {
         self.key.clone()
@@ -97,6 +121,14 @@ impl AppliedRequest for LargeResult {
 
     fn size(&self) -> usize {
         LARGE_RESULT_BYTES + self.outcome.memory_bytes()
+    }
+
+    fn owner(&self) -> &Owner {
+        &self.owner
+    }
+
+    fn share_bytes(&self) -> usize {
+        self.size()
     }
 
     fn digest(&self) -> u64 {
@@ -113,6 +145,14 @@ impl Requests {
         self.table.digest()
     }
 
+    pub(super) fn usage(&self) -> PoolUsage {
+        self.table.usage()
+    }
+
+    pub(super) fn result_usage(&self) -> PoolUsage {
+        self.large_results.usage()
+    }
+
     pub(super) fn get(&self, id: RequestId, principal: Option<&PrincipalName>) -> Option<RememberedRequest> {
         self.table.find(&(id, principal.cloned())).map(|request| self.with_result(request))
     }
@@ -127,11 +167,14 @@ impl Requests {
         if request.size() > SMALL_RESULT_BYTES_MAX {
             let succeeded = !matches!(request.outcome, KvOutcome::Otherwise { .. });
             let outcome = std::mem::replace(&mut request.outcome, KvOutcome::Forgotten { succeeded });
-            self.large_results.remember(LargeResult { key: request.key(), outcome });
+            self.large_results.remember(LargeResult {
+                key: request.key(),
+                owner: request.owner.clone(),
+                outcome,
+            });
         }
-        self.table.remember(request);
-        while self.oldest_result_lacks_request() {
-            self.large_results.remove_oldest();
+        for removed in self.table.remember(request) {
+            self.large_results.remove(&removed);
         }
     }
 
@@ -140,10 +183,6 @@ impl Requests {
         self.table.indexes_hold()
             && self.large_results.indexes_hold()
             && self.large_results.iter().all(|result| self.table.find(&result.key).is_some())
-    }
-
-    fn oldest_result_lacks_request(&self) -> bool {
-        self.large_results.iter().next().is_some_and(|result| self.table.find(&result.key).is_none())
     }
 
     /// Returns a request with its large result, if that is still stored.
@@ -165,6 +204,7 @@ mod tests {
         RememberedRequest {
             request_id: RequestId::from_u128(id as u128),
             principal: None,
+            owner: Owner::Cluster,
             time_ms,
             fingerprint: id as u64,
             revision: Revision(1),
@@ -198,6 +238,23 @@ mod tests {
         assert!(requests.indexes_hold());
         requests.remember(RememberedRequest { outcome: numbers(2), ..entry(1, later) });
         assert_eq!(requests.get(RequestId::from_u128(1), None).unwrap().outcome, numbers(2));
+    }
+
+    #[test]
+    fn a_busy_user_displaces_neither_the_requests_nor_the_results_of_others() {
+        let mut requests = Requests::default();
+        let [alice, eve] = ["User:alice", "User:eve"].map(|name| name.parse::<Owner>().unwrap());
+        requests.remember(RememberedRequest { owner: alice, outcome: numbers(1), ..entry(0, 0) });
+        let outcome = numbers(2);
+        for id in 1..REQUESTS_MAX + 10 {
+            requests.remember(RememberedRequest {
+                owner: eve.clone(),
+                outcome: outcome.clone(),
+                ..entry(id, 0)
+            });
+        }
+        assert_eq!(requests.get(RequestId::from_u128(0), None).unwrap().outcome, numbers(1));
+        assert!(requests.get(RequestId::from_u128(1), None).is_none());
     }
 
     #[test]

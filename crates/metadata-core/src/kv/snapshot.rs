@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use common::{PrincipalName, Revision, SessionId};
+use common::{PrincipalName, Revision, SessionId, pool::Owner};
 use serde::{Deserialize, Serialize};
 
 use super::{Key, KeyEntry, KeyValueStore, KvOutcome, Session, requests::RememberedRequest};
@@ -35,6 +35,9 @@ pub enum KvRecord {
         /// The user who owns the session.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         principal: Option<PrincipalName>,
+        /// The party that is charged for the session.
+        #[serde(default, skip_serializing_if = "crate::sender::is_cluster")]
+        owner: Owner,
         /// The session's time to live, in ms. Each renewal restarts it.
         ttl_ms: u64,
     },
@@ -52,6 +55,9 @@ pub enum KvRecord {
         /// The user who owns the idempotency key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         principal: Option<PrincipalName>,
+        /// The party that is charged for the request.
+        #[serde(default, skip_serializing_if = "crate::sender::is_cluster")]
+        owner: Owner,
         /// When the request was applied, in Unix milliseconds.
         time_ms: u64,
         /// The command's fingerprint.
@@ -84,6 +90,7 @@ impl KeyValueStore {
         let sessions = self.sessions().map(|(id, session)| KvRecord::Session {
             id,
             principal: session.principal.clone(),
+            owner: session.owner.clone(),
             ttl_ms: session.ttl_ms,
         });
         let keys = self.with_prefix("");
@@ -91,6 +98,7 @@ impl KeyValueStore {
         let requests = self.requests.iter().map(|request| KvRecord::Request {
             request_id: request.request_id,
             principal: request.principal,
+            owner: request.owner,
             time_ms: request.time_ms,
             fingerprint: request.fingerprint,
             revision: request.revision,
@@ -144,8 +152,8 @@ impl KeyValueStore {
                     expected: "a record other than a second header",
                 });
             }
-            KvRecord::Session { id, principal, ttl_ms } => {
-                self.insert_session(id, Session { principal, ttl_ms, keys: BTreeSet::new() });
+            KvRecord::Session { id, principal, owner, ttl_ms } => {
+                self.insert_session(id, Session { principal, owner, ttl_ms, keys: BTreeSet::new() });
             }
             KvRecord::Key { key, entry } => {
                 if entry.session.is_some_and(|id| self.session(id).is_none()) {
@@ -154,10 +162,11 @@ impl KeyValueStore {
                 }
                 self.set(&key, Some(entry));
             }
-            KvRecord::Request { request_id, principal, time_ms, fingerprint, revision, outcome } => {
+            KvRecord::Request { request_id, principal, owner, time_ms, fingerprint, revision, outcome } => {
                 self.requests.remember(RememberedRequest {
                     request_id,
                     principal,
+                    owner,
                     time_ms,
                     fingerprint,
                     revision,

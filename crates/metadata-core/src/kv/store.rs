@@ -2,10 +2,17 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use common::{CowMap, PrincipalName, Revision, SessionId};
+use common::{
+    CowMap, PrincipalName, Revision, SessionId,
+    pool::{Owner, PoolUsage, Shares},
+};
 use serde::{Deserialize, Serialize};
 
-use super::{JsonText, Key, limits::RESTORE_KEYS, requests::Requests};
+use super::{
+    JsonText, Key,
+    limits::{KEY_SHARE_BYTES_MIN, RESTORE_KEYS, SESSION_BYTES, SESSIONS_MAX, STORE_BYTES_MAX},
+    requests::Requests,
+};
 use crate::{RequestId, digest::Digest};
 
 /// A key with its value, as the store keeps it.
@@ -24,6 +31,9 @@ pub struct KeyEntry {
     /// The key's time to live, in ms, counted from its last write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// The party that is charged for the key: the last one that created or enlarged it.
+    #[serde(default, skip_serializing_if = "crate::sender::is_cluster")]
+    pub owner: Owner,
 }
 
 /// A session.
@@ -31,6 +41,8 @@ pub struct KeyEntry {
 pub struct Session {
     /// The user to whom the session belongs.
     pub principal: Option<PrincipalName>,
+    /// The party that is charged for the session.
+    pub owner: Owner,
     /// The session's time to live, in ms. Each renewal restarts it.
     pub ttl_ms: u64,
     /// The keys that are deleted with the session.
@@ -48,7 +60,13 @@ pub struct KeyValueStore {
     bytes: usize,
     /// The part of the store that has the prefix [`RESTORE_KEYS`].
     restores: StoreUsage,
+    /// The owners of all keys without that prefix, in bytes.
+    shares: Shares,
+    /// The owners of the keys with that prefix, in bytes.
+    restore_shares: Shares,
     sessions: CowMap<SessionId, Session>,
+    /// The number of sessions of each owner.
+    pub(super) session_shares: Shares,
     /// A counter of session starts and ends. It can differ between nodes after a restart; only the
     /// fact that it changed matters.
     session_changes: u64,
@@ -130,6 +148,41 @@ impl KeyValueStore {
         StoreUsage { keys: self.len() - self.restores.keys, bytes: self.bytes - self.restores.bytes }
     }
 
+    /// Returns the owners' shares of the keys of restores, or of all other keys.
+    pub(super) fn shares(&self, of_restores: bool) -> &Shares {
+        if of_restores { &self.restore_shares } else { &self.shares }
+    }
+
+    fn shares_mut(&mut self, key: &Key) -> &mut Shares {
+        if is_restore_key(key) { &mut self.restore_shares } else { &mut self.shares }
+    }
+
+    /// Returns the memory of the keys, except for those of restores.
+    pub fn key_usage(&self) -> PoolUsage {
+        self.shares.usage(STORE_BYTES_MAX)
+    }
+
+    /// Returns the memory of the sessions.
+    pub fn session_usage(&self) -> PoolUsage {
+        let usage = self.session_shares.usage(SESSIONS_MAX);
+        PoolUsage {
+            bytes: usage.bytes * SESSION_BYTES,
+            max_bytes: usage.max_bytes * SESSION_BYTES,
+            largest_share_bytes: usage.largest_share_bytes * SESSION_BYTES,
+            ..usage
+        }
+    }
+
+    /// Returns the memory of the remembered idempotency keys.
+    pub fn request_usage(&self) -> PoolUsage {
+        self.requests.usage()
+    }
+
+    /// Returns the memory of the large results of remembered requests.
+    pub fn result_usage(&self) -> PoolUsage {
+        self.requests.result_usage()
+    }
+
     /// Returns a session.
     pub fn session(&self, id: SessionId) -> Option<&Session> {
         self.sessions.get(&id)
@@ -170,6 +223,7 @@ impl KeyValueStore {
     /// Replaces or removes an entry, and updates the keys of its session. Returns the old entry.
     pub(super) fn set(&mut self, key: &Key, entry: Option<Arc<KeyEntry>>) -> Option<Arc<KeyEntry>> {
         if let Some(entry) = &entry {
+            self.shares_mut(key).charge(&entry.owner, share_bytes(key, &entry.value));
             self.bytes += size(key, entry);
             if is_restore_key(key) {
                 self.restores.add(key, entry);
@@ -182,6 +236,7 @@ impl KeyValueStore {
             None => self.entries.remove(key.as_str()),
         };
         if let Some(before) = &before {
+            self.shares_mut(key).refund(&before.owner, share_bytes(key, &before.value));
             self.bytes -= size(key, before);
             if is_restore_key(key) {
                 self.restores.remove(key, before);
@@ -203,13 +258,16 @@ impl KeyValueStore {
     pub(super) fn insert_session(&mut self, id: SessionId, session: Session) {
         self.session_changes += 1;
         self.digest = self.digest.wrapping_add(session_digest(id, &session));
+        self.session_shares.charge(&session.owner, 1);
         if let Some(before) = self.sessions.insert(id, session) {
+            self.session_shares.refund(&before.owner, 1);
             self.digest = self.digest.wrapping_sub(session_digest(id, &before));
         }
     }
 
     pub(super) fn remove_session(&mut self, id: SessionId) -> Option<Session> {
         let session = self.sessions.remove(&id)?;
+        self.session_shares.refund(&session.owner, 1);
         self.session_changes += 1;
         self.digest = self.digest.wrapping_sub(session_digest(id, &session));
         Some(session)
@@ -235,6 +293,11 @@ impl KeyValueStore {
         }
         if (rebuilt.bytes, rebuilt.digest) != (self.bytes, self.digest) {
             return Err("the size or the digest of the store does not match its entries".to_owned());
+        }
+        if [&rebuilt.shares, &rebuilt.restore_shares, &rebuilt.session_shares]
+            != [&self.shares, &self.restore_shares, &self.session_shares]
+        {
+            return Err("the shares do not match the owners of the keys and sessions".to_owned());
         }
         if rebuilt.sessions != self.sessions {
             return Err("the keys of a session do not match the entries".to_owned());
@@ -271,6 +334,11 @@ pub(super) fn size(key: &Key, entry: &KeyEntry) -> usize {
     key.as_str().len() + entry.value.get().len()
 }
 
+/// The number of bytes that a key counts in its owner's share.
+pub(super) fn share_bytes(key: &Key, value: &JsonText) -> usize {
+    (key.as_str().len() + value.get().len()).max(KEY_SHARE_BYTES_MIN)
+}
+
 fn entry_digest(key: &Key, entry: &KeyEntry) -> u64 {
     let (upper, lower) = entry.session.map_or((0, 0), |session| session.0.as_u64_pair());
     Digest::new(21)
@@ -281,6 +349,7 @@ fn entry_digest(key: &Key, entry: &KeyEntry) -> u64 {
         .word(upper)
         .word(lower)
         .word(entry.ttl_ms.unwrap_or(0))
+        .owner(&entry.owner)
         .finish()
 }
 
@@ -288,5 +357,11 @@ fn entry_digest(key: &Key, entry: &KeyEntry) -> u64 {
 fn session_digest(id: SessionId, session: &Session) -> u64 {
     let (upper, lower) = id.0.as_u64_pair();
     let principal = session.principal.as_ref().map_or("", PrincipalName::as_str);
-    Digest::new(22).word(upper).word(lower).word(session.ttl_ms).bytes(principal.as_bytes()).finish()
+    Digest::new(22)
+        .word(upper)
+        .word(lower)
+        .word(session.ttl_ms)
+        .bytes(principal.as_bytes())
+        .owner(&session.owner)
+        .finish()
 }

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 
-use common::{PrincipalName, Revision, SessionId};
+use common::{PrincipalName, Revision, SessionId, pool::Owner};
 use proptest::prelude::*;
 
 use super::{
     limits::{BATCH_OPERATIONS_MAX, COUNTER_MAX, SESSION_KEYS_MAX, VALUE_BYTES_MAX},
     *,
 };
-use crate::RequestId;
+use crate::{Allowance, RequestId, Sender};
 
 fn key(text: &str) -> Key {
     Key::new(text).unwrap()
@@ -17,6 +17,10 @@ fn key(text: &str) -> Key {
 
 fn user(name: &str) -> PrincipalName {
     format!("User:{name}").parse().unwrap()
+}
+
+fn sender(name: &str, allowance: Allowance) -> Sender {
+    Sender { owner: Owner::User(user(name)), allowance }
 }
 
 fn session(id: u128) -> SessionId {
@@ -57,6 +61,7 @@ impl Applier {
             time_ms: self.index,
             author: "test".to_owned(),
             principal: Some(user(name)),
+            sender: Some(sender(name, Allowance::Share)),
             request_id: request_id.map(RequestId::from_u128),
             kv,
         };
@@ -67,6 +72,26 @@ impl Applier {
 
     fn apply(&mut self, kv: KvCommand) -> Result<KvOutcome, KvRejection> {
         self.apply_as("alice", None, kv).result.result
+    }
+
+    /// Applies a command without checking the invariants, which takes time for a large store.
+    fn send(&mut self, sender: Option<Sender>, kv: KvCommand) -> Result<KvOutcome, KvRejection> {
+        self.index += 1;
+        let proposal =
+            KvProposal { time_ms: 0, author: String::new(), principal: None, sender, request_id: None, kv };
+        self.store.apply(Revision(self.index), &proposal).result.result
+    }
+
+    /// Sends commands until the user's share is full. Returns the number of accepted ones.
+    fn fill(&mut self, name: &str, allowance: Allowance, command: impl Fn(u64) -> KvCommand) -> usize {
+        let mut accepted = 0;
+        loop {
+            match self.send(Some(sender(name, allowance)), command(self.index)) {
+                Ok(_) => accepted += 1,
+                Err(KvRejection::ShareFull { .. }) => return accepted,
+                Err(other) => panic!("{name} has reached a limit of all users: {other}"),
+            }
+        }
     }
 
     fn value(&self, name: &str) -> Option<&str> {
@@ -259,6 +284,7 @@ fn a_full_store_accepts_only_smaller_changes() {
             time_ms: 0,
             author: String::new(),
             principal: None,
+            sender: None,
             request_id: None,
             kv: kv_command,
         };
@@ -269,7 +295,66 @@ fn a_full_store_accepts_only_smaller_changes() {
     kv.apply(batch(vec![], vec![put("_restores/a", &large), put("_restores/b", &large)])).unwrap();
     kv.apply(batch(vec![], vec![put("0", "1")])).unwrap();
     kv.apply(batch(vec![], vec![KvOperation::Delete { key: key("1") }])).unwrap();
-    kv.apply(batch(vec![], vec![put("1", &large)])).unwrap();
+    kv.send(None, batch(vec![], vec![put("1", &large)])).unwrap();
+}
+
+/// A JSON string of about `bytes` bytes.
+fn text(bytes: usize) -> String {
+    format!("\"{}\"", "a".repeat(bytes))
+}
+
+#[test]
+fn users_leave_room_for_each_other_and_for_administrators() {
+    let mut kv = Applier::default();
+    let write = |bytes: usize| move |n: u64| batch(vec![], vec![put(&n.to_string(), &text(bytes))]);
+    assert_eq!(kv.fill("eve", Allowance::Share, write(60_000)), 786);
+    assert_eq!(kv.fill("alice", Allowance::Share, write(60_000)), 196);
+    for number in 0..20 {
+        kv.fill(&format!("user-{number}"), Allowance::Share, write(60_000));
+    }
+    assert!(kv.fill("admin", Allowance::Reserve, write(60_000)) >= 50);
+    kv.send(None, write(60_000)(kv.index)).unwrap();
+    kv.store.check_invariants().unwrap();
+
+    // A restore writes the keys of each owner, whatever the shares are.
+    let mut restored = Applier::default();
+    let keys: Vec<_> = kv.store.with_prefix("").collect();
+    for (key, entry) in keys.into_iter().rev() {
+        let sender = Sender { owner: entry.owner.clone(), allowance: Allowance::Unlimited };
+        restored.send(Some(sender), batch(vec![], vec![put(key.as_str(), entry.value.get())])).unwrap();
+    }
+    assert_eq!(restored.store.shares(false), kv.store.shares(false));
+
+    // Key `0` belongs to eve, and key `800` to alice.
+    let mut as_eve =
+        |operation| kv.send(Some(sender("eve", Allowance::Share)), batch(vec![], vec![operation]));
+    for name in ["0", "800"] {
+        as_eve(put(name, &text(60_000))).unwrap();
+        as_eve(put(name, &text(100))).unwrap();
+        assert!(matches!(as_eve(put(name, &text(101))), Err(KvRejection::ShareFull { .. })), "{name}");
+        as_eve(KvOperation::Delete { key: key(name) }).unwrap();
+    }
+}
+
+#[test]
+fn small_keys_sessions_and_the_keys_of_restores_have_shares() {
+    let mut kv = Applier::default();
+    let start = |n: u64| KvCommand::StartSession { session: session(n.into()), ttl_ms: 5_000 };
+    assert_eq!(kv.fill("eve", Allowance::Share, start), 11_520);
+    assert_eq!(kv.fill("alice", Allowance::Share, start), 2_880);
+    kv.send(Some(sender("eve", Allowance::Share)), KvCommand::EndSession { session: session(0) }).unwrap();
+
+    let mark = |n: u64| batch(vec![], vec![put(&format!("_restores/{n}"), &text(60_000))]);
+    kv.fill("eve", Allowance::Share, mark);
+    kv.send(Some(sender("admin", Allowance::Reserve)), mark(kv.index)).unwrap();
+
+    kv.apply(batch(vec![], vec![put("a", "1")])).unwrap();
+    assert_eq!(kv.store.key_usage().bytes, limits::KEY_SHARE_BYTES_MIN);
+    let loaded = KeyValueStore::from_records(kv.store.records().map(Ok::<_, Infallible>)).unwrap();
+    assert_eq!(
+        (&loaded.session_shares, loaded.shares(true)),
+        (&kv.store.session_shares, kv.store.shares(true))
+    );
 }
 
 #[test]
@@ -350,8 +435,14 @@ fn json_forms_do_not_change() {
         operations: vec![put_in("a", session(1)), add("n", -2), KvOperation::Delete { key: key("b") }],
         otherwise: vec![KvOperation::Get { key: key("a") }],
     });
-    let proposal =
-        KvProposal { time_ms: 5, author: "t".to_owned(), principal: None, request_id: None, kv: command };
+    let proposal = KvProposal {
+        time_ms: 5,
+        author: "t".to_owned(),
+        principal: None,
+        sender: None,
+        request_id: None,
+        kv: command,
+    };
     let json = concat!(
         r#"{"timeMs":5,"author":"t","kv":{"batch":{"if":[{"key":"a","revision":0,"value":null}],"#,
         r#""do":[{"put":{"key":"a","value":1,"session":"00000000-0000-0000-0000-000000000001"}},"#,
@@ -366,6 +457,7 @@ fn json_forms_do_not_change() {
         created_revision: Revision(6),
         session: None,
         ttl_ms: None,
+        owner: Owner::Cluster,
     };
     let result = KvResult {
         result: done([OperationResult::Put, OperationResult::Entry(Some(Arc::new(entry)))]),
@@ -431,7 +523,7 @@ proptest! {
             let proposal = KvProposal {
                 time_ms: kv.index,
                 author: "test".to_owned(),
-                principal: Some(user("alice")),
+                principal: Some(user("alice")), sender: Some(sender("alice", Allowance::Share)),
                 request_id: request_id.map(RequestId::from_u128),
                 kv: command,
             };

@@ -75,7 +75,14 @@ fn register(state: &mut State, id: i32) {
         directory_stamps: Vec::new(),
         previous_is_gone: false,
     };
-    let proposal = Proposal { time_ms: 1, author: "test".into(), principal: None, request_id: None, command };
+    let proposal = Proposal {
+        time_ms: 1,
+        author: "test".into(),
+        principal: None,
+        sender: None,
+        request_id: None,
+        command,
+    };
     let index = MetadataVersion(state.version().0 + 1);
     state.apply(index, &proposal).result.unwrap();
     state.check_invariants().unwrap();

@@ -10,6 +10,7 @@ mod deleted_topics;
 mod features;
 mod group_configs;
 mod invariants;
+mod owners;
 mod partitions;
 mod producer_ids;
 mod queries;
@@ -23,10 +24,12 @@ pub use self::{
     broker_configs::BrokerConfigs,
     deleted_topics::{DeletedTopic, DeletedTopics},
     group_configs::{GroupConfigConflict, GroupConfigs},
+    owners::{MetadataPool, OwnedObject},
 };
 pub(crate) use self::{
     brokers::Brokers,
     features::Features,
+    owners::{Owners, deleted_size},
     partitions::{Delta, PartitionIndex},
     producer_ids::ProducerIds,
     requests::{RememberedRequest, Requests},
@@ -54,6 +57,8 @@ pub struct State {
     pub(crate) partitions: PartitionIndex,
     /// Changes with every command that has a request id, even if the command produces no event.
     pub(crate) requests: Requests,
+    /// Like `requests`, these depend on the proposals and not only on the events.
+    pub(crate) owners: Owners,
 }
 
 impl State {
@@ -73,6 +78,7 @@ impl State {
             deleted_topics: DeletedTopics::default(),
             partitions: PartitionIndex::default(),
             requests: Requests::default(),
+            owners: Owners::default(),
         }
     }
 }

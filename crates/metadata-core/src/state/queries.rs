@@ -197,7 +197,7 @@ impl State {
         let access = (!self.access.is_unused()).then(|| self.access.digest());
         let deleted_topics = (!self.deleted_topics.is_empty()).then(|| self.deleted_topics.digest());
         let quorum = self.quorum_id.map(|id| Digest::new(0).bytes(id.0.as_bytes()).finish());
-        [broker_configs, group_configs, access, deleted_topics, quorum]
+        [broker_configs, group_configs, access, deleted_topics, quorum, self.owners.digest()]
             .into_iter()
             .flatten()
             .fold(digest, Digest::word)

@@ -3,8 +3,10 @@
 use common::{
     PrincipalName,
     limits::{REQUESTS_AGE_MS_MAX, REQUESTS_MAX, REQUESTS_PARTITIONS_MAX},
+    pool::Owner,
 };
 
+use super::owners::PARTITION_BYTES;
 use crate::{
     CommandOutcome, Rejection, RequestId,
     digest::Digest,
@@ -18,6 +20,7 @@ pub(crate) struct RememberedRequest {
     /// The user who sent the request. `None` for a broker or the controller, and for any sender
     /// before [`PRINCIPALS_LEVEL`](crate::command::PRINCIPALS_LEVEL).
     pub(crate) principal: Option<PrincipalName>,
+    pub(crate) owner: Owner,
     /// When the request was applied, according to the controller's wall clock.
     pub(crate) time_ms: u64,
     /// The command's fingerprint, used to tell whether a later request with this key is a retry.
@@ -29,8 +32,12 @@ pub(crate) struct RememberedRequest {
 pub(crate) type Requests = RequestTable<RememberedRequest>;
 
 impl AppliedRequest for RememberedRequest {
-    const LIMITS: TableLimits =
-        TableLimits { requests: REQUESTS_MAX, size: REQUESTS_PARTITIONS_MAX, age_ms: REQUESTS_AGE_MS_MAX };
+    const LIMITS: TableLimits = TableLimits {
+        requests: REQUESTS_MAX,
+        size: REQUESTS_PARTITIONS_MAX,
+        age_ms: REQUESTS_AGE_MS_MAX,
+        share_bytes: REQUESTS_PARTITIONS_MAX * PARTITION_BYTES,
+    };
 
     fn key(&self) -> RequestKey {
         (self.request_id, self.principal.clone())
@@ -56,12 +63,21 @@ impl AppliedRequest for RememberedRequest {
         }
     }
 
+    fn owner(&self) -> &Owner {
+        &self.owner
+    }
+
+    /// A request counts by the limit to which it contributes more.
+    fn share_bytes(&self) -> usize {
+        self.size().max(REQUESTS_PARTITIONS_MAX / REQUESTS_MAX) * PARTITION_BYTES
+    }
+
     fn digest(&self) -> u64 {
         let (upper, lower) = self.request_id.as_u64_pair();
         let digest = Digest::new(4).word(upper).word(lower).word(self.time_ms).word(self.fingerprint);
         // Hash the principal only if there is one, to match older builds without principals.
         let principal = self.principal.as_ref().map(|name| name.as_str().as_bytes());
-        principal.into_iter().fold(digest, Digest::bytes).finish()
+        principal.into_iter().fold(digest, Digest::bytes).owner(&self.owner).finish()
     }
 }
 
@@ -94,6 +110,7 @@ mod tests {
         RememberedRequest {
             request_id: RequestId::from_u128(id as u128),
             principal: None,
+            owner: Owner::Cluster,
             time_ms,
             fingerprint: id as u64,
             result: Ok(CommandOutcome::Topic { topic: Arc::new(topic) }),
@@ -107,11 +124,27 @@ mod tests {
     #[test]
     fn oldest_requests_are_removed_if_there_are_too_many() {
         let mut requests = Requests::default();
-        (0..REQUESTS_MAX + 10).for_each(|id| requests.remember(entry(id, 0, 1)));
+        (0..REQUESTS_MAX + 10).for_each(|id| drop(requests.remember(entry(id, 0, 1))));
         assert_eq!(requests.len(), REQUESTS_MAX);
         assert!(requests.get(RequestId::from_u128(9), None).is_none());
         assert!(requests.get(RequestId::from_u128(10), None).is_some());
         assert!(requests.indexes_hold());
+    }
+
+    #[test]
+    fn a_busy_user_displaces_only_its_own_requests() {
+        let of = |user: &str, entry| RememberedRequest { owner: user.parse().unwrap(), ..entry };
+        for partitions in [0, 1_000] {
+            let mut requests = Requests::default();
+            requests.remember(of("User:alice", entry(0, 0, 100)));
+            // The pauses exceed the longest step when the entries between them are removed.
+            for id in 1..=REQUESTS_MAX + 10 {
+                requests.remember(of("User:eve", entry(id, id.min(4) as u64 * 50_000, partitions)));
+            }
+            assert!(requests.get(RequestId::from_u128(0), None).is_some());
+            assert!(requests.get(RequestId::from_u128(10), None).is_none());
+            assert!(requests.indexes_hold());
+        }
     }
 
     #[test]
@@ -133,7 +166,7 @@ mod tests {
     #[test]
     fn oldest_requests_are_removed_if_results_are_too_large() {
         let mut requests = Requests::default();
-        (0..6).for_each(|id| requests.remember(entry(id, 0, REQUESTS_PARTITIONS_MAX / 4)));
+        (0..6).for_each(|id| drop(requests.remember(entry(id, 0, REQUESTS_PARTITIONS_MAX / 4))));
         assert_eq!(ids(&requests), [2, 3, 4, 5]);
         assert!(requests.indexes_hold());
     }
@@ -141,7 +174,7 @@ mod tests {
     #[test]
     fn requests_expire_by_a_clock_that_never_goes_back() {
         let mut requests = Requests::default();
-        (0..=15).for_each(|minute| requests.remember(entry(minute, minute as u64 * 60_000, 0)));
+        (0..=15).for_each(|minute| drop(requests.remember(entry(minute, minute as u64 * 60_000, 0))));
         // The clock of the next controller is behind, so the last known time is used.
         requests.remember(entry(16, 5, 0));
         assert_eq!(ids(&requests), Vec::from_iter(0..=16));

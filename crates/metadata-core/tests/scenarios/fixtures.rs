@@ -8,7 +8,7 @@
 use std::{collections::BTreeSet, env, fmt::Debug, fs, path::PathBuf};
 
 use common::{BrokerId, ClusterId, MetadataVersion};
-use metadata_core::{Command, Proposal, RequestId, State};
+use metadata_core::{Allowance, Command, Proposal, RequestId, Sender, State};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::samples::{self, Sample};
@@ -119,6 +119,7 @@ fn proposals_match_their_fixtures() {
         time_ms: 1_760_000_000_000,
         author: "rest:127.0.0.1".to_owned(),
         principal: None,
+        sender: None,
         request_id,
         command: Command::RemoveBroker { broker_id: BrokerId(101) },
     };
@@ -128,7 +129,9 @@ fn proposals_match_their_fixtures() {
         principal: Some("User:alice".parse().unwrap()),
         ..keyed.clone()
     };
-    let samples = [("", keyed), ("minimal", proposal(None)), ("user", of_user)];
+    let sender = Sender { owner: "User:alice".parse().unwrap(), allowance: Allowance::Share };
+    let charged = Proposal { sender: Some(sender), ..proposal(None) };
+    let samples = [("", keyed), ("minimal", proposal(None)), ("user", of_user), ("sender", charged)];
     check("proposals", &samples, &["Proposal"], |_| "Proposal");
     check_readable("proposals", &samples);
 }

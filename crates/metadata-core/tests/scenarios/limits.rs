@@ -1,5 +1,7 @@
 //! Commands that exceed a limit.
 
+use std::convert::Infallible;
+
 use common::{
     BrokerEpoch, BrokerId, ClusterId, IncarnationId, LeaderEpoch, MetadataVersion, Offset, PartitionEpoch,
     PartitionId, TierPointer, TopicId, TopicName,
@@ -9,9 +11,10 @@ use common::{
     },
 };
 use metadata_core::{
-    Command, CommandOutcome, Proposal, Rejection, State,
+    Allowance, Command, CommandOutcome, MetadataPool, Proposal, Rejection, Sender, State,
     command::{
-        GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove, TIERED_STORAGE_LEVEL, TOPIC_RESTORE_LEVEL, TierChange,
+        GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove, SHARES_LEVEL, TIERED_STORAGE_LEVEL, TOPIC_RESTORE_LEVEL,
+        TierChange,
     },
 };
 use uuid::Uuid;
@@ -41,8 +44,14 @@ fn register(id: usize) -> Command {
 }
 
 fn apply(state: &mut State, command: Command) -> Result<CommandOutcome, Rejection> {
-    let proposal =
-        Proposal { time_ms: 0, author: "test".to_owned(), principal: None, request_id: None, command };
+    let proposal = Proposal {
+        time_ms: 0,
+        author: "test".to_owned(),
+        principal: None,
+        sender: None,
+        request_id: None,
+        command,
+    };
     let next = MetadataVersion(state.version().0 + 1);
     state.apply(next, &proposal).result
 }
@@ -190,4 +199,109 @@ fn no_deleted_topic_makes_room_for_another_while_the_cleanup_is_paused() {
     apply(&mut state, pause("false")).unwrap();
     apply(&mut state, delete()).unwrap();
     assert_eq!(state.deleted_topics().len(), DELETED_TOPICS_MAX);
+}
+
+/// A cluster with one broker, whose commands come from ordinary users.
+struct SharedCluster {
+    state: State,
+    topics: u128,
+}
+
+impl SharedCluster {
+    fn new() -> Self {
+        let mut state = State::new(ClusterId("shared".to_owned()));
+        apply(&mut state, Command::SetFeatureLevel { level: SHARES_LEVEL, level_max: SHARES_LEVEL }).unwrap();
+        apply(&mut state, register(1)).unwrap();
+        Self { state, topics: 0 }
+    }
+
+    fn send(&mut self, user: &str, command: Command) -> Result<CommandOutcome, Rejection> {
+        let sender =
+            Some(Sender { owner: format!("User:{user}").parse().unwrap(), allowance: Allowance::Share });
+        let author = user.to_owned();
+        let proposal = Proposal { time_ms: 0, author, principal: None, sender, request_id: None, command };
+        self.state.apply(MetadataVersion(self.state.version().0 + 1), &proposal).result
+    }
+
+    fn create(&mut self, user: &str, num_partitions: i32) -> Result<(TopicName, TopicId), Rejection> {
+        self.topics += 1;
+        let topic_name = TopicName::new(&format!("{user}-{}", self.topics)).unwrap();
+        let topic_id = TopicId(Uuid::from_u128(self.topics));
+        let create = Command::CreateTopic {
+            topic_name: topic_name.clone(),
+            topic_id,
+            num_partitions,
+            replication_factor: 1,
+            configs: [].into(),
+            assignments: None,
+            placement_seed: 0,
+            internal: false,
+        };
+        self.send(user, create).map(|_| (topic_name, topic_id))
+    }
+
+    fn create_and_delete(&mut self, user: &str, num_partitions: i32) -> Result<TopicId, Rejection> {
+        let (topic_name, topic_id) = self.create(user, num_partitions)?;
+        self.send(user, Command::DeleteTopic { topic_name, time_ms: Some(1) }).map(|_| topic_id)
+    }
+
+    /// Replaces the state by its snapshot.
+    fn restart(&mut self) {
+        let loaded = State::from_records(self.state.records().map(Ok::<_, Infallible>)).unwrap();
+        for pool in MetadataPool::ALL {
+            assert_eq!(loaded.pool_usage(pool), self.state.pool_usage(pool), "{pool:?}");
+        }
+        self.state = loaded;
+    }
+}
+
+#[test]
+fn a_user_neither_purges_the_deleted_topics_of_others_nor_blocks_their_deletions() {
+    let mut cluster = SharedCluster::new();
+    let of_alice: Vec<_> = (0..600).map(|_| cluster.create_and_delete("alice", 1).unwrap()).collect();
+    cluster.restart();
+    let of_eve: Vec<_> = (0..500).map(|_| cluster.create_and_delete("eve", 1).unwrap()).collect();
+    for _ in 0..5 {
+        cluster.create_and_delete("eve", 10_000).unwrap();
+    }
+    let deleted = cluster.state.deleted_topics();
+    assert!(of_alice.iter().all(|id| deleted.get(*id).is_some()));
+    assert!(deleted.get(of_eve[0]).is_none());
+
+    let configs = [("log.cleanup.paused".to_owned(), Some("true".to_owned()))].into();
+    apply(&mut cluster.state, Command::AlterBrokerConfigs { broker_id: None, configs }).unwrap();
+    let refusal = (0..DELETED_TOPICS_MAX).find_map(|_| cluster.create_and_delete("eve", 1).err()).unwrap();
+    assert!(MetadataPool::DeletedTopics.has_caused(&refusal), "{refusal}");
+    cluster.create_and_delete("bob", 1).unwrap();
+    cluster.restart();
+}
+
+#[test]
+fn a_user_leaves_partitions_and_settings_of_groups_for_others() {
+    let mut cluster = SharedCluster::new();
+    let topics: Vec<_> = (0..70).map(|_| cluster.create("eve", 10_000).unwrap()).collect();
+    assert_eq!(value_and_limit(Err(cluster.create("eve", 10_000).unwrap_err())), (710_000, 703_125));
+    let (of_alice, _) = cluster.create("alice", 1).unwrap();
+    let grow = Command::AlterTopic {
+        topic_name: of_alice,
+        num_partitions: Some(10_000),
+        configs: [].into(),
+        assignments: None,
+        placement_seed: 0,
+    };
+    assert!(MetadataPool::Partitions.has_caused(&cluster.send("eve", grow.clone()).unwrap_err()));
+    cluster.send("eve", Command::DeleteTopic { topic_name: topics[0].0.clone(), time_ms: None }).unwrap();
+    cluster.send("eve", grow).unwrap();
+
+    let mut cluster = SharedCluster::new();
+    let set = |number: usize, value: Option<&str>| Command::AlterGroupConfigs {
+        group_id: format!("group-{number}"),
+        configs: [("consumer.session.timeout.ms".to_owned(), value.map(str::to_owned))].into(),
+    };
+    let refused = (0..GROUPS_WITH_CONFIGS_MAX).find(|n| cluster.send("eve", set(*n, Some("50000"))).is_err());
+    assert_eq!(refused, Some(7_031));
+    cluster.restart();
+    cluster.send("alice", set(8_000, Some("50000"))).unwrap();
+    cluster.send("eve", set(8_000, Some("51000"))).unwrap();
+    cluster.send("eve", set(0, None)).unwrap();
 }

@@ -13,10 +13,10 @@ use access::{
 use common::{
     Broker, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, ClusterId, DirectoryId, DirectoryStamp,
     IncarnationId, LeaderEpoch, Listener, MetadataVersion, Offset, Partition, PartitionEpoch, PartitionId,
-    PrincipalName, QuorumId, Reassignment, TierPointer, Topic, TopicId, TopicName,
+    PrincipalName, QuorumId, Reassignment, TierPointer, Topic, TopicId, TopicName, pool::Owner,
 };
 use metadata_core::{
-    Command, CommandOutcome, DeletedTopic, Event, PreviousValue, Record, Rejection,
+    Command, CommandOutcome, DeletedTopic, Event, OwnedObject, PreviousValue, Record, Rejection,
     command::{IsrChange, IsrMember, ReplicaMove, TierChange, UserChange},
     outcome::{Election, ElectionResult, PartitionResult},
 };
@@ -59,7 +59,7 @@ variants!(REJECTIONS, rejection_name, Rejection:
     NoReassignmentInProgress InvalidFeatureLevel IdempotencyKeyReused LimitExceeded InvalidAcl
     InvalidCredential UnknownCredential TokenAlreadyExists InvalidQuota);
 variants!(RECORDS, record_name, Record: Header Broker BrokerConfigs GroupConfigs Acl DecoyKey User Quotas Topic
-    DeletedTopic Request Quorum);
+    DeletedTopic Owner Request Quorum);
 variants!(PREVIOUS_VALUES, previous_value_name, PreviousValue:
     Nothing Topic DeletedTopic Configs NumPartitions Partitions Broker Status NextProducerId FeatureLevel User Quotas);
 
@@ -597,6 +597,7 @@ pub(crate) fn records() -> Vec<Sample<Record>> {
     let request = |principal: Option<&str>, result| Record::Request {
         request_id: incarnation_id().0,
         principal: principal.map(|name| name.parse().unwrap()),
+        owner: Owner::Cluster,
         time_ms: 1_760_000_000_000,
         fingerprint: 0x0123_4567_89ab_cdef,
         result,
@@ -614,6 +615,7 @@ pub(crate) fn records() -> Vec<Sample<Record>> {
         ("", Record::Quotas { entity: quota_entity(), limits: quotas() }),
         ("", Record::Topic { topic: topic() }),
         ("", Record::DeletedTopic { deleted: deleted_topic() }),
+        ("", Record::Owner { object: OwnedObject::Topic(topic_id()), owner: "User:alice".parse().unwrap() }),
         ("", request(None, Ok(CommandOutcome::Done { changed: false }))),
         ("rejected", request(None, Err(Rejection::UnknownBroker { broker_id: BrokerId(101) }))),
         ("user", request(Some("User:alice"), Ok(CommandOutcome::Done { changed: true }))),

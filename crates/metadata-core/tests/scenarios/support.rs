@@ -79,6 +79,7 @@ impl Step {
             time_ms: (index * 1_000).saturating_add_signed(i64::from(self.clock) * 10),
             author: format!("test:{}", self.kind),
             principal: self.principal(state),
+            sender: None,
             request_id: (self.key < 16).then(|| Uuid::from_u128(self.key.into())),
             command: self.command(state),
         }

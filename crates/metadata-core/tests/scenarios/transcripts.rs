@@ -105,7 +105,8 @@ impl Transcript {
             words.remove(0);
         }
         let command = self.command(&Words(words));
-        let proposal = Proposal { time_ms: 0, author: "test".to_owned(), principal, request_id, command };
+        let proposal =
+            Proposal { time_ms: 0, author: "test".to_owned(), principal, sender: None, request_id, command };
         let applied = self.state.apply(MetadataVersion(self.index), &proposal);
         print_result(&applied, results);
         match applied.unclean_elections(&proposal.command) {

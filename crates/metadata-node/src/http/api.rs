@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use common::{Audience, NodeId, VerifiedProofs};
 use http_api::{ControllerInfo, ErrorCode, query::Consistency};
-use runtime::{AccessRules, Authorizer, QuotaLimiter, StartError, clock};
+use runtime::{AccessRules, Authorizer, QuotaLimiter, StartError, Tasks, budget::PoolCollector, clock};
 use settings::services_json::SecurityConfig;
 
 use super::{
     image_cache::ImageCache,
+    pools::Pools,
     problem_response::{ApiResult, ProblemResponse},
 };
 use crate::{
@@ -34,6 +35,8 @@ pub(crate) struct Api {
     /// Identifies users and checks their permissions.
     pub(super) authorizer: Arc<Authorizer>,
     quotas: QuotaLimiter,
+    pub(super) pools: Pools,
+    pub(super) tasks: Tasks,
 }
 
 /// Creates the authorizer, which identifies users and checks their permissions against the applied
@@ -63,6 +66,7 @@ impl Api {
         kv: KvService,
         metrics: Arc<Metrics>,
         authorizer: Arc<Authorizer>,
+        tasks: &Tasks,
     ) -> Arc<Self> {
         let node_id = consensus.node_id();
         let verified = VerifiedProofs::new(Audience::Controllers);
@@ -79,14 +83,30 @@ impl Api {
             verified,
             authorizer,
             quotas,
+            pools: Pools::new(),
+            tasks: tasks.clone(),
         })
+    }
+
+    /// Adds the pools of this node to its metrics, together with `others`.
+    pub(crate) fn report_pools(&self, mut others: PoolCollector) {
+        self.pools.report(&self.kv, &mut others);
+        self.metrics.report_pools(others);
     }
 
     /// Returns the same node with a different authorizer.
     #[cfg(test)]
     pub(crate) fn with_authorizer(&self, authorizer: Arc<Authorizer>) -> Arc<Self> {
         let (store, controller, kv) = (self.store.clone(), self.controller.clone(), self.kv.clone());
-        Self::new(self.consensus.clone(), store, controller, kv, Arc::clone(&self.metrics), authorizer)
+        Self::new(
+            self.consensus.clone(),
+            store,
+            controller,
+            kv,
+            Arc::clone(&self.metrics),
+            authorizer,
+            &self.tasks,
+        )
     }
 
     /// Waits until the applied state satisfies the requested consistency level.

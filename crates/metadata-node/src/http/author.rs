@@ -6,9 +6,12 @@ use axum::{
     extract::FromRequestParts,
     http::{HeaderValue, request::Parts},
 };
-use common::{BrokerId, PrincipalName};
+use common::{
+    BrokerId, PrincipalName,
+    pool::{Class, Owner},
+};
 use http_api::{ErrorCode, ForwardedUser, Problem, headers};
-use runtime::ClientSession;
+use runtime::{ClientSession, Permissions};
 
 use super::{api::Api, problem_response::ProblemResponse, sender_proof::SenderProof};
 
@@ -61,6 +64,19 @@ impl Author {
             Self::User(session) => Some(session.principal().name()),
             Self::Broker(_) => None,
         }
+    }
+
+    /// Returns the party that is charged for the request.
+    pub(crate) fn owner(&self) -> Owner {
+        match self {
+            Self::User(session) => session.owner(),
+            Self::Broker(_) => Owner::Cluster,
+        }
+    }
+
+    /// Returns the reserves that the author can use, given its permissions.
+    pub(crate) fn class(&self, permissions: &Permissions) -> Class {
+        if self.owner() == Owner::Cluster { Class::Administrator } else { permissions.budget_class() }
     }
 }
 

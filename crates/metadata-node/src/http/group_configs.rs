@@ -9,8 +9,12 @@ use http_api::{
     paths,
     query::{ReadQuery, WriteQuery},
 };
-use metadata_core::Command;
+use metadata_core::{Command, Rejection};
 use runtime::{Permissions, http::JsonBody};
+use settings::{
+    group_config::{DEAD_LETTER_OWNER, ERRORS_DEADLETTERQUEUE_TOPIC_NAME, InvalidGroupConfig, without_owner},
+    services_json::AuthorizationMode,
+};
 
 use super::{
     api::Api,
@@ -33,7 +37,7 @@ pub(super) async fn list(
     let all = api.consensus.read(|state| {
         let info = |(group_id, configs): (&str, &settings::Configs)| GroupConfigsInfo {
             group_id: group_id.to_owned(),
-            configs: configs.clone(),
+            configs: without_owner(configs),
             metadata_version: state.version(),
         };
         state.group_configs().iter().map(info).collect()
@@ -78,7 +82,19 @@ pub(super) async fn alter(
     for (name, value) in &request.configs {
         permissions.require_group_config(name, value.as_deref())?;
     }
-    let command = Command::AlterGroupConfigs { group_id: group_id.clone(), configs: request.configs };
+    let mut configs = request.configs;
+    if configs.contains_key(DEAD_LETTER_OWNER) {
+        return Err(Rejection::from(InvalidGroupConfig::Unknown(DEAD_LETTER_OWNER.to_owned())).into());
+    }
+    if let Some(topic) = configs.get(ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name()) {
+        let has_topic = topic.as_ref().is_some_and(|name| !name.trim().is_empty());
+        // An anonymous owner from before the switch to `enforce` would lose its permissions.
+        let is_enforced = api.authorizer.mode() == AuthorizationMode::Enforce;
+        let owner =
+            proposer.work_owner().filter(|it| has_topic && (is_enforced || !it.principal.is_anonymous()));
+        configs.insert(DEAD_LETTER_OWNER.to_owned(), owner.and_then(|it| serde_json::to_string(&it).ok()));
+    }
+    let command = Command::AlterGroupConfigs { group_id: group_id.clone(), configs };
     proposer.propose(command).await?;
     Ok(Json(configs_info(&api, group_id)))
 }
@@ -86,7 +102,7 @@ pub(super) async fn alter(
 /// Returns the current settings. After a write, they already reflect the change.
 fn configs_info(api: &Api, group_id: String) -> GroupConfigsInfo {
     api.consensus.read(|state| {
-        let configs = state.group_configs().get(&group_id).cloned().unwrap_or_default();
+        let configs = state.group_configs().get(&group_id).map(without_owner).unwrap_or_default();
         GroupConfigsInfo { group_id, configs, metadata_version: state.version() }
     })
 }

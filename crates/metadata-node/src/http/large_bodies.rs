@@ -1,75 +1,125 @@
 //! Limits for the memory and the transfer time of large request bodies.
 //!
-//! Handlers read the whole body before they know the sender. Without a common limit, clients that
-//! send slowly could fill the memory of a node.
+//! Handlers read the whole body before they check its contents. Without a fair share for each
+//! sender, a client that sends slowly could fill the memory of a node, or block all other bodies.
 
 use std::{sync::Arc, time::Duration};
 
 use axum::{
     body::{Body, HttpBody},
-    extract::{Request, State},
+    extract::{FromRequestParts as _, Request, State},
+    http::request::Parts,
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use common::ProcessSecret;
+use common::{
+    ProcessSecret,
+    pool::{Class, Owner},
+};
 use futures_util::{StreamExt, stream::try_unfold};
 use http_api::ErrorCode;
-use tokio::{
-    sync::Semaphore,
-    time::{Instant, timeout, timeout_at},
+use runtime::{
+    ClientSession,
+    budget::{Budget, LongWork},
 };
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::problem_response::ProblemResponse;
-use crate::raft::{Consensus, net::PROOF_HEADER};
+use super::{api::Api, author::Author, kv::MEMORY_WAIT_MAX, problem_response::ProblemResponse};
+use crate::raft::{Consensus, config::RPC_BODY_BYTES_MAX, net::PROOF_HEADER};
 
 /// Maximum size of a small body in bytes. Small bodies are not limited, so heartbeats and votes
 /// never wait.
 const SMALL_BYTES_MAX: usize = 32 * 1024;
-/// Total size of all large bodies in memory, in bytes.
-const TOTAL_BYTES_MAX: usize = 64 << 20;
+/// A body of this size in bytes is processed outside of the threads that serve connections.
+const LONG_WORK_BYTES: usize = 256 * 1024;
 /// Maximum transfer time of a large body. Requests wait up to twice as long for memory.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The memory that large bodies share.
 #[derive(Clone)]
 pub(super) struct LargeBodies {
-    memory: Arc<Semaphore>,
+    senders: Senders,
+    memory: Budget,
+    threads: Arc<LongWork>,
     /// Maximum size of a body that the handlers read, in bytes.
     bytes_max: usize,
-    transfer_timeout: Duration,
-    /// Verifies the proofs of other quorum members, whose requests never wait for memory. `None` if
-    /// members do not use these routes.
-    consensus: Option<Consensus>,
+}
+
+/// The senders that some routes expect.
+#[derive(Clone)]
+enum Senders {
+    /// Clients, and brokers that forward their requests.
+    Clients(Arc<Api>),
+    /// The other members of the quorum. Requests with their proof never wait for memory.
+    Members(Consensus),
 }
 
 impl LargeBodies {
-    pub(super) fn new(bytes_max: usize, consensus: Option<Consensus>) -> Self {
-        let memory = Arc::new(Semaphore::new(TOTAL_BYTES_MAX));
-        Self { memory, bytes_max, transfer_timeout: TRANSFER_TIMEOUT, consensus }
+    /// Creates the limits of the REST API.
+    pub(super) fn of_clients(api: &Arc<Api>, bytes_max: usize) -> Self {
+        Self {
+            senders: Senders::Clients(Arc::clone(api)),
+            memory: api.pools.bodies.clone(),
+            threads: Arc::default(),
+            bytes_max,
+        }
+    }
+
+    /// Creates the limits of the RPCs between nodes.
+    pub(super) fn of_members(consensus: Consensus, memory: Budget) -> Self {
+        Self {
+            senders: Senders::Members(consensus),
+            memory,
+            threads: Arc::default(),
+            bytes_max: RPC_BODY_BYTES_MAX,
+        }
     }
 
     fn is_from_member(&self, request: &Request) -> bool {
-        let Some(consensus) = &self.consensus else { return false };
+        let Senders::Members(consensus) = &self.senders else { return false };
         let proof = request.headers().get(PROOF_HEADER).and_then(|proof| proof.to_str().ok()?.parse().ok());
         proof.is_some_and(|proof: ProcessSecret| consensus.is_proof_of_member(&proof))
     }
+
+    /// Returns the party that is charged for a request, its class, and how long it can wait.
+    async fn sender(&self, parts: &mut Parts) -> Result<(Owner, Class, Duration), ProblemResponse> {
+        let Senders::Clients(api) = &self.senders else {
+            let owner = parts.extensions.get::<Arc<ClientSession>>().map(|session| session.owner());
+            return Ok((owner.unwrap_or_default(), Class::Ordinary, 2 * TRANSFER_TIMEOUT));
+        };
+        let author = Author::from_request_parts(parts, api).await?;
+        let Author::User(session) = &author else {
+            return Ok((Owner::Cluster, Class::Administrator, 2 * TRANSFER_TIMEOUT));
+        };
+        let wait_max = if session.via().is_some() { MEMORY_WAIT_MAX } else { 2 * TRANSFER_TIMEOUT };
+        Ok((author.owner(), author.class(&api.authorizer.permissions(session)), wait_max))
+    }
 }
 
-/// Middleware that delays requests with large bodies until memory is available.
+/// Middleware that delays requests with large bodies until their sender has memory.
 pub(super) async fn limit(State(large): State<LargeBodies>, request: Request, next: Next) -> Response {
     let content_length = request.body().size_hint().exact().and_then(|bytes| usize::try_from(bytes).ok());
     let bytes = content_length.unwrap_or(usize::MAX).min(large.bytes_max);
     if bytes <= SMALL_BYTES_MAX || large.is_from_member(&request) {
         return next.run(request).await;
     }
-    let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
-    let Ok(Ok(_permit)) = timeout(2 * large.transfer_timeout, large.memory.acquire_many(permits)).await
-    else {
-        let detail = "too many other requests with large bodies are being read; retry later";
+    let (mut parts, body) = request.into_parts();
+    let (owner, class, wait_max) = match large.sender(&mut parts).await {
+        Ok(sender) => sender,
+        Err(problem) => return problem.into_response(),
+    };
+    let account = large.memory.account(owner.clone(), class);
+    let Ok(_memory) = timeout(wait_max, account.reserve(bytes)).await else {
+        let detail = format!("the share of {owner} in the memory for large bodies is full; retry later");
         return ProblemResponse::from_code(ErrorCode::Overloaded, detail).into_response();
     };
-    let deadline = Instant::now() + large.transfer_timeout;
-    next.run(request.map(|body| with_deadline(body, deadline))).await
+    let request = Request::from_parts(parts, body);
+    let deadline = Instant::now() + TRANSFER_TIMEOUT;
+    let response = Box::pin(next.run(request.map(|body| with_deadline(body, deadline))));
+    if bytes < LONG_WORK_BYTES || owner == Owner::Cluster {
+        return response.await;
+    }
+    large.threads.thread_of(&owner).run_in_steps(response).await
 }
 
 /// Returns a body that fails if it has not arrived by `deadline`.
@@ -85,36 +135,35 @@ fn with_deadline(body: Body, deadline: Instant) -> Body {
 mod tests {
     use std::future::pending;
 
-    use axum::{Router, body::Bytes, http::StatusCode, middleware::from_fn_with_state, routing::post};
-    use futures_util::stream;
+    use axum::{body::Bytes, http::StatusCode};
+    use common::ListenerName;
+    use futures_util::{FutureExt as _, future::join_all, stream};
     use tower::ServiceExt;
 
     use super::*;
+    use crate::http::tests::harness::TestNode;
 
     #[tokio::test(start_paused = true)]
-    async fn slow_bodies_release_their_memory_for_others() {
-        let large = LargeBodies {
-            memory: Arc::new(Semaphore::new(2 * SMALL_BYTES_MAX)),
-            transfer_timeout: Duration::from_millis(200),
-            ..LargeBodies::new(2 * SMALL_BYTES_MAX, None)
-        };
-        let read = post(async |body: Bytes| body.len().to_string());
-        let router = Router::new().route("/", read).layer(from_fn_with_state(large, limit));
-        let send = async |body: Body| {
-            let request = Request::post("/").body(body).unwrap();
-            router.clone().oneshot(request).await.unwrap().status()
+    async fn slow_bodies_delay_only_their_sender_and_release_their_memory() {
+        let node = TestNode::leading().await;
+        let send = async |peer: &str, body: Body| {
+            let mut request = Request::put("/api/v1/kv/keys/a").body(body).unwrap();
+            let session = ClientSession::anonymous(ListenerName::REST, peer.parse().unwrap());
+            request.extensions_mut().insert(Arc::new(session));
+            node.router.clone().oneshot(request).await.unwrap().status()
         };
         let incomplete = || {
             let start = stream::iter([Ok::<_, axum::Error>(Bytes::from_static(b"{"))]);
             Body::from_stream(start.chain(stream::once(pending())))
         };
-        let complete = |bytes: usize| Body::from(vec![b' '; bytes]);
-        // The last body gets the memory that the first one releases after its timeout.
-        let (slow, small, other) = tokio::join!(
-            send(incomplete()),
-            send(complete(SMALL_BYTES_MAX)),
-            send(complete(SMALL_BYTES_MAX + 1))
-        );
-        assert_eq!((slow, small, other), (StatusCode::BAD_REQUEST, StatusCode::OK, StatusCode::OK));
+        let complete = |bytes: usize| Body::from(format!("{:bytes$}", r#"{"value": 1}"#));
+        // Each of these bodies reserves the maximum size. The last ones wait for the first ones.
+        let mut slow = Box::pin(join_all((0..16).map(|_| send("10.0.0.1:1", incomplete()))));
+        assert!((&mut slow).now_or_never().is_none());
+        let started = Instant::now();
+        assert_eq!(send("10.0.0.1:2", complete(SMALL_BYTES_MAX)).await, StatusCode::OK);
+        assert_eq!(send("10.0.0.2:1", complete(60_000)).await, StatusCode::OK);
+        assert!(Instant::now() < started + TRANSFER_TIMEOUT);
+        assert_eq!(slow.await, [StatusCode::BAD_REQUEST; 16]);
     }
 }

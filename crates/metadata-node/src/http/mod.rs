@@ -11,6 +11,7 @@
 //! - `sender_proof`: checks that a request comes from the broker that it names;
 //! - `problem_response`: converts the errors of other modules into problem responses;
 //! - `large_bodies`: limits for the memory and the transfer time of large request bodies;
+//! - `pools`: the memory that clients share, and its metrics;
 //! - `image`, `image_cache`: the full metadata image, serialized once per version;
 //! - `kv`: the key-value store;
 //! - `raft_rpc`: the RPCs between nodes, which are not part of the public API.
@@ -45,6 +46,7 @@ mod logs;
 mod members;
 mod params;
 mod past;
+mod pools;
 mod problem_response;
 mod producer_ids;
 mod proposer;

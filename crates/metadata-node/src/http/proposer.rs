@@ -1,14 +1,23 @@
 //! Preconditions for all writes, checked before the body is read: this node is the leader, and the
 //! idempotency key is valid.
 
-use std::sync::Arc;
+use std::{ops::RangeInclusive, sync::Arc};
 
 use access::quota::QuotaKey;
 use axum::{extract::FromRequestParts, http::request::Parts};
-use common::{BrokerId, MetadataVersion, Term, TopicName};
+use common::{
+    BrokerId, MetadataVersion, Term, TopicName,
+    limits::PARTITIONS_PER_TOPIC_MAX,
+    pool::{Class, Owner},
+};
+use futures_util::future::BoxFuture;
 use http_api::{ControllerInfo, ErrorCode, query::WriteQuery};
-use metadata_core::{Command, CommandOutcome, Proposal, Rejection, RequestId, command::PRINCIPALS_LEVEL};
-use runtime::{clock, quotas::exhausted};
+use metadata_core::{
+    Allowance, Command, CommandOutcome, CommandResult, Proposal, Rejection, RequestId, Sender,
+    command::{PRINCIPALS_LEVEL, SHARES_LEVEL},
+};
+use runtime::{TaskKind, Tasks, budget::Reservation, clock, quotas::exhausted};
+use tokio::time::timeout;
 
 use super::{
     api::{Api, controller_info},
@@ -16,7 +25,18 @@ use super::{
     params::{idempotency_key, parse_query},
     problem_response::{ApiResult, ProblemResponse},
 };
-use crate::raft::{LeaderHint, STORAGE_FULL};
+use crate::raft::{LeaderHint, ProposeError, STORAGE_FULL, config::COMMAND_BYTES_MAX};
+
+/// The cost of a change in progress without its command, in bytes.
+const CHANGE_BYTES: usize = 4 << 10;
+
+/// The cost of each partition that a change creates or deletes, in bytes.
+const PARTITION_BYTES: usize = 128;
+
+/// Commands of these sizes in bytes are decided before they are proposed. A smaller one costs no
+/// more than a valid change, and only the log remembers a rejection for its idempotency key. Raft
+/// accepts no larger one.
+const CHECKED_BYTES: RangeInclusive<usize> = (4 << 10)..=COMMAND_BYTES_MAX;
 
 /// Requires this node to be the leader. Otherwise the response is 503, or 307 with
 /// `?redirect=true`.
@@ -82,6 +102,14 @@ impl Proposer {
         self
     }
 
+    /// Returns the user as the owner of background work. `None` for a node.
+    pub(crate) fn work_owner(&self) -> Option<access::WorkOwner> {
+        match &self.author {
+            Author::User(session) => session.work_owner(),
+            Author::Broker(_) => None,
+        }
+    }
+
     /// Ignores the idempotency key. Use this for commands that contain a new secret in each
     /// attempt.
     #[must_use]
@@ -120,26 +148,106 @@ impl Proposer {
             state.check_level(&command)?;
             Ok::<_, Rejection>(state.feature_level())
         })?;
-        let proposal = Proposal {
-            time_ms: clock::unix_ms(),
+        let sender = self.sender();
+        let mut proposal = Proposal {
+            time_ms: 0,
             author: self.author.to_string(),
             principal: self.author.principal().filter(|_| level >= PRINCIPALS_LEVEL).cloned(),
+            sender: sender.clone().filter(|_| level >= SHARES_LEVEL),
             request_id: self.request_id,
             command,
         };
-        let decided = self
-            .api
-            .consensus
-            .propose(proposal)
-            .await
-            .map_err(|error| ProblemResponse::from_propose_error(self.api.node_id, &error))?;
-        Ok((decided.result?, decided.version))
+        let consensus = self.api.consensus.clone();
+        let mut memory = Reservation::default();
+        if let Some(sender) = &sender {
+            let json_bytes = serde_json::to_vec(&proposal.command).map_or(0, |json| json.len());
+            if CHECKED_BYTES.contains(&json_bytes) {
+                // A new or replaced controller can lack acknowledged changes.
+                Box::pin(consensus.linearizable()).await?;
+                if let Some(decided) = consensus.read(Clone::clone).result_without_applying(&proposal) {
+                    return self.finish(decided);
+                }
+            }
+            memory = self.reserve(sender, &proposal.command, json_bytes).await?;
+        }
+        proposal.time_ms = clock::unix_ms();
+        let outcome = Box::pin(async move {
+            let _memory = memory;
+            consensus.propose(proposal).await
+        });
+        let decided = PendingChange { outcome: Some(outcome), tasks: &self.api.tasks }.wait().await;
+        self.finish(decided.map_err(|error| ProblemResponse::from_propose_error(self.api.node_id, &error))?)
+    }
+
+    fn finish(&self, decided: CommandResult) -> ApiResult<(CommandOutcome, MetadataVersion)> {
+        let result = decided.result.inspect_err(|rejection| self.api.pools.count_rejection(rejection));
+        Ok((result?, decided.version))
+    }
+
+    /// Returns the party that is charged, or `None` for a node. Without authorization, all clients
+    /// are administrators.
+    fn sender(&self) -> Option<Sender> {
+        let Author::User(session) = &self.author else { return None };
+        let owner = Some(session.owner()).filter(|owner| *owner != Owner::Cluster)?;
+        let permissions = self.api.authorizer.permissions(session);
+        let is_administrator =
+            permissions.is_unlimited() || permissions.budget_class() == Class::Administrator;
+        Some(Sender {
+            owner,
+            allowance: if is_administrator { Allowance::Reserve } else { Allowance::Share },
+        })
+    }
+
+    /// Waits until the sender's other changes in progress leave room for `command`.
+    async fn reserve(&self, sender: &Sender, command: &Command, json_bytes: usize) -> ApiResult<Reservation> {
+        let partitions = match command {
+            Command::CreateTopic { num_partitions, .. }
+            | Command::AlterTopic { num_partitions: Some(num_partitions), .. } => {
+                usize::try_from(*num_partitions).unwrap_or(0).min(PARTITIONS_PER_TOPIC_MAX)
+            }
+            Command::DeleteTopic { topic_name, .. } => self.partition_count(topic_name),
+            _ => 0,
+        };
+        let bytes = CHANGE_BYTES + json_bytes + partitions * PARTITION_BYTES;
+        let account = self.api.pools.changes.account(sender.owner.clone(), sender.class());
+        timeout(self.api.consensus.wait_max(), account.reserve(bytes)).await.map_err(|_| {
+            let owner = &sender.owner;
+            let detail =
+                format!("too many metadata changes of {owner} are in progress; send fewer at a time");
+            ProblemResponse::from_code(ErrorCode::Overloaded, detail)
+        })
     }
 
     /// Returns this node's details as the controller.
     pub(crate) fn controller_info(&self) -> ApiResult<ControllerInfo> {
         controller_info(&self.hint)
             .ok_or_else(|| ProblemResponse::not_controller(self.api.node_id, &self.hint))
+    }
+}
+
+/// A change that continues as a task if its client disconnects. Raft cannot cancel it, so it must
+/// keep its part of the sender's share.
+struct PendingChange<'a> {
+    /// `None` after the change has ended.
+    outcome: Option<BoxFuture<'static, Result<CommandResult, ProposeError>>>,
+    tasks: &'a Tasks,
+}
+
+impl PendingChange<'_> {
+    async fn wait(mut self) -> Result<CommandResult, ProposeError> {
+        let result = self.outcome.as_mut().ok_or(ProposeError::ShuttingDown)?.await;
+        self.outcome = None;
+        result
+    }
+}
+
+impl Drop for PendingChange<'_> {
+    fn drop(&mut self) {
+        if let Some(outcome) = self.outcome.take() {
+            self.tasks.spawn(TaskKind::Request, "metadata.abandoned_change", |stop| async move {
+                let _ = stop.or(outcome).await;
+            });
+        }
     }
 }
 

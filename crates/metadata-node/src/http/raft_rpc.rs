@@ -15,7 +15,7 @@ use axum::{
 };
 use common::ClusterMember;
 use http_api::{ErrorCode, Problem, headers};
-use runtime::http::PeerName;
+use runtime::{budget::Budget, http::PeerName};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::large_bodies::{self, LargeBodies};
@@ -45,11 +45,12 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestHead {
     }
 }
 
-/// Creates the routes for node-to-node RPCs, with their body limits.
-pub(crate) fn router(consensus: Consensus) -> Router {
+/// Creates the routes for node-to-node RPCs, with their body limits. `bodies` is the memory for
+/// the bodies of unverified senders.
+pub(crate) fn router(consensus: Consensus, bodies: Budget) -> Router {
     // Snapshots are not limited here, because they are read only after the sender was verified.
     let snapshot = post(install_snapshot).layer(DefaultBodyLimit::disable());
-    let large = LargeBodies::new(RPC_BODY_BYTES_MAX, Some(consensus.clone()));
+    let large = LargeBodies::of_members(consensus.clone(), bodies);
     Router::new()
         .route(path::APPEND_ENTRIES, post(append_entries))
         .route(path::REQUEST_VOTE, post(request_vote))
@@ -93,8 +94,8 @@ async fn card(State(consensus): State<Consensus>, head: RequestHead, body: Bytes
 }
 
 /// Creates the route for key-value commands forwarded by other nodes.
-pub(crate) fn kv_router(kv: KvService) -> Router {
-    let large = LargeBodies::new(RPC_BODY_BYTES_MAX, Some(kv.consensus().clone()));
+pub(crate) fn kv_router(kv: KvService, bodies: Budget) -> Router {
+    let large = LargeBodies::of_members(kv.consensus().clone(), bodies);
     Router::new()
         .route(path::KEY_VALUE, post(key_value))
         .layer(DefaultBodyLimit::max(RPC_BODY_BYTES_MAX))

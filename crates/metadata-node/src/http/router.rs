@@ -19,7 +19,10 @@ use common::ClusterId;
 use futures_util::future::BoxFuture;
 use http_api::{ErrorCode, Livez, Problem, ProcessRole, headers, paths, unknown_path_hint};
 use runtime::{
-    http::{JsonBytesMax, Resource, RouteTable, authorize, method_not_allowed, path_not_found},
+    http::{
+        JsonBytesMax, LongReads, Resource, RouteTable, authorize, limit_reads, method_not_allowed,
+        path_not_found,
+    },
     routes,
 };
 use tokio::time::Instant;
@@ -93,14 +96,17 @@ async fn openapi() {}
 pub(crate) fn router(api: Arc<Api>) -> Router {
     let cluster_id = api.consensus.read(|state| state.cluster_id().clone());
     let router = table(&api.metrics, cluster_id).into_router(Document::openapi);
-    let between_nodes = raft_rpc::router(api.consensus.clone()).merge(raft_rpc::kv_router(api.kv.clone()));
-    let large = LargeBodies::new(BODY_BYTES_MAX, None);
+    let between_nodes = raft_rpc::router(api.consensus.clone(), api.pools.raft_bodies.clone())
+        .merge(raft_rpc::kv_router(api.kv.clone(), api.pools.raft_bodies.clone()));
+    let large = LargeBodies::of_clients(&api, BODY_BYTES_MAX);
     let authorized = from_fn_with_state(Arc::clone(&api.authorizer), authorize);
     // Adding each layer separately would make axum allocate more per request.
     let layers = (
         from_fn_with_state(Arc::clone(&api), lineage::check),
         authorized.clone(),
+        from_fn_with_state(Arc::clone(&api), kv::limit_to_quotas),
         from_fn_with_state(large, large_bodies::limit),
+        from_fn_with_state(Arc::new(LongReads::default()), limit_reads),
         Extension(JsonBytesMax(BODY_BYTES_MAX)),
     );
     router

@@ -111,6 +111,7 @@ async fn expire_during_term(consensus: &Consensus, lane: &Lane, expiry: &Expiry)
                 time_ms: clock::unix_ms(),
                 author: format!("controller:{}", consensus.node_id()),
                 principal: None,
+                sender: None,
                 request_id: None,
                 kv: command,
             };

@@ -5,15 +5,25 @@
 //! not yet serialized, and a metadata change can overtake them. A metadata change therefore waits
 //! for at most one batch, and few requests compete with it for CPU time.
 //!
+//! The queue is short, and each owner has a fair share of it. Further commands wait for that share,
+//! so a user with thousands of writes delays those of another user by only a few batches.
+//!
 //! If a client disconnects, the lane still waits for its command to complete. Otherwise, clients
 //! that cancel their requests could exceed the limits.
 
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use metadata_core::kv::{KvProposal, KvResult, limits::BATCH_BYTES_MAX};
-use runtime::{StopSignal, TaskKind, Tasks, clock};
+use metadata_core::{
+    Sender,
+    kv::{KvProposal, KvResult, limits::BATCH_BYTES_MAX},
+};
+use runtime::{
+    StopSignal, TaskKind, Tasks,
+    budget::{Budget, Reservation},
+    clock,
+};
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 use super::window::Window;
@@ -23,13 +33,22 @@ use crate::raft::{Consensus, KvWrite, ProposeError};
 /// carries up to 1 MiB.
 const BYTES_MAX: usize = BATCH_BYTES_MAX;
 
-/// The maximum number of commands that wait for the lane.
-const QUEUE_MAX: usize = 4_096;
+/// The size of the queue, in bytes. One owner's share holds enough small commands for the largest
+/// window.
+const QUEUE_BYTES_MAX: usize = 512 << 10;
+
+/// The memory of a command without its keys and values, in bytes.
+const COMMAND_BYTES: usize = 1 << 10;
+
+/// The maximum number of commands in the queue. One of them can exceed its size.
+const QUEUE_MAX: usize = QUEUE_BYTES_MAX / COMMAND_BYTES + 1;
 
 /// Proposes commands on the controller. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Lane {
     queue: mpsc::Sender<WaitingWrite>,
+    /// The memory of the commands in `queue`.
+    pub(super) memory: Budget,
 }
 
 /// A command that has not started yet.
@@ -37,6 +56,7 @@ struct WaitingWrite {
     write: KvWrite,
     /// The command fails if it has not started by this time.
     deadline: Instant,
+    _memory: Reservation,
 }
 
 impl Lane {
@@ -48,7 +68,7 @@ impl Lane {
             Box::pin(async move { consensus.propose_kv(writes).await })
         };
         tasks.spawn(TaskKind::Coordinator, "kv.lane", |stop| LaneTask::new(receiver, propose).run(stop));
-        Self { queue }
+        Self { queue, memory: Budget::new("kv_writes", QUEUE_BYTES_MAX) }
     }
 
     /// Commits and applies a command. It fails with [`ProposeError::Overloaded`] if it does not
@@ -59,8 +79,13 @@ impl Lane {
         deadline: Instant,
     ) -> Result<KvResult, ProposeError> {
         let started = Instant::now();
+        let party = Sender::or_cluster(proposal.sender.as_ref());
+        let account = self.memory.account(party.owner.clone(), party.class());
+        let memory = timeout_at(deadline, account.reserve(COMMAND_BYTES + proposal.kv.bytes())).await;
+        let memory =
+            memory.map_err(|_| ProposeError::Overloaded { waiting: QUEUE_MAX - self.queue.capacity() })?;
         let (sender, result) = oneshot::channel();
-        let waiting = WaitingWrite { write: KvWrite { proposal, result: sender }, deadline };
+        let waiting = WaitingWrite { write: KvWrite { proposal, result: sender }, deadline, _memory: memory };
         self.queue.try_send(waiting).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => ProposeError::Overloaded { waiting: QUEUE_MAX },
             mpsc::error::TrySendError::Closed(_) => ProposeError::ShuttingDown,
@@ -189,7 +214,10 @@ mod tests {
     use std::{pin::pin, time::Duration};
 
     use futures_util::FutureExt as _;
-    use metadata_core::kv::{JsonText, Key, KvBatch, KvCommand, KvOperation};
+    use metadata_core::{
+        Allowance,
+        kv::{JsonText, Key, KvBatch, KvCommand, KvOperation},
+    };
 
     use super::*;
 
@@ -225,11 +253,23 @@ mod tests {
         kv: KvCommand,
         time_limit: Duration,
     ) -> oneshot::Receiver<Result<KvResult, ProposeError>> {
-        let proposal =
-            KvProposal { time_ms: 0, author: String::new(), principal: None, request_id: None, kv };
+        let proposal = KvProposal {
+            time_ms: 0,
+            author: String::new(),
+            principal: None,
+            sender: None,
+            request_id: None,
+            kv,
+        };
         let (sender, result) = oneshot::channel();
         let write = KvWrite { proposal, result: sender };
-        queue.try_send(WaitingWrite { write, deadline: Instant::now() + time_limit }).unwrap();
+        queue
+            .try_send(WaitingWrite {
+                write,
+                deadline: Instant::now() + time_limit,
+                _memory: Reservation::default(),
+            })
+            .unwrap();
         result
     }
 
@@ -250,6 +290,25 @@ mod tests {
             assert!(lane.as_mut().now_or_never().is_none());
         }
         assert_eq!(sizes, [32, 32, 32, 32, 32, 32, 8]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_user_with_many_writes_leaves_room_in_the_queue() {
+        let (queue, mut receiver) = mpsc::channel(QUEUE_MAX);
+        let lane = Lane { queue, memory: Budget::new("test", QUEUE_BYTES_MAX) };
+        let propose = |user: &str| {
+            let sender = Some(Sender { owner: user.parse().unwrap(), allowance: Allowance::Share });
+            let (author, kv) = (user.to_owned(), large(1));
+            let proposal = KvProposal { time_ms: 0, author, principal: None, sender, request_id: None, kv };
+            // Without the budget of tokio's scheduler, each write reaches the queue or its wait.
+            Box::pin(tokio::task::unconstrained(lane.propose(proposal, Instant::now() + LONG)))
+        };
+        let mut writes: Vec<_> = (0..100).map(|_| propose("User:eve")).collect();
+        writes.push(propose("User:alice"));
+        assert!(writes.iter_mut().all(|write| write.now_or_never().is_none()));
+        let queued: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
+        let position = queued.iter().position(|waiting| waiting.write.proposal.author == "User:alice");
+        assert!(position.is_some_and(|position| position < 10), "{position:?}");
     }
 
     #[tokio::test]

@@ -7,7 +7,6 @@
 //! | `forward` | sends commands to the controller and repeats them during a failover |
 //! | `freshness` | proves how old the applied state is at most |
 //! | `expiry` | ends sessions and keys, on the controller |
-//! | `key_queues` | the order of requests that wait for the same key |
 //!
 //! Any node accepts any request. Reads are served from the applied state of the node. Writes go to
 //! the controller.
@@ -15,11 +14,9 @@
 mod expiry;
 mod forward;
 mod freshness;
-mod key_queues;
 mod lane;
 mod service;
 mod window;
 
 pub(crate) use forward::{ForwardedCommand, ForwardedResult};
-pub(crate) use key_queues::Turn;
-pub(crate) use service::{KvService, ReadRequirements, StateError};
+pub(crate) use service::{KvService, ReadRequirements, StateError, Turn};

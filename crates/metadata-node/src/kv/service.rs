@@ -4,10 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use common::{PrincipalName, Revision, SessionId};
 use http_api::query::Consistency;
-use metadata_core::kv::{KeyHistory, KeyValueStore, KvProposal, KvResult};
-use runtime::{Shutdown, Tasks, clock};
+use metadata_core::kv::{Key, KeyHistory, KeyValueStore, KvProposal, KvResult};
+use runtime::{
+    Shutdown, Tasks,
+    budget::{Budget, KeyedSemaphore},
+    clock,
+};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    sync::{OwnedSemaphorePermit, watch},
     time::{Instant, timeout_at},
 };
 
@@ -15,13 +19,12 @@ use super::{
     expiry::Expiry,
     forward::{ForwardedCommand, ForwardedResult},
     freshness::Freshness,
-    key_queues::{KeyQueues, Turn},
     lane::Lane,
 };
 use crate::raft::{Consensus, LeaderHint, ProposeError, ReadError, inbound::RpcRefusal, wire::Header};
 
-/// The maximum number of requests that wait for a change of a key, and of open streams.
-const WATCHES_MAX: usize = 2_000;
+/// A request's turn to create a key. Dropping it ends the turn.
+pub(crate) type Turn = OwnedSemaphorePermit;
 
 /// The key-value store on this node. Cheap to clone; clones share one state.
 #[derive(Clone)]
@@ -34,8 +37,9 @@ struct Shared {
     lane: Lane,
     freshness: Freshness,
     expiry: Expiry,
-    queues: KeyQueues,
-    watches: Arc<Semaphore>,
+    /// Only the first request that waits for a key on this node tries to create it. Releasing a
+    /// lock therefore wakes one client rather than all of them (ZooKeeper's "herd effect").
+    queues: KeyedSemaphore<Key>,
     shutdown: Shutdown,
 }
 
@@ -68,8 +72,7 @@ impl KvService {
             expiry: Expiry::start(consensus.clone(), lane.clone(), tasks),
             lane,
             consensus,
-            queues: KeyQueues::default(),
-            watches: Arc::new(Semaphore::new(WATCHES_MAX)),
+            queues: KeyedSemaphore::new(1),
             shutdown: tasks.shutdown().clone(),
         };
         Self { shared: Arc::new(shared) }
@@ -179,13 +182,13 @@ impl KvService {
     }
 
     /// Waits until all earlier requests that want to create `key` have ended.
-    pub(crate) async fn wait_for_turn(&self, key: &metadata_core::kv::Key) -> Turn {
-        self.shared.queues.wait_for_turn(key).await
+    pub(crate) async fn wait_for_turn(&self, key: &Key) -> Turn {
+        self.shared.queues.acquire(key.clone(), 1).await
     }
 
-    /// Reserves a watch slot until the permit is dropped. Returns `None` if all slots are in use.
-    pub(crate) fn reserve_watch(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.shared.watches).try_acquire_owned().ok()
+    /// Returns the memory of the writes that wait for their turn on the controller.
+    pub(crate) fn waiting_writes(&self) -> &Budget {
+        &self.shared.lane.memory
     }
 
     /// Waits until the node shuts down.

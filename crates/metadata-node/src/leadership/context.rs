@@ -78,6 +78,7 @@ impl LeaderContext {
             time_ms: clock::unix_ms(),
             author: format!("controller:{}", self.consensus.node_id()),
             principal: None,
+            sender: None,
             request_id: None,
             command,
         };

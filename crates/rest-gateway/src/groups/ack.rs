@@ -70,16 +70,17 @@ pub(crate) async fn ack(
 ) -> Result<Response, ProblemResponse> {
     requests::check_name(&group_id)?;
     request.extensions_mut().insert(JsonBytesMax(BODY_BYTES_MAX));
-    let headers = request.headers().clone();
+    let (received, body) = request.into_parts();
+    let sender = GroupSender::new(context, group_id, permissions, &received);
+    let request = Request::from_parts(received, body);
     let JsonBody(mut request): JsonBody<AckRequest> = JsonBody::from_request(request, &()).await?;
     check(&request)?;
     if keeps_records(&request) {
         // Finishing all records would leave none to release or extend.
         request.records.get_or_insert_default();
     }
-    check_support(&context)?;
+    check_support(&sender.context)?;
     let lease: Lease = request.lease.parse()?;
-    let sender = GroupSender { context, group_id, headers, permissions };
     // Check permissions here, because the leaders trust this broker.
     for leased in &lease.partitions {
         let topic = sender.context.image.read(|state| state.topic_by_id(leased.topic_id).cloned());
@@ -95,7 +96,7 @@ fn keeps_records(request: &AckRequest) -> bool {
     request.release || request.lease_ms.is_some()
 }
 
-fn check(request: &AckRequest) -> Result<(), Problem> {
+pub(super) fn check(request: &AckRequest) -> Result<(), Problem> {
     let invalid =
         |field: &str, detail: String| Problem::new(ErrorCode::InvalidRequest, detail).with("field", field);
     if request.release && request.lease_ms.is_some() {

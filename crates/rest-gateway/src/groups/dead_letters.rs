@@ -17,7 +17,7 @@ use http_api::{
     ErrorCode, Problem,
     dead_letters::{DEAD_LETTERS, DEAD_LETTERS_MAX, DeadLetter, DeadLetters, DeadLettersQuery},
     paths,
-    records::{ReadRecord, RecordHeader, RequestedFormat},
+    records::{JsonBytes, ReadRecord, RecordHeader, RequestedFormat},
 };
 use kafka_client::{IsolationLevel, TopicPartition};
 use kafka_server::DeadLetterOrigin;
@@ -37,6 +37,16 @@ use crate::{
 
 /// Maximum number of reads per request. The next request continues where this one stopped.
 const READS_MAX: usize = 50;
+
+/// A page keeps no further keys and values once its dead letters have this size in JSON.
+const PAGE_BYTES: u64 = 16 << 20;
+
+/// Returns the size of a record in JSON, without the names of its fields.
+pub(super) fn record_bytes(record: &ReadRecord) -> u64 {
+    let values = record.headers.iter().map(|header| &header.value).chain([&record.key, &record.value]);
+    let names: usize = record.headers.iter().map(|header| header.key.len()).sum();
+    u64::try_from(names + values.flatten().map(JsonBytes::json_bytes).sum::<usize>()).unwrap_or(u64::MAX)
+}
 
 /// List dead letters
 ///
@@ -196,6 +206,17 @@ pub(super) struct LetterPage {
     pub(super) trimmed: RedriveMarks,
     /// Where to continue. `None` at the end.
     pub(super) next: Option<Cursor>,
+    /// The size of all records that were read, including those that were not selected.
+    pub(super) read_bytes: u64,
+    /// The size of the records in `letters`.
+    kept_bytes: u64,
+}
+
+impl LetterPage {
+    fn push(&mut self, letter: Letter) {
+        self.kept_bytes += record_bytes(&letter.record);
+        self.letters.push(letter);
+    }
 }
 
 /// Consecutive records of the topic.
@@ -207,6 +228,10 @@ struct RecordRange {
 }
 
 impl RecordRange {
+    fn bytes(&self) -> u64 {
+        self.large_bytes.unwrap_or_else(|| self.records.iter().map(record_bytes).sum())
+    }
+
     fn letters(self) -> impl Iterator<Item = (Offset, Option<Letter>)> {
         let Self { records, large_bytes, .. } = self;
         let letter = move |record| Letter::new(record).map(|letter| Letter { large_bytes, ..letter });
@@ -271,12 +296,13 @@ impl<'a> DeadLetterQueue<'a> {
                 }
             };
             while from.0 < end {
-                if reads == READS_MAX {
+                if reads == READS_MAX || page.kept_bytes >= PAGE_BYTES {
                     page.next = Some(continue_after(Offset(from.0 - 1)));
                     return Ok(page);
                 }
                 reads += 1;
                 let range = self.read_range(id, from, limit, format).await?;
+                page.read_bytes += range.bytes();
                 // An empty range can be a damaged batch, which a repair may still restore.
                 let mut unread = if range.records.is_empty() { range.next } else { from };
                 let read_end = range.next;
@@ -288,7 +314,7 @@ impl<'a> DeadLetterQueue<'a> {
                         continue;
                     }
                     match letter.filter(|letter| letter.origin.group_id == self.group_id) {
-                        Some(letter) if is_selected(&letter) => page.letters.push(letter),
+                        Some(letter) if is_selected(&letter) => page.push(letter),
                         Some(_) => {}
                         None => page.foreign.add(LetterPosition { partition: id, offset }),
                     }
@@ -365,7 +391,7 @@ impl<'a> DeadLetterQueue<'a> {
     }
 
     /// Reads the dead letters at these positions. Omits those that do not exist or have been
-    /// redriven.
+    /// redriven. Once the page is full, it treats further ones as large, so they are read again.
     pub(super) async fn read_each(
         &self,
         positions: &[LetterPosition],
@@ -391,9 +417,18 @@ impl<'a> DeadLetterQueue<'a> {
                 Err(problem) if problem.code == ErrorCode::OffsetOutOfRange => continue,
                 Err(problem) => return Err(problem),
             };
-            let letters = range.letters().filter(|(found, _)| *found == offset);
-            let letters = letters.filter_map(|(_, letter)| letter);
-            page.letters.extend(letters.filter(|letter| letter.origin.group_id == self.group_id));
+            let bytes = range.bytes();
+            page.read_bytes += bytes;
+            let found = range.letters().find(|(found, _)| *found == offset).and_then(|(_, letter)| letter);
+            let Some(mut letter) = found.filter(|letter| letter.origin.group_id == self.group_id) else {
+                continue;
+            };
+            // A dead letter without a copy is small, and is redriven in another way.
+            if page.kept_bytes >= PAGE_BYTES && record_bytes(&letter.record) > 0 {
+                letter.record = ReadRecord { key: None, value: None, headers: Vec::new(), ..letter.record };
+                letter.large_bytes = Some(bytes);
+            }
+            page.push(letter);
         }
         Ok(page)
     }
@@ -406,7 +441,14 @@ impl<'a> DeadLetterQueue<'a> {
             let detail = format!("the state of group `{}` is not available: {code}", self.group_id);
             Problem::new(ErrorCode::CoordinatorNotAvailable, detail)
         })?;
-        let none = ShareState { state_epoch: 0, leader_epoch: None, start: None, batches: Vec::new() };
+        let none = ShareState {
+            state_epoch: 0,
+            charged_to: Default::default(),
+            leader_epoch: None,
+            start: None,
+            batches: Vec::new(),
+            leader_data: Vec::new(),
+        };
         Ok(state.unwrap_or(none))
     }
 }
@@ -472,7 +514,14 @@ mod tests {
             delivery_count: 0,
         };
         let batches = vec![batch(5, 6, DeliveryState::Available), batch(7, 8, DeliveryState::Acknowledged)];
-        let state = ShareState { state_epoch: 1, leader_epoch: None, start: Some(Offset(5)), batches };
+        let state = ShareState {
+            state_epoch: 1,
+            charged_to: Default::default(),
+            leader_epoch: None,
+            start: Some(Offset(5)),
+            batches,
+            leader_data: Vec::new(),
+        };
         let finished: Vec<i64> = (3..11).filter(|offset| is_finished(&state, Offset(*offset))).collect();
         assert_eq!(finished, [3, 4, 7, 8]);
     }

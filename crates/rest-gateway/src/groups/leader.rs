@@ -1,6 +1,6 @@
 //! The partition leader's side of polls and acknowledgements.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use access::Operation;
 use common::{Offset, PartitionId, Topic, TopicId};
@@ -12,9 +12,9 @@ use http_api::{
         PolledRecord, RecordWait, RefusedRecord, TopicPartitionOffset, UnusedLease,
     },
 };
-use kafka_server::{LeasedRecords, MissingStart, RecordWaiter, SharedPartition};
+use kafka_server::{LeasedRecords, MissingStart, RecordWaiter, SHARE_MEMORY_EXHAUSTED, SharedPartition};
 use kafka_wire::ErrorCode as KafkaCode;
-use runtime::{Permissions, clock};
+use runtime::clock;
 use settings::TopicConfig;
 use share::{
     AcknowledgeKind, AcknowledgedRange, AcquiredRange, DeliveryState, LeaseReply, OffsetRange, Owner,
@@ -25,6 +25,8 @@ use uuid::Uuid;
 
 use super::{
     lease::{Lease, LeasedPartition, owner},
+    partitions::GroupSender,
+    poll::check_partition_count,
     requests::unknown_group,
 };
 use crate::{
@@ -51,10 +53,10 @@ struct LedPartition {
 /// # Errors
 /// Returns UNKNOWN_GROUP if the group has not started in one of the partitions.
 async fn led_partitions(
-    context: &Context,
-    group_id: &str,
+    sender: &GroupSender,
     topics: &[String],
 ) -> Result<(Vec<LedPartition>, Option<Problem>), Problem> {
+    let (context, topics) = (&sender.context, topics.iter().collect::<BTreeSet<_>>());
     let mut led: Vec<(Arc<Topic>, PartitionId)> = Vec::new();
     context.image.read(|state| {
         for topic in topics.iter().filter_map(|name| state.topic(name)) {
@@ -63,8 +65,9 @@ async fn led_partitions(
             led.extend(own.map(|(id, _)| (Arc::clone(topic), id)));
         }
     });
+    check_partition_count(led.len())?;
     let load = stream::iter(led).map(|(topic, id)| async move {
-        let shared = shared_partition(context, group_id, topic.topic_id, id).await?;
+        let shared = shared_partition(sender, topic.topic_id, id).await?;
         Ok::<_, Problem>(LedPartition { topic, id, shared })
     });
     let loaded: Vec<Result<LedPartition, Problem>> = load.buffered(CONCURRENT_LOADS).collect().await;
@@ -82,12 +85,13 @@ async fn led_partitions(
 }
 
 async fn shared_partition(
-    context: &Context,
-    group_id: &str,
+    sender: &GroupSender,
     topic: TopicId,
     partition: PartitionId,
 ) -> Result<SharedPartition, Problem> {
-    let shared = context.kafka.shared_partition(group_id, topic, partition, MissingStart::Refuse).await;
+    let GroupSender { context, group_id, reader, .. } = sender;
+    let shared =
+        context.kafka.shared_partition(reader, group_id, topic, partition, MissingStart::Refuse).await;
     shared.map_err(|code| from_share_code(group_id, partition, code))
 }
 
@@ -96,6 +100,9 @@ async fn shared_partition(
 fn from_share_code(group_id: &str, partition: PartitionId, code: KafkaCode) -> Problem {
     if code == KafkaCode::GROUP_ID_NOT_FOUND {
         return unknown_group(group_id);
+    }
+    if code == KafkaCode::THROTTLING_QUOTA_EXCEEDED {
+        return Problem::new(ErrorCode::Overloaded, SHARE_MEMORY_EXHAUSTED);
     }
     let detail = format!("partition {partition} is not ready for group `{group_id}`: {code}");
     Problem::new(ErrorCode::LeaderUnreachable, detail).with("partition", partition.0)
@@ -129,11 +136,11 @@ impl Drop for LeaseGuard {
 /// Returns UNKNOWN_GROUP if the group has not started in one of the partitions. Other problems are
 /// returned only if no records were leased.
 pub(super) async fn lease(
-    context: &Context,
-    group_id: &str,
+    sender: &GroupSender,
     request: &PollRequest,
 ) -> Result<(PollResponse, Vec<RecordMemory>), Problem> {
-    let (mut partitions, mut problem) = led_partitions(context, group_id, &request.topics).await?;
+    let GroupSender { context, group_id, .. } = sender;
+    let (mut partitions, mut problem) = led_partitions(sender, &request.topics).await?;
     let first = usize::try_from(clock::unix_ms()).unwrap_or(0) % partitions.len().max(1);
     partitions.rotate_left(first);
     let id = Uuid::new_v4();
@@ -233,6 +240,7 @@ impl LeaderPoll<'_> {
                 topic_id: topic.topic_id,
                 partition: *id,
                 state_epoch: shared.state_epoch(),
+                signature: shared.sign(self.lease.id, &split.returned),
                 ranges: split.returned,
             });
         }
@@ -318,16 +326,13 @@ impl LeasedOffsets {
 ///
 /// # Errors
 /// Returns the same errors as [`lease`].
-pub(super) async fn wait(
-    context: &Context,
-    group_id: &str,
-    request: &RecordWait,
-) -> Result<Availability, Problem> {
+pub(super) async fn wait(sender: &GroupSender, request: &RecordWait) -> Result<Availability, Problem> {
     let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms);
-    let (partitions, problem) = led_partitions(context, group_id, &request.topics).await?;
+    let (partitions, problem) = led_partitions(sender, &request.topics).await?;
     if let Some(problem) = problem.filter(|_| partitions.is_empty()) {
         return Err(problem);
     }
+    let _memory = sender.charge_wait(&request.topics, partitions.len())?;
     let mut waiter = RecordWaiter::default();
     loop {
         // Notifications are one-shot, so register again on each iteration.
@@ -350,15 +355,11 @@ pub(super) async fn wait(
 }
 
 /// Releases a lease that never reached the reader.
-pub(super) async fn give_back(
-    context: &Context,
-    group_id: &str,
-    unused: &UnusedLease,
-) -> Result<(), Problem> {
+pub(super) async fn give_back(sender: &GroupSender, unused: &UnusedLease) -> Result<(), Problem> {
     let lease: Lease = unused.lease.parse()?;
     for leased in &lease.partitions {
         // If the partition has a new leader, it holds none of this broker's leases.
-        let found = shared_partition(context, group_id, leased.topic_id, leased.partition).await;
+        let found = shared_partition(sender, leased.topic_id, leased.partition).await;
         let Ok(shared) = found else { continue };
         let range =
             |range: &OffsetRange| AcquiredRange { first: range.first, last: range.last, delivery_count: 0 };
@@ -371,14 +372,9 @@ pub(super) async fn give_back(
 ///
 /// # Errors
 /// Returns LEASE_EXPIRED if other readers have received all of the records.
-pub(super) async fn acknowledge(
-    context: &Context,
-    permissions: &Permissions,
-    group_id: &str,
-    request: &AckRequest,
-) -> Result<AckResponse, Problem> {
+pub(super) async fn acknowledge(sender: &GroupSender, request: &AckRequest) -> Result<AckResponse, Problem> {
     let lease: Lease = request.lease.parse()?;
-    let acknowledgement = LeaderAcknowledgement { context, permissions, group_id, request, lease: &lease };
+    let acknowledgement = LeaderAcknowledgement { sender, request, lease: &lease };
     // Each partition waits for its own writes and dead letters. These waits must overlap, not add
     // up.
     let partitions: Vec<_> = lease.partitions.iter().map(|leased| acknowledgement.apply(leased)).collect();
@@ -389,16 +385,14 @@ pub(super) async fn acknowledge(
         is_expired |= is_part_expired;
     }
     if is_expired && response.acknowledged == 0 && response.left == 0 {
-        return Err(lease_expired(group_id, &response.refused));
+        return Err(lease_expired(&sender.group_id, &response.refused));
     }
     Ok(response)
 }
 
 /// An acknowledgement in progress.
 struct LeaderAcknowledgement<'a> {
-    context: &'a Context,
-    permissions: &'a Permissions,
-    group_id: &'a str,
+    sender: &'a GroupSender,
     request: &'a AckRequest,
     lease: &'a Lease,
 }
@@ -406,21 +400,22 @@ struct LeaderAcknowledgement<'a> {
 impl LeaderAcknowledgement<'_> {
     /// Acknowledges the records of one partition. Also returns whether its lease has ended.
     async fn apply(&self, leased: &LeasedPartition) -> Result<(AckResponse, bool), Problem> {
-        let Self { context, permissions, group_id, request, lease } = self;
+        let Self { sender, request, lease } = self;
+        let GroupSender { context, permissions, group_id, .. } = sender;
         let (mut response, partition) = (AckResponse::default(), leased.partition);
         let topic = context.image.read(|state| state.topic_by_id(leased.topic_id).cloned());
         let Some(topic) = topic else { return Ok((response, true)) };
         let name = topic.topic_name.as_str();
         permissions.require_topic(Operation::Read, name)?;
         let requested = requested_ranges(leased, name, request.records.as_deref());
-        let shared = match shared_partition(context, group_id, leased.topic_id, partition).await {
+        let shared = match shared_partition(sender, leased.topic_id, partition).await {
             Ok(shared) => Some(shared).filter(|shared| shared.state_epoch() == leased.state_epoch),
             Err(problem) if problem.code == ErrorCode::UnknownGroup => None,
             Err(problem) => return Err(problem),
         };
-        let Some(shared) = shared else {
-            let refused =
-                requested.iter().flat_map(|range| refuse(name, partition, range, AckRefusal::GroupReset));
+        let refusal = if shared.is_some() { AckRefusal::NotLeased } else { AckRefusal::GroupReset };
+        let Some(shared) = shared.filter(|it| it.sign(lease.id, &leased.ranges) == leased.signature) else {
+            let refused = requested.iter().flat_map(|range| refuse(name, partition, range, refusal));
             response.refused.extend(refused);
             return Ok((response, true));
         };
@@ -502,21 +497,30 @@ fn requested_ranges(
 }
 
 /// Marks these records as finished for the group, and restores the unfinished ones.
-pub(super) async fn finish_records(
-    context: &Context,
-    group_id: &str,
-    finished: &FinishedRecords,
-) -> Result<(), Problem> {
+///
+/// This needs no lease. Readers can therefore use it only for the marks of a redrive. A restore
+/// needs the same permission as for importing the records.
+pub(super) async fn finish_records(sender: &GroupSender, finished: &FinishedRecords) -> Result<(), Problem> {
+    let GroupSender { context, group_id, permissions, reader, .. } = sender;
     let topic = context.image.read(|state| state.topic(&finished.topic).cloned());
     let topic = topic.ok_or_else(|| problems::unknown_topic(&finished.topic))?;
-    let (id, is_first) = (finished.partition, MissingStart::Determine);
+    let requester = super::requests::requester();
+    let (id, is_first) = (finished.partition, MissingStart::Determine(&requester));
     let is_own = context.kafka.dead_letter_topic(group_id).as_ref() == Some(&finished.topic);
-    if !is_own && !TopicConfig::new(&topic.configs).accepts_dead_letters {
+    let has_letters = is_own || TopicConfig::new(&topic.configs).accepts_dead_letters;
+    let is_redrive = has_letters && finished.unfinished.is_empty();
+    if !is_redrive && !permissions.cluster(Operation::Alter) {
+        let detail = "you lack the permission for Alter on the cluster, which is needed to finish records \
+                      without a lease; use `poll` and `ack` instead";
+        return Err(Problem::new(ErrorCode::PermissionDenied, detail));
+    }
+    if !has_letters {
         // In a former dead letter topic, a new state would start at the end and hide all letters.
-        let started = context.kafka.start_share_group(group_id, topic.topic_id, id, Offset(0)).await;
+        let started =
+            context.kafka.start_share_group(group_id, topic.topic_id, id, Offset(0), &requester).await;
         started.map_err(|code| from_share_code(group_id, id, code))?;
     }
-    let shared = context.kafka.shared_partition(group_id, topic.topic_id, id, is_first).await;
+    let shared = context.kafka.shared_partition(reader, group_id, topic.topic_id, id, is_first).await;
     let shared = shared.map_err(|code| from_share_code(group_id, id, code))?;
     let unfinished = finished.unfinished.iter().map(|range| StateBatch {
         first: range.first,
@@ -577,7 +581,8 @@ mod tests {
     fn only_records_of_the_lease_are_acknowledged() {
         let topic_id = TopicId(Uuid::nil());
         let ranges = vec![range(0, 2), range(5, 6)];
-        let leased = LeasedPartition { topic_id, partition: PartitionId(1), state_epoch: 0, ranges };
+        let leased =
+            LeasedPartition { topic_id, partition: PartitionId(1), state_epoch: 0, ranges, signature: 0 };
         let record = |topic: &str, partition, offset| TopicPartitionOffset {
             topic: topic.to_owned(),
             partition: PartitionId(partition),

@@ -1,7 +1,8 @@
 //! [`Lease`]: the token that a reader uses to acknowledge polled records.
 //!
 //! It contains the records' positions, so any broker can find their leaders, and a new partition
-//! leader can still accept the acknowledgement. Readers send it back unchanged.
+//! leader can still accept the acknowledgement. Readers send it back unchanged. The leader signs
+//! the positions in each partition, so a lease contains only records that a poll has returned.
 
 use std::{fmt, str::FromStr};
 
@@ -28,6 +29,8 @@ pub(super) struct LeasedPartition {
     pub(super) state_epoch: i32,
     /// The records, in ascending order.
     pub(super) ranges: Vec<OffsetRange>,
+    /// See [`kafka_server::SharedPartition::sign`].
+    pub(super) signature: u128,
 }
 
 impl Lease {
@@ -50,16 +53,17 @@ impl LeasedPartition {
     }
 }
 
-/// `ID/TOPIC:PARTITION:EPOCH:FIRST-LAST,FIRST-LAST/...`
+/// `ID/TOPIC:PARTITION:EPOCH:FIRST-LAST,FIRST-LAST:SIGNATURE/...`
 impl fmt::Display for Lease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.id.simple())?;
-        for LeasedPartition { topic_id, partition, state_epoch, ranges } in &self.partitions {
+        for LeasedPartition { topic_id, partition, state_epoch, ranges, signature } in &self.partitions {
             write!(f, "/{}:{partition}:{state_epoch}:", topic_id.0.simple())?;
             for (index, OffsetRange { first, last }) in ranges.iter().enumerate() {
                 let separator = if index == 0 { "" } else { "," };
                 write!(f, "{separator}{first}-{last}")?;
             }
+            write!(f, ":{signature:032x}")?;
         }
         Ok(())
     }
@@ -100,7 +104,8 @@ fn parse_partition(text: &str) -> Option<LeasedPartition> {
         is_ascending.then_some(OffsetRange { first: Offset(first), last: Offset(last) })
     });
     let ranges = ranges.collect::<Option<Vec<OffsetRange>>>()?;
-    parts.next().is_none().then_some(LeasedPartition { topic_id, partition, state_epoch, ranges })
+    let signature = u128::from_str_radix(parts.next()?, 16).ok()?;
+    parts.next().is_none().then_some(LeasedPartition { topic_id, partition, state_epoch, ranges, signature })
 }
 
 #[cfg(test)]
@@ -122,7 +127,7 @@ mod tests {
         let partition =
             (any::<u128>(), 0..i32::MAX, 0..i32::MAX, ranges).prop_map(|(id, index, epoch, ranges)| {
                 let (topic_id, partition) = (TopicId(Uuid::from_u128(id)), PartitionId(index));
-                LeasedPartition { topic_id, partition, state_epoch: epoch, ranges }
+                LeasedPartition { topic_id, partition, state_epoch: epoch, ranges, signature: !id }
             });
         prop::collection::vec(partition, 0..8)
     }
@@ -143,12 +148,13 @@ mod tests {
     #[test]
     fn malformed_and_impossible_leases_are_refused() {
         let (id, topic) = (Uuid::nil().simple(), Uuid::nil().simple());
-        assert!(format!("{id}/{topic}:0:1:0-999").parse::<Lease>().is_ok());
+        assert!(format!("{id}/{topic}:0:1:0-999:7f").parse::<Lease>().is_ok());
+        assert!(format!("{id}/{topic}:0:1:0-999").parse::<Lease>().is_err());
         // Leases of earlier releases have expired.
         assert_eq!(Uuid::nil().to_string().parse::<Lease>().unwrap().partitions, []);
         for rest in ["/", "/x", ":0:1:0-1", "/0:1:", "/0:1:0-1000", "/0:1:5-4", "/0:1:3-5,5-6", "/0:1:-1-4"] {
             let text = if rest.starts_with("/0") {
-                format!("{id}/{topic}:{}", &rest[1..])
+                format!("{id}/{topic}:{}:7f", &rest[1..])
             } else {
                 format!("{id}{rest}")
             };

@@ -1,13 +1,20 @@
 //! `GET /api/v1/groups`: lists all groups in the cluster.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use axum::{
     Json,
     extract::State,
     http::{HeaderMap, StatusCode},
 };
-use common::BrokerId;
+use common::{BrokerId, pool::Owner};
 use coordinator::api::{ListGroups, ListedGroup};
 use futures_util::future::try_join_all;
 use http_api::{
@@ -17,16 +24,44 @@ use http_api::{
 };
 use runtime::{
     Permissions,
+    budget::KeyedSemaphore,
     http::{ProblemResponse, QueryParams},
 };
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
-use super::total_lag;
+use super::{requests::requester, total_lag};
 use crate::{context::Context, forward};
 
 /// How long to retry while a coordinator changes or loads its state. `dmq cluster status` waits 5 s
 /// for the list.
 const RETRY_TIME: Duration = Duration::from_secs(3);
+
+/// The number of lists that one user can have in progress, and that of all lists with lag.
+const CONCURRENT_LISTS: u16 = 4;
+
+/// If the groups in a list have more memory than this, each user gets one list at a time.
+const LARGE_LIST_BYTES: usize = 1 << 20;
+
+/// Limits the lists of groups in progress, because each has a copy of all group ids.
+#[derive(Debug)]
+pub struct ListLimits {
+    /// Forwarded requests count separately, because the lists of other brokers wait for them.
+    of_users: KeyedSemaphore<(Owner, bool)>,
+    /// Whether a list has been large, without and with forwarding.
+    was_large: [AtomicBool; 2],
+    /// A list with lag also has a copy of all offsets.
+    pub(super) with_lag: Semaphore,
+}
+
+impl Default for ListLimits {
+    fn default() -> Self {
+        Self {
+            of_users: KeyedSemaphore::new(CONCURRENT_LISTS),
+            was_large: Default::default(),
+            with_lag: Semaphore::new(CONCURRENT_LISTS.into()),
+        }
+    }
+}
 
 /// List groups
 ///
@@ -53,8 +88,15 @@ pub(crate) async fn list(
     // The broker that forwarded the request is responsible for retrying it.
     let is_forwarded = request_headers.contains_key(headers::FORWARDED_BY);
     let retry_time = if is_forwarded { Duration::ZERO } else { RETRY_TIME };
+    let ListLimits { of_users, was_large: [of_all, of_own], .. } = &context.group_lists;
+    let was_large = if is_forwarded { of_own } else { of_all };
+    let permits = if was_large.load(Ordering::Relaxed) { CONCURRENT_LISTS } else { 1 };
+    let _permits = of_users.acquire((requester().owner, is_forwarded), permits).await;
     let attempt = || find_groups(&context, query, &permissions, &request_headers);
     let mut groups = forward::retry_until(Instant::now() + retry_time, attempt).await?;
+    let bytes: usize = groups.iter().map(|group| size_of_val(group) + group.summary.group_id.len()).sum();
+    // A short list of a user with few permissions must not reset this for all others.
+    was_large.fetch_or(bytes > LARGE_LIST_BYTES, Ordering::Relaxed);
     groups.retain(|group| permissions.sees_group(&group.summary.group_id));
     groups.sort_by(|one, other| one.summary.group_id.cmp(&other.summary.group_id));
     Ok(Json(groups))
@@ -90,7 +132,7 @@ async fn list_local(
     query: GroupsQuery,
     permissions: &Permissions,
 ) -> Result<Vec<GroupListEntry>, Problem> {
-    let groups = context.groups.call_all(&ListGroups::default()).await;
+    let groups = context.groups.call_all(requester(), &ListGroups::default()).await;
     let groups = groups.map_err(|error| {
         let problem = Problem::new(ErrorCode::CoordinatorNotAvailable, error.to_string());
         forward::add_load_error(context, None, problem)

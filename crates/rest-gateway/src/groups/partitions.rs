@@ -9,28 +9,38 @@ use std::{sync::Arc, time::Duration};
 use access::Operation;
 use axum::{
     extract::{FromRequest, Request, State},
-    http::{HeaderMap, HeaderValue, Method, header},
+    http::{HeaderMap, HeaderValue, Method, header, request::Parts},
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use common::BrokerId;
+use common::{BrokerId, pool::Charge};
 use http_api::{
     ErrorCode, Problem,
     group_reading::{GroupPartitionsRequest, RecordWait},
-    paths,
+    headers, paths,
     records::WAIT_MS_MAX,
 };
+use kafka_server::ShareReader;
 use runtime::{
-    Permissions,
+    ClientSession, Permissions,
     http::{JsonBody, JsonBytesMax, NoQueryParams, PathParams, ProblemResponse},
 };
 use serde::Serialize;
 
-use super::{leader, poll, start};
+use super::{ack, leader, poll, start};
 use crate::{context::Context, forward};
 
 /// Maximum request size in bytes. This is enough for 1,000 records from topics with long names.
 const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// The memory of a waiting request without its names and partitions.
+const WAIT_BYTES: usize = 2 << 10;
+
+/// A waiting request has its names in its body, its queue, and its requests to leaders.
+const NAME_COPIES: usize = 4;
+
+/// The memory of a waiting request for each partition.
+const WAIT_PARTITION_BYTES: usize = 256;
 
 /// Handle an inter-broker request
 ///
@@ -56,12 +66,14 @@ pub(crate) async fn partitions(
     mut request: Request,
 ) -> Result<Response, ProblemResponse> {
     request.extensions_mut().insert(JsonBytesMax(BODY_BYTES_MAX));
-    let headers = request.headers().clone();
+    let (received, body) = request.into_parts();
+    let sender = GroupSender::new(context, group_id, permissions, &received);
+    let request = Request::from_parts(received, body);
     let JsonBody(request): JsonBody<GroupPartitionsRequest> = JsonBody::from_request(request, &()).await?;
-    let sender = GroupSender { context, group_id, headers, permissions };
     if let GroupPartitionsRequest::Start(request) = &request {
+        poll::check_topic_count(request.topics.len(), 0)?;
         sender.require_topics(&request.topics)?;
-        start::start(&sender, request).await?;
+        start::start(&sender, request, super::requests::requester()).await?;
         return Ok(json(Bytes::from_static(b"{}")));
     }
     Ok(json(sender.process(&request).await?))
@@ -85,9 +97,30 @@ pub(super) struct GroupSender {
     /// The headers of the client's request.
     pub(super) headers: HeaderMap,
     pub(super) permissions: Permissions,
+    /// The client, as the owner of memory and dead letters.
+    pub(super) reader: ShareReader,
 }
 
 impl GroupSender {
+    pub(super) fn new(
+        context: Arc<Context>,
+        group_id: String,
+        permissions: Permissions,
+        received: &Parts,
+    ) -> Self {
+        let reader = ShareReader::new(forward::work_owner(&context, received), permissions.budget_class());
+        let mut headers = received.headers.clone();
+        // Without authorization, the header is not set yet, but quotas and shares need the user.
+        if !headers.contains_key(headers::FORWARDED_BY)
+            && let Some(session) =
+                received.extensions.get::<Arc<ClientSession>>().filter(|it| it.node().is_none())
+            && let Ok(user) = HeaderValue::from_bytes(session.to_forwarded_user().to_string().as_bytes())
+        {
+            headers.insert(headers::ON_BEHALF_OF, user);
+        }
+        Self { context, group_id, headers, permissions, reader }
+    }
+
     /// Sends a request to a broker, which can be this one. Returns the JSON text of the response.
     ///
     /// # Errors
@@ -122,41 +155,64 @@ impl GroupSender {
 
     /// Processes a request as the leader of partitions.
     async fn process(&self, request: &GroupPartitionsRequest) -> Result<Bytes, Problem> {
-        let Self { context, group_id, permissions, .. } = self;
         match request {
             GroupPartitionsRequest::Start(_) => {
                 let detail = "a `start` request must be sent to the group coordinator";
                 Err(Problem::new(ErrorCode::InvalidRequest, detail))
             }
             GroupPartitionsRequest::Wait(wait) => {
+                poll::check_topic_count(wait.topics.len(), 1)?;
                 self.require_topics(&wait.topics)?;
                 let max_wait_ms = wait.max_wait_ms.min(WAIT_MS_MAX);
                 let wait = RecordWait { max_wait_ms, ..wait.clone() };
-                Ok(to_json(&leader::wait(context, group_id, &wait).await?))
+                Ok(to_json(&leader::wait(self, &wait).await?))
             }
             GroupPartitionsRequest::Lease(request) => {
                 poll::check(request)?;
                 self.require_topics(&request.topics)?;
-                let (response, _memory) = leader::lease(context, group_id, request).await?;
+                let (response, _memory) = leader::lease(self, request).await?;
                 Ok(to_json(&response))
             }
             GroupPartitionsRequest::GiveBack(unused) => {
-                leader::give_back(context, group_id, unused).await?;
+                leader::give_back(self, unused).await?;
                 Ok(Bytes::from_static(b"{}"))
             }
             GroupPartitionsRequest::Acknowledge(request) => {
-                Ok(to_json(&leader::acknowledge(context, permissions, group_id, request).await?))
+                ack::check(request)?;
+                Ok(to_json(&leader::acknowledge(self, request).await?))
             }
             GroupPartitionsRequest::Finish(finished) => {
-                permissions.require_topic(Operation::Read, &finished.topic)?;
-                leader::finish_records(context, group_id, finished).await?;
+                self.permissions.require_topic(Operation::Read, &finished.topic)?;
+                leader::finish_records(self, finished).await?;
                 Ok(Bytes::from_static(b"{}"))
             }
         }
     }
 
-    /// Checks that the user may read all of these topics.
+    /// Checks that the user may read the group and all of these topics.
     pub(super) fn require_topics(&self, topics: &[String]) -> Result<(), Problem> {
+        self.require_group()?;
         topics.iter().try_for_each(|topic| self.permissions.require_topic(Operation::Read, topic))
+    }
+
+    /// Checks that the user may still read the group.
+    pub(super) fn require_group(&self) -> Result<(), Problem> {
+        if self.permissions.group(Operation::Read, &self.group_id) {
+            return Ok(());
+        }
+        let detail = format!("you have lost the permission for Read on group `{}`", self.group_id);
+        Err(Problem::new(ErrorCode::PermissionDenied, detail))
+    }
+
+    /// Charges the memory of a request that waits for records of these topics and partitions.
+    pub(super) fn charge_wait(&self, topics: &[String], partitions: usize) -> Result<Charge, Problem> {
+        let names =
+            self.group_id.len() + topics.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>();
+        let bytes = WAIT_BYTES + NAME_COPIES * names + partitions * WAIT_PARTITION_BYTES;
+        self.context.kafka.charge_waiting_poll(&self.reader, bytes).ok_or_else(|| {
+            let detail = "the user's share of the pool `share_sessions` is full; use fewer waiting polls, or \
+                          another broker";
+            Problem::new(ErrorCode::Overloaded, detail)
+        })
     }
 }

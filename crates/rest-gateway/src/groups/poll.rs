@@ -9,7 +9,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use axum::{extract::State, http::HeaderMap, response::Response};
+use axum::{extract::State, http::request::Parts, response::Response};
 use bytes::Bytes;
 use common::{BrokerId, PartitionId};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -82,14 +82,15 @@ pub(crate) async fn poll(
     PathParams(group_id): PathParams<String>,
     _: NoQueryParams,
     permissions: Permissions,
-    headers: HeaderMap,
+    received: Parts,
     JsonBody(mut request): JsonBody<PollRequest>,
 ) -> Result<Response, ProblemResponse> {
     requests::check_name(&group_id)?;
     check(&request)?;
     request.topics.sort_unstable();
     request.topics.dedup();
-    let sender = GroupSender { context, group_id, headers, permissions };
+    let sender = GroupSender::new(context, group_id, permissions, &received);
+    drop(received);
     sender.require_topics(&request.topics)?;
     check_support(&sender.context)?;
     let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms);
@@ -104,11 +105,8 @@ pub(super) fn check(request: &PollRequest) -> Result<(), Problem> {
         Problem::new(ErrorCode::InvalidRequest, detail).with("field", field).with("value", value)
     };
     let as_u64 = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
-    let (topics, records) = (request.topics.len(), request.max_records);
-    if !(1..=POLL_TOPICS_MAX).contains(&topics) {
-        let detail = format!("`topics` has {topics} names; send 1 to {POLL_TOPICS_MAX}");
-        return Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"));
-    }
+    let records = request.max_records;
+    check_topic_count(request.topics.len(), 1)?;
     if !(1..=POLL_RECORDS_MAX).contains(&records) {
         let bound = format!("use a value from 1 to {POLL_RECORDS_MAX}");
         return Err(out_of_range("maxRecords", as_u64(records), bound));
@@ -118,6 +116,26 @@ pub(super) fn check(request: &PollRequest) -> Result<(), Problem> {
         return Err(out_of_range("maxWaitMs", request.max_wait_ms, bound));
     }
     check_lease_ms(request.lease_ms)
+}
+
+/// Checks the number of topics in a request.
+pub(super) fn check_topic_count(topics: usize, min: usize) -> Result<(), Problem> {
+    if (min..=POLL_TOPICS_MAX).contains(&topics) {
+        return Ok(());
+    }
+    let detail = format!("`topics` has {topics} names; send {min} to {POLL_TOPICS_MAX}");
+    Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"))
+}
+
+/// Checks the number of partitions that a poll reads.
+pub(super) fn check_partition_count(total: usize) -> Result<(), Problem> {
+    if total <= POLL_PARTITIONS_MAX {
+        return Ok(());
+    }
+    let detail = format!(
+        "the requested topics have {total} partitions in total; the maximum is {POLL_PARTITIONS_MAX}"
+    );
+    Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"))
 }
 
 /// Checks the duration of a lease.
@@ -195,7 +213,9 @@ impl GroupPoll<'_> {
                     return Err(problem);
                 }
             };
-            waiting.get_or_insert_with(|| queues.count_waiting());
+            if waiting.is_none() && Instant::now() < deadline {
+                waiting = Some((self.sender.charge_wait(&self.request.topics, 0)?, queues.count_waiting()));
+            }
             let retry = match &head {
                 Some(_) => self.wait_for_records(problem.is_some(), deadline).await,
                 None => match self.wait_for_head(&entry, deadline).await {
@@ -242,7 +262,7 @@ impl GroupPoll<'_> {
             let mut leased = self.lease(leader).await;
             if leased.as_ref().is_err_and(|problem| problem.code == ErrorCode::UnknownGroup) {
                 let (topics, start) = (self.request.topics.clone(), self.request.start);
-                start::start(self.sender, &GroupStart { topics, start }).await?;
+                start::start(self.sender, &GroupStart { topics, start }, requests::requester()).await?;
                 leased = self.lease(leader).await;
             }
             if leased.is_ok() {
@@ -282,13 +302,7 @@ impl GroupPoll<'_> {
                 }
             }
         }
-        if total > POLL_PARTITIONS_MAX {
-            let detail = format!(
-                "the requested topics have {total} partitions in total; the maximum is \
-                     {POLL_PARTITIONS_MAX}"
-            );
-            return Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"));
-        }
+        check_partition_count(total)?;
         leaders.sort_unstable();
         leaders.dedup();
         Ok((leaders, problem))

@@ -3,11 +3,13 @@
 //! Each record is written with an idempotency key that is derived from the position of its dead
 //! letter. The group then marks the dead letter as finished. If the request fails in between, it
 //! can be retried, because the partition leader recognizes the duplicate.
+//!
+//! Each write needs the requester's current permissions, and counts against its quotas.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use access::Operation;
-use axum::{Json, extract::State, http::HeaderMap};
+use access::{Operation, quota::QuotaKey};
+use axum::{Json, extract::State, http::request::Parts};
 use common::{Offset, PartitionId, Topic, TopicId};
 use futures_util::{StreamExt as _, stream};
 use http_api::{
@@ -20,13 +22,14 @@ use kafka_server::DeadLetterOrigin;
 use runtime::{
     Permissions,
     http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
+    quotas::exhausted,
 };
 use settings::topic_config::is_read_only;
-use tokio::sync::MutexGuard;
+use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::{
-    dead_letters::{Cursor, DeadLetterQueue, Letter, LetterPage, LetterPosition},
+    dead_letters::{Cursor, DeadLetterQueue, Letter, LetterPage, LetterPosition, record_bytes},
     lag,
     partitions::GroupSender,
     poll::check_support,
@@ -42,6 +45,10 @@ const FORMAT: RequestedFormat = RequestedFormat::Base64;
 
 /// Number of records that are written at the same time.
 const CONCURRENT_WRITES: usize = 16;
+
+/// How long a request waits for a quota before it reads, and before it writes. Backups wait for
+/// the writes, so this is short.
+const QUOTA_WAIT: Duration = Duration::from_secs(2);
 
 /// Redrive dead letters
 ///
@@ -65,13 +72,13 @@ pub(crate) async fn redrive(
     PathParams(group_id): PathParams<String>,
     _: NoQueryParams,
     permissions: Permissions,
-    headers: HeaderMap,
+    received: Parts,
     audit: AuditNote,
     JsonBody(request): JsonBody<RedriveRequest>,
 ) -> Result<Json<RedriveResponse>, ProblemResponse> {
     audit.omit_if(request.dry_run);
     check_support(&context)?;
-    let sender = GroupSender { context, group_id, headers, permissions };
+    let sender = GroupSender::new(context, group_id, permissions, &received);
     let queue = DeadLetterQueue::find(&sender.context, &sender.group_id, &sender.permissions)?;
     let dry_run = request.dry_run;
     let Some(queue) = queue else {
@@ -85,7 +92,9 @@ pub(crate) async fn redrive(
             format!("dead letter topic `{name}` is read-only and may be an unfinished copy; {advice}");
         return Err(Problem::new(ErrorCode::ReadOnlyTopic, detail).into());
     }
-    let LetterPage { letters, foreign, trimmed, next } = select(&queue, &request).await?;
+    wait_for_quota(&sender, QuotaKey::ConsumerByteRate, Instant::now() + QUOTA_WAIT).await?;
+    let LetterPage { letters, foreign, trimmed, next, read_bytes, .. } = select(&queue, &request).await?;
+    charge(&sender, QuotaKey::ConsumerByteRate, read_bytes);
     let next = next.map(|cursor| cursor.to_string());
     if dry_run {
         let shown = letters.iter().map(|letter| unsent(&sender, letter, None));
@@ -95,6 +104,27 @@ pub(crate) async fn redrive(
     trimmed.store(&sender, &queue).await?;
     let dead_letters = send_and_mark(&sender, &queue, letters, foreign).await?;
     Ok(Json(RedriveResponse { dry_run, dead_letters, next }))
+}
+
+/// Waits until the user has quota left. Fails at once if that would take until after `deadline`.
+async fn wait_for_quota(sender: &GroupSender, key: QuotaKey, deadline: Instant) -> Result<(), Problem> {
+    let Some(user) = sender.reader.user() else { return Ok(()) };
+    loop {
+        let wait = sender.context.kafka.quotas().owner_wait(key, user);
+        if wait.is_zero() {
+            return Ok(());
+        }
+        if Instant::now() + wait > deadline {
+            return Err(exhausted(key, wait));
+        }
+        sleep(wait).await;
+    }
+}
+
+fn charge(sender: &GroupSender, key: QuotaKey, bytes: u64) {
+    if let Some(user) = sender.reader.user() {
+        sender.context.kafka.quotas().charge_owner(key, user, bytes as f64);
+    }
 }
 
 /// Sends dead letters back, and stores their marks together with `marks`.
@@ -116,7 +146,7 @@ async fn send_and_mark(
     }
     // Any write can fail, so each step can leave a gap.
     let mut steps = marks.into_steps(letters).into_iter();
-    let mut results = Vec::new();
+    let (mut results, deadline) = (Vec::new(), Instant::now() + QUOTA_WAIT);
     while !steps.as_slice().is_empty() {
         let free_gaps = count_free_gaps(queue, steps.as_slice()).await?;
         let (mut letters, mut marks, mut planned) =
@@ -134,7 +164,7 @@ async fn send_and_mark(
         {
             results.extend(letters.iter().map(|letter| unsent(sender, letter, Some(problem.clone()))));
         } else {
-            results.extend(send_chunk(sender, queue, letters, marks).await?);
+            results.extend(send_chunk(sender, queue, letters, marks, deadline).await?);
         }
     }
     Ok(results)
@@ -157,6 +187,7 @@ async fn send_chunk(
     queue: &DeadLetterQueue<'_>,
     letters: Vec<Letter>,
     mut marks: RedriveMarks,
+    deadline: Instant,
 ) -> Result<Vec<RedrivenLetter>, Problem> {
     // A backup must contain both the records and their marks, or neither.
     let _delivery = sender.context.jobs.delivery_hold.start_delivery().await;
@@ -165,7 +196,7 @@ async fn send_chunk(
         target.is_ok_and(|topic| sender.context.records.settings_of(&topic).cleanup_policy.compact)
     };
     let sequences = stream::iter(into_sequences(letters, is_compacted));
-    let sequences = sequences.map(|letters| send_sequence(sender, &queue.topic, letters));
+    let sequences = sequences.map(|letters| send_sequence(sender, &queue.topic, letters, deadline));
     let mut written = sequences.buffer_unordered(CONCURRENT_WRITES).concat().await;
     written.sort_by_key(|(position, _)| *position);
     for (position, _) in written.iter().filter(|(_, letter)| letter.problem.is_none()) {
@@ -204,6 +235,7 @@ async fn send_sequence(
     sender: &GroupSender,
     dead_letter_topic: &Topic,
     letters: Vec<Letter>,
+    deadline: Instant,
 ) -> Vec<(LetterPosition, RedrivenLetter)> {
     let (mut results, mut blocker) = (Vec::new(), None);
     for letter in letters {
@@ -212,7 +244,7 @@ async fn send_sequence(
             results.push((position, unsent(sender, &letter, blocker.clone())));
             continue;
         }
-        let result = send_back(sender, dead_letter_topic, letter).await;
+        let result = send_back(sender, dead_letter_topic, letter, deadline).await;
         // A record that no longer exists cannot be written later either.
         let problem = result.problem.as_ref().filter(|problem| problem.code != ErrorCode::OffsetOutOfRange);
         blocker = problem.map(|problem| {
@@ -272,11 +304,19 @@ async fn select(queue: &DeadLetterQueue<'_>, request: &RedriveRequest) -> Result
 }
 
 /// Writes a dead letter's record back to its original topic.
-async fn send_back(sender: &GroupSender, dead_letter_topic: &Topic, letter: Letter) -> RedrivenLetter {
+async fn send_back(
+    sender: &GroupSender,
+    dead_letter_topic: &Topic,
+    letter: Letter,
+    deadline: Instant,
+) -> RedrivenLetter {
+    let admitted = wait_for_quota(sender, QuotaKey::ProducerByteRate, deadline).await;
     let target = find_target(sender, &letter.origin);
     let (id, topic) = (letter.position.to_string(), target_name(&letter.origin, &target));
     let partition = PartitionId(letter.origin.partition);
-    let written = async { write(sender, dead_letter_topic, target?, letter).await };
+    let written = async {
+        write(sender, dead_letter_topic, target.and_then(|topic| admitted.map(|()| topic))?, letter).await
+    };
     match written.await {
         Ok((partition, offset)) => RedrivenLetter { id, topic, partition, offset, problem: None },
         Err(problem) => RedrivenLetter { id, topic, partition, offset: None, problem: Some(problem) },
@@ -291,6 +331,14 @@ async fn write(
 ) -> Result<(PartitionId, Option<Offset>), Problem> {
     let Letter { position, origin, record, large_bytes } = letter;
     let context = &sender.context;
+    let require_source = || {
+        sender.require_group()?;
+        sender.permissions.require_topic(Operation::Read, dead_letter_topic.topic_name.as_str())
+    };
+    require_source()?;
+    // Charge before the first wait, so that concurrent writes find the quota used.
+    let known_bytes = large_bytes.unwrap_or_else(|| record_bytes(&record));
+    charge(sender, QuotaKey::ProducerByteRate, known_bytes);
     let has_copy = record.key.is_some() || record.value.is_some() || !record.headers.is_empty();
     let (original, _turn) = if let Some(size_bytes) = large_bytes {
         let name = dead_letter_topic.topic_name.as_str();
@@ -312,11 +360,20 @@ async fn write(
         // Without the id of the topic, only the time reveals another topic with the same name.
         let latest_ms = if origin.topic_id.is_some() { i64::MAX } else { record.timestamp };
         let (original, turn) = read_original(context, name, partition, origin.offset, latest_ms).await?;
+        for key in [QuotaKey::ConsumerByteRate, QuotaKey::ProducerByteRate] {
+            charge(sender, key, record_bytes(&original));
+        }
         if origin.topic_id.is_some_and(|id| id != topic.topic_id) {
             check_fingerprint(&origin, &original)?;
         }
         (original, turn)
     };
+    // Permissions and names can change while a record is read.
+    require_source()?;
+    let current = find_target(sender, &origin)?;
+    if (current.topic_id, &current.topic_name) != (topic.topic_id, &topic.topic_name) {
+        return Err(problems::unknown_topic(topic.topic_name.as_str()));
+    }
     let partition = usize::try_from(origin.partition).ok().filter(|index| *index < topic.partitions.len());
     let record = NewRecord {
         key: original.key,
@@ -347,13 +404,13 @@ fn check_fingerprint(origin: &DeadLetterOrigin, record: &ReadRecord) -> Result<(
 
 /// Reads the original record of a dead letter that contains no copy of it. A record with a
 /// timestamp after `latest_ms` is another one.
-async fn read_original<'a>(
-    context: &'a Context,
+async fn read_original(
+    context: &Context,
     topic: &str,
     partition: PartitionId,
     offset: Offset,
     latest_ms: i64,
-) -> Result<(ReadRecord, Option<MutexGuard<'a, ()>>), Problem> {
+) -> Result<(ReadRecord, Option<runtime::budget::Turn>), Problem> {
     let query = format!("offset={offset}&maxRecords=1&format=base64");
     let found = lag::fetch_page(context, topic, partition, &query, lag::LEADER_TIMEOUT).await;
     let (records, turn) = match found {

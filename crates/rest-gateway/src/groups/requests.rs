@@ -2,11 +2,19 @@
 
 use std::fmt;
 
+use common::pool::Requester;
 use coordinator::{GroupError, api::Call};
 use coordinator_runtime::CoordinatorError;
 use http_api::{ErrorCode, Problem};
+use runtime::connections::current_client;
 
 use crate::{context::Context, forward::not_available};
+
+/// Returns the client of the current request, which is charged for the state that it creates.
+pub(super) fn requester() -> Requester {
+    let (owner, class) = current_client();
+    Requester { owner, class }
+}
 
 /// Checks that the group id can be used in a URL path.
 ///
@@ -30,7 +38,20 @@ pub(super) async fn call_group<T, C>(context: &Context, group_id: &str, request:
 where
     C: Call<Reply = Result<T, GroupError>>,
 {
-    let reply = context.groups.call(group_id, request).await;
+    call_group_for(requester(), context, group_id, request).await
+}
+
+/// Like [`call_group`], for a task that has no connection of the client.
+pub(super) async fn call_group_for<T, C>(
+    requester: Requester,
+    context: &Context,
+    group_id: &str,
+    request: C,
+) -> Result<T, Problem>
+where
+    C: Call<Reply = Result<T, GroupError>>,
+{
+    let reply = context.groups.call(requester, group_id, request).await;
     let reply = reply.map_err(|error| not_available(group_detail(group_id, error)))?;
     reply.map_err(|error| from_group_error(group_id, &error))
 }
@@ -41,7 +62,7 @@ pub(super) async fn change_group<T, C>(context: &Context, group_id: &str, reques
 where
     C: Call<Reply = Result<T, GroupError>>,
 {
-    let reply = context.groups.call(group_id, request).await;
+    let reply = context.groups.call(requester(), group_id, request).await;
     let reply = reply.map_err(|error| match error {
         CoordinatorError::InDoubt => outcome_unknown(group_id, &error.to_string()),
         CoordinatorError::NotAvailable

@@ -272,7 +272,10 @@ async fn reset_share_group(
     };
     let targets: Vec<(TopicId, PartitionId, Offset)> = partitions.iter().filter_map(target).collect();
     let resets = stream::iter(targets).map(|(topic_id, id, offset)| async move {
-        let reset = context.kafka.reset_share_offset(group_id, topic_id, id, offset, deadline).await;
+        let reset = context
+            .kafka
+            .reset_share_offset(group_id, topic_id, id, offset, deadline, &requests::requester())
+            .await;
         reset.map_err(|code| {
             let detail =
                 format!("the offsets of group `{group_id}` may or may not have been changed: {code}");

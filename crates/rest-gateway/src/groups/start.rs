@@ -15,7 +15,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use common::{Offset, PartitionId, Topic, TopicId};
+use common::{Offset, PartitionId, Topic, TopicId, pool::Requester};
 use coordinator::{
     GroupState, GroupType,
     api::{ConvertToShareGroup, DeleteConvertedOffsets, OffsetFetchTopic},
@@ -55,7 +55,11 @@ const PROBLEM_BYTES_MAX: usize = 64 << 10;
 /// # Errors
 /// Returns GROUP_NOT_EMPTY if the group is a consumer group with members, or OFFSET_OUT_OF_RANGE if
 /// its offset is outside the log.
-pub(super) async fn start(sender: &GroupSender, request: &GroupStart) -> Result<(), Problem> {
+pub(super) async fn start(
+    sender: &GroupSender,
+    request: &GroupStart,
+    requester: Requester,
+) -> Result<(), Problem> {
     let GroupSender { context, group_id, headers, .. } = sender;
     // This may be the first group in the cluster.
     requests::ensure_topic(context).await?;
@@ -65,7 +69,7 @@ pub(super) async fn start(sender: &GroupSender, request: &GroupStart) -> Result<
         .with_json(&body)
         .wait_until(Instant::now() + START_TIMEOUT);
     let local = || async {
-        start_at_coordinator(context, group_id, request).await?;
+        start_at_coordinator(context, group_id, request, requester.clone()).await?;
         Ok(StatusCode::NO_CONTENT.into_response())
     };
     check(coordinator_request.run(local).await?).await
@@ -86,8 +90,10 @@ async fn start_at_coordinator(
     context: &Context,
     group_id: &str,
     request: &GroupStart,
+    requester: Requester,
 ) -> Result<(), Problem> {
     let topics = find_topics(context, &request.topics)?;
+    super::poll::check_partition_count(topics.iter().map(|topic| topic.partitions.len()).sum())?;
     let partitions = topics.iter().flat_map(|topic| {
         ids(topic).map(|id| TopicPartition::new(topic.topic_name.as_str(), PartitionId(id)))
     });
@@ -116,7 +122,7 @@ async fn start_at_coordinator(
     };
     let convert =
         ConvertToShareGroup { group_id: group_id.into(), topics: topics.iter().map(shared).collect() };
-    let committed = committed_offsets(requests::call_group(context, group_id, convert).await?);
+    let committed = committed_offsets(requests::call_group_for(requester, context, group_id, convert).await?);
     let added = added_partitions(context, group_id).await?;
     start_partitions(context, group_id, &topics, &bounds, &committed, request.start, &added).await?;
     // Partitions whose leader does not respond start later.
@@ -177,7 +183,8 @@ async fn start_partitions(
         }
     }
     let stored = stream::iter(starts).map(|(topic_id, id, offset)| async move {
-        let stored = context.kafka.start_share_group(group_id, topic_id, id, offset).await;
+        let stored =
+            context.kafka.start_share_group(group_id, topic_id, id, offset, &requests::requester()).await;
         stored.map_err(|code| {
             if code == kafka_wire::ErrorCode::GROUP_MAX_SIZE_REACHED {
                 let detail =

@@ -10,7 +10,7 @@ use coordinator::api::DescribeGroup;
 use futures_util::{StreamExt as _, stream};
 use http_api::groups::{GroupListEntry, GroupOffset};
 use runtime::Permissions;
-use tokio::{sync::Semaphore, task::coop::consume_budget, time::timeout};
+use tokio::{task::coop::consume_budget, time::timeout};
 
 use super::{
     describe::to_members,
@@ -29,26 +29,13 @@ const SHARED_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of records that are read to compute the exact time lag.
 const TIME_LAG_READS_MAX: usize = 1_000;
 
-/// Maximum number of lists whose lag is computed at the same time.
-const CONCURRENT_LISTS: usize = 4;
-
-/// Limits the lists of groups with lag in progress, because each has a copy of all offsets.
-#[derive(Debug)]
-pub struct LagListLimit(Semaphore);
-
-impl Default for LagListLimit {
-    fn default() -> Self {
-        Self(Semaphore::new(CONCURRENT_LISTS))
-    }
-}
-
 /// Fills in the members and the lag of groups that this broker coordinates. Values that are not
 /// available before the timeout are omitted. Topics that the user may not see do not count.
 pub(super) async fn fill_in(context: &Context, permissions: &Permissions, entries: &mut [GroupListEntry]) {
     if entries.is_empty() {
         return;
     }
-    let _permit = context.lag_lists.0.acquire().await;
+    let _permit = context.group_lists.with_lag.acquire().await;
     let mut entries: BTreeMap<String, &mut GroupListEntry> =
         entries.iter_mut().map(|entry| (entry.summary.group_id.clone(), entry)).collect();
     let mut groups = Vec::new();

@@ -46,13 +46,11 @@ impl ReportedGroups {
         if reports.get(group_id).is_some_and(is_recent) {
             return false;
         }
+        // Each group is then reported once more. A map that stays full would report each poll.
         if reports.len() >= REPORTS_MAX {
-            reports.retain(|_, reported| is_recent(reported));
+            reports.clear();
         }
-        // If the map is full, the group is reported more often, which is harmless.
-        if reports.len() < REPORTS_MAX {
-            reports.insert(group_id.to_owned(), now);
-        }
+        reports.insert(group_id.to_owned(), now);
         true
     }
 }
@@ -66,8 +64,9 @@ pub(super) fn report_poll(sender: &GroupSender, start: PollStart) {
     }
     // The group has already started in its topics.
     let (sender, request) = (sender.clone(), GroupStart { topics: Vec::new(), start });
+    let requester = super::requests::requester();
     context.tasks.spawn(TaskKind::Request, "group.report", move |stop| async move {
-        if let Some(Err(problem)) = stop.or(start::start(&sender, &request)).await {
+        if let Some(Err(problem)) = stop.or(start::start(&sender, &request, requester)).await {
             tracing::debug!(event = "group.not_reported", group = %sender.group_id, "{problem}");
         }
     });

@@ -21,7 +21,10 @@ use super::{
     problems::{check_range, with_name},
     requests,
 };
-use crate::{context::Context, forward::CoordinatorRequest};
+use crate::{
+    context::Context,
+    forward::{CoordinatorRequest, work_owner},
+};
 
 /// Change a job
 ///
@@ -63,7 +66,7 @@ pub(crate) async fn change(
             start,
             expires_ms: expires_at,
         };
-        let status = requests::call(&context, &queue, change).await;
+        let status = requests::call_for(&context, work_owner(&context, &received), &queue, change).await;
         let status = status.map_err(|problem| with_name(problem, queue.as_str(), &id))?;
         Ok(Json(job_status(&status)).into_response())
     };

@@ -168,6 +168,8 @@ pub(super) fn queue_info(queue: state::QueueDescription, broker_id: BrokerId) ->
         strict: is_strict,
         paused: is_paused,
         deliver_to,
+        owner: queue.owner.map(|owner| owner.principal.to_string()),
+        pause_reason: queue.pause_reason,
         broker_id,
     }
 }

@@ -8,6 +8,9 @@
 //! All of a queue's deliveries use the same lease. After a failover, the new owner therefore starts
 //! with the jobs that the previous one may have written. The partition leaders still remember their
 //! keys, so no record is written twice.
+//!
+//! The user who has set the target owns this work. The queue hands out no jobs and accepts no
+//! records while that user lacks a permission or has exhausted a quota.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,20 +18,21 @@ use std::{
     time::Duration,
 };
 
+use access::{WorkOwner, quota::QuotaKey};
 use bytes::Bytes;
 use common::{Offset, PartitionId, TopicId, TopicName};
 use coordinator::jobs::{
-    EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, PartitionCounts, SourcePartition,
-    SourceRange, TakeJobs,
+    CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, PartitionCounts,
+    SourcePartition, SourceRange, TakeJobs,
 };
 use futures_util::future::join_all;
 use http_api::{
     ErrorCode, Problem,
     records::{JsonBytes, NewRecord, ReadRecord, RecordHeader, RequestedFormat},
 };
-use runtime::{TaskHandle, TaskKind, Tasks};
+use runtime::{TaskHandle, TaskKind, Tasks, budget::Turn};
 use tokio::{
-    sync::MutexGuard,
+    sync::Mutex,
     time::{Instant, sleep},
 };
 use uuid::Uuid;
@@ -37,6 +41,7 @@ use super::{
     delay_headers::{due_ms, in_due_order, is_time, job_id},
     delayed_record::DelayedRecord,
     due_records::DueRecords,
+    owners,
     placement::Placement,
     problems, requests,
     take::wait_for_jobs,
@@ -91,18 +96,20 @@ struct DelayTopic {
     partitions: usize,
     /// The topic to which the records are written.
     target: TopicName,
+    /// The user whose quotas are charged.
+    owner: Option<Arc<WorkOwner>>,
     /// The id of the target and its number of partitions, if it exists.
     target_layout: Option<(TopicId, usize)>,
 }
 
 /// Records of a delay topic.
-struct FetchedRecords<'a> {
+struct FetchedRecords {
     records: Vec<ReadRecord>,
     next: Offset,
     /// The reason why the batch before `next` cannot be decoded.
     undecodable: Option<String>,
     /// Held while a large record is in memory.
-    _turn: Option<MutexGuard<'a, ()>>,
+    _turn: Option<Turn>,
 }
 
 /// Starts the task that serves delay topics.
@@ -127,9 +134,13 @@ async fn supervise(tasks: Tasks, context: Arc<Context>) {
         });
         for topic in found {
             running.entry(topic).or_insert_with_key(|topic| {
-                let delivery = Delivery { context: Arc::clone(&context), topic: topic.clone() };
+                let delivery = Delivery {
+                    context: Arc::clone(&context),
+                    topic: topic.clone(),
+                    admission: Mutex::default(),
+                };
                 tasks.spawn(TaskKind::Background, "jobs.delay_topic", move |stop| async move {
-                    let _ = stop.or(delivery.run()).await;
+                    let _ = stop.or(Box::pin(delivery.run())).await;
                 })
             });
         }
@@ -140,7 +151,7 @@ async fn supervise(tasks: Tasks, context: Arc<Context>) {
 /// Returns the delay topics whose queues this broker serves. A partition of `__jobs` that is
 /// loading, or cannot be loaded, must not delay the queues in other partitions.
 async fn find_delay_topics(context: &Context) -> BTreeSet<DelayTopic> {
-    let queues = context.jobs.queues.call_available(&ListQueues).await;
+    let queues = context.jobs.queues.call_available(&ListQueues::DELAY_TOPICS).await;
     let topics = queues.into_iter().flatten().filter_map(|queue| {
         let target = queue.settings.deliver_to?;
         let topic = context.image.read(|state| state.topic(queue.name.as_str()).cloned());
@@ -152,7 +163,7 @@ async fn find_delay_topics(context: &Context) -> BTreeSet<DelayTopic> {
         let target_layout = context
             .image
             .read(|state| state.topic(target.as_str()).map(|it| (it.topic_id, it.partitions.len())));
-        Some(DelayTopic { name: queue.name, id, partitions, target, target_layout })
+        Some(DelayTopic { name: queue.name, id, partitions, target, owner: queue.owner, target_layout })
     });
     topics.collect()
 }
@@ -166,6 +177,8 @@ fn partition_count(context: &Context, topic: &TopicName) -> usize {
 struct Delivery {
     context: Arc<Context>,
     topic: DelayTopic,
+    /// Lets one reader at a time wait for the end of a pause.
+    admission: Mutex<()>,
 }
 
 impl Delivery {
@@ -201,10 +214,20 @@ impl Delivery {
             let Err(problem) = self.read_records(partition).await else { continue };
             let topic = &self.topic.name;
             tracing::warn!(event = "jobs.delay_topic", %topic, partition, "cannot read a delay topic: {problem}");
-            // Back off for longer when memory is short, because each failed attempt still writes
-            // the page's large records to the log.
+            // A refused page has still written its large records to the log.
             let is_full = problem.code == ErrorCode::Overloaded;
             sleep(if is_full { MEMORY_PAUSE } else { RETRY_PAUSE }).await;
+        }
+    }
+
+    /// Waits until the queue accepts records, and returns how many to read.
+    async fn wait_for_room(&self) -> Result<usize, Problem> {
+        let (_admission, name) = (self.admission.lock().await, &self.topic.name);
+        loop {
+            match requests::call(&self.context, name, CountReadable { queue: name.clone() }).await {
+                Err(problem) if problem.code == ErrorCode::Overloaded => sleep(CHECK_INTERVAL).await,
+                records => return records.map(|records| records.min(RECORDS_MAX)),
+            }
         }
     }
 
@@ -217,20 +240,18 @@ impl Delivery {
         let known = positions.into_iter().find(|(known, _)| *known == partition);
         let mut from = known.map(|(_, position)| position);
         loop {
-            let page =
-                self.fetch(partition, from).await.or_else(
-                    |problem| match records::offset_after_undecodable(&problem)
-                        .filter(|next| Some(*next) > from)
-                    {
-                        Some(next) => Ok(FetchedRecords {
-                            records: Vec::new(),
-                            next,
-                            undecodable: Some(problem.detail),
-                            _turn: None,
-                        }),
-                        None => Err(problem),
-                    },
-                )?;
+            let records_max = self.wait_for_room().await?;
+            let page = self.fetch(partition, from, records_max).await.or_else(|problem| {
+                match records::offset_after_undecodable(&problem).filter(|next| Some(*next) > from) {
+                    Some(next) => Ok(FetchedRecords {
+                        records: Vec::new(),
+                        next,
+                        undecodable: Some(problem.detail),
+                        _turn: None,
+                    }),
+                    None => Err(problem),
+                }
+            })?;
             if self.is_read_only() {
                 return Ok(());
             }
@@ -257,16 +278,21 @@ impl Delivery {
         }
     }
 
-    async fn fetch(&self, partition: i32, from: Option<Offset>) -> Result<FetchedRecords<'_>, Problem> {
-        let Some(from) = from else { return self.fetch_from(partition, "earliest").await };
-        match self.fetch_from(partition, &from.to_string()).await {
+    async fn fetch(
+        &self,
+        partition: i32,
+        from: Option<Offset>,
+        records_max: usize,
+    ) -> Result<FetchedRecords, Problem> {
+        let Some(from) = from else { return self.fetch_from(partition, "earliest", records_max).await };
+        match self.fetch_from(partition, &from.to_string(), records_max).await {
             Err(problem) if problem.code == ErrorCode::OffsetOutOfRange => {
                 let topic = &self.topic.name;
                 tracing::error!(
                     event = "jobs.delay_topic_gap", %topic, partition, %from,
                     "records of a delay topic were lost before they were read: {problem}",
                 );
-                self.fetch_from(partition, start_after_gap(&problem, from)).await
+                self.fetch_from(partition, start_after_gap(&problem, from), records_max).await
             }
             page => page,
         }
@@ -274,20 +300,30 @@ impl Delivery {
 
     /// Reads only the topic to which the positions belong. Its name can pass to another topic
     /// before this task is replaced.
-    async fn fetch_from(&self, partition: i32, offset: &str) -> Result<FetchedRecords<'_>, Problem> {
+    async fn fetch_from(
+        &self,
+        partition: i32,
+        offset: &str,
+        records_max: usize,
+    ) -> Result<FetchedRecords, Problem> {
         let DelayTopic { name, id, .. } = &self.topic;
         let check_id = || {
             let current = self.context.image.read(|state| Some(state.topic(name.as_str())?.topic_id));
             if current == Some(*id) { Ok(()) } else { Err(records::replaced_topic(name.as_str())) }
         };
         check_id()?;
-        let fetched = self.fetch_by_name(partition, offset).await;
+        let fetched = self.fetch_by_name(partition, offset, records_max).await;
         check_id().and(fetched)
     }
 
-    async fn fetch_by_name(&self, partition: i32, offset: &str) -> Result<FetchedRecords<'_>, Problem> {
+    async fn fetch_by_name(
+        &self,
+        partition: i32,
+        offset: &str,
+        records_max: usize,
+    ) -> Result<FetchedRecords, Problem> {
         let query = format!(
-            "offset={offset}&maxRecords={RECORDS_MAX}&maxWaitMs={READ_WAIT_MS}&isolation=readCommitted\
+            "offset={offset}&maxRecords={records_max}&maxWaitMs={READ_WAIT_MS}&isolation=readCommitted\
              &format=base64"
         );
         let (topic, partition) = (self.topic.name.as_str(), PartitionId(partition));
@@ -344,6 +380,9 @@ impl Delivery {
         let start = JobStart::At(due_ms);
         // Serializing the API's own types cannot fail.
         let body = Bytes::from(serde_json::to_vec(delayed).unwrap_or_default());
+        for key in [QuotaKey::ConsumerByteRate, QuotaKey::ProducerByteRate] {
+            owners::charge(&self.context.kafka, self.topic.owner.as_deref(), key, body.len());
+        }
         let queue = self.topic.name.as_str();
         let body = self.context.jobs.queues.store_body(queue, body).await;
         let body = body.map_err(|error| problems::unavailable(queue, error))?;
@@ -365,6 +404,7 @@ impl Delivery {
             context: &self.context,
             queue: name,
             target,
+            owner: self.topic.owner.as_deref(),
             lease: LEASE,
             failures: TargetPartitions::default(),
         };
@@ -380,11 +420,11 @@ impl Delivery {
                 jobs_max: RECORDS_MAX,
                 lease_ms: LEASE_MS,
                 waits: true,
-                is_delivery: true,
+                deliver_to: Some(target.clone()),
                 partitions: counts,
             };
             let deadline = Instant::now() + READ_TIMEOUT;
-            let delivered = match wait_for_jobs(&self.context, &self.topic.name, take, deadline).await {
+            let delivered = match wait_for_jobs(&self.context, None, &self.topic.name, take, deadline).await {
                 Ok(jobs) => due.deliver(&jobs).await,
                 Err(problem) => Err(problem),
             };

@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use access::{WorkOwner, quota::QuotaKey};
 use bytes::Bytes;
 use common::TopicName;
 use coordinator::{
@@ -15,7 +16,7 @@ use futures_util::future::join_all;
 use http_api::{ErrorCode, Problem};
 use tokio::time::Instant;
 
-use super::{delayed_record::DelayedRecord, problems, requests, target_partitions::TargetPartitions};
+use super::{delayed_record::DelayedRecord, owners, problems, requests, target_partitions::TargetPartitions};
 use crate::{context::Context, records};
 
 /// Delay before retrying a record that the target did not accept, in ms.
@@ -31,6 +32,7 @@ pub(super) struct DueRecords<'a> {
     pub(super) context: &'a Context,
     pub(super) queue: &'a TopicName,
     pub(super) target: &'a TopicName,
+    pub(super) owner: Option<&'a WorkOwner>,
     pub(super) lease: JobLease,
     pub(super) failures: TargetPartitions,
 }
@@ -132,7 +134,8 @@ impl DueRecords<'_> {
         let written = records::write_copy(gateway, &topic, &record, key, &time_limit).await;
         let written = written.map(|written| written.partition);
         self.failures.update(&written);
-        written.map(drop)
+        written
+            .map(|_| owners::charge(&self.context.kafka, self.owner, QuotaKey::ProducerByteRate, body.len()))
     }
 
     async fn body(&self, id: &JobId, body: &JobBody) -> Result<Bytes, Problem> {

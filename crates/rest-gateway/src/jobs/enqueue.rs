@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use axum::{
     Json,
     extract::{Request, State},
-    http::{HeaderMap, StatusCode, header},
+    http::{HeaderMap, StatusCode, header, request::Parts},
     response::{IntoResponse as _, Response},
 };
 use bytes::Bytes;
@@ -31,10 +31,12 @@ use super::{
     problems::{from_jobs_error, invalid, suggest_creation, unavailable},
     requests,
 };
-use crate::{body_reader::BodyReader, context::Context, forward::CoordinatorRequest};
-
-/// Maximum size of a request with several jobs, in bytes.
-const LIST_BYTES_MAX: usize = 16 << 20;
+use crate::{
+    body_reader::BodyReader,
+    context::Context,
+    forward::{CoordinatorRequest, work_owner},
+    records::{ProblemLimit, process_bytes},
+};
 
 /// How long the owner may take to store a large body.
 const STORE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -64,8 +66,19 @@ pub(crate) async fn post(
     permissions: Permissions,
     request: Request,
 ) -> Result<Response, ProblemResponse> {
-    let (parts, body) = request.into_parts();
-    let (bytes, _memory) = BodyReader::new(&context, &parts).read(body, LIST_BYTES_MAX).await?;
+    let enqueue = |parts, bytes| enqueue_list(&context, &queue, query.create, &permissions, parts, bytes);
+    process_bytes(&context, request, NEW_JOBS_MAX, enqueue).await
+}
+
+/// Parses a list of jobs, and enqueues them on the owner of the queue.
+async fn enqueue_list(
+    context: &Context,
+    queue: &TopicName,
+    creates_queue: bool,
+    permissions: &Permissions,
+    parts: Parts,
+    bytes: Bytes,
+) -> Result<Response, ProblemResponse> {
     let mut jobs = parse(&parts.headers, &bytes)?;
     drop(bytes);
     let mut ids = GeneratedIds::new();
@@ -74,11 +87,11 @@ pub(crate) async fn post(
         let id = job.id.get_or_insert_with(|| ids.generate().to_string());
         check_id("id", id)?;
     }
-    prepare(&context, &permissions, &queue, query.create).await?;
+    prepare(context, permissions, queue, creates_queue).await?;
     let request = EnqueueRequest { jobs };
-    let forwarded = CoordinatorRequest::for_queue(&context, &queue, &parts).with_json(&request);
+    let forwarded = CoordinatorRequest::for_queue(context, queue, &parts).with_json(&request);
     let local = || async {
-        let outcomes = enqueue_all(&context, &queue, query.create, &request.jobs).await?;
+        let outcomes = enqueue_all(context, &parts, queue, creates_queue, &request.jobs).await?;
         Ok(Json(outcomes).into_response())
     };
     Ok(forwarded.run(local).await.map_err(|problem| suggest_creation(problem, queue.as_str()))?)
@@ -145,6 +158,7 @@ async fn prepare(
 /// Enqueues any number of jobs, in chunks.
 async fn enqueue_all(
     context: &Context,
+    received: &Parts,
     queue: &TopicName,
     creates_queue: bool,
     jobs: &[NewJob],
@@ -153,6 +167,7 @@ async fn enqueue_all(
         return Err(invalid("jobs", "`jobs` is empty; send at least one job"));
     }
     let mut outcomes = Vec::with_capacity(jobs.len());
+    let mut limit = ProblemLimit::default();
     for part in jobs.chunks(JOBS_MAX) {
         let mut accepted = Vec::with_capacity(part.len());
         let mut results = Vec::with_capacity(part.len());
@@ -163,23 +178,21 @@ async fn enqueue_all(
                     results.push(None);
                 }
                 Err(problem) if problem.code == ErrorCode::CoordinatorNotAvailable => return Err(problem),
-                Err(problem) => results.push(Some(JobOutcome::Problem { problem: Box::new(problem) })),
+                Err(problem) => results.push(Some(problem)),
             }
         }
         let request = EnqueueJobs { queue: queue.clone(), creates_queue, jobs: accepted, source: None };
-        let mut statuses = requests::call(context, queue, request).await?.into_iter();
+        let mut statuses =
+            requests::call_for(context, work_owner(context, received), queue, request).await?.into_iter();
         for refused in results {
-            outcomes.extend(refused.or_else(|| Some(outcome(queue, statuses.next()?))));
+            let of_owner = || Some(statuses.next()?.map_err(|error| from_jobs_error(queue.as_str(), &error)));
+            outcomes.extend(refused.map(Err).or_else(of_owner).map(|result| match result {
+                Ok(status) => JobOutcome::Accepted(job_status(&status)),
+                Err(problem) => JobOutcome::Problem { problem: Box::new(limit.apply(problem)) },
+            }));
         }
     }
     Ok(outcomes)
-}
-
-fn outcome(queue: &TopicName, status: Result<state::JobStatus, state::JobsError>) -> JobOutcome {
-    match status {
-        Ok(status) => JobOutcome::Accepted(job_status(&status)),
-        Err(error) => JobOutcome::Problem { problem: Box::new(from_jobs_error(queue.as_str(), &error)) },
-    }
 }
 
 async fn convert(context: &Context, queue: &TopicName, job: &NewJob) -> Result<state::NewJob, Problem> {
@@ -245,7 +258,7 @@ pub(crate) async fn put(
         let job = store(&context, &queue, &id, bytes.clone(), &query.options()).await?;
         let jobs = vec![job];
         let enqueue = EnqueueJobs { queue: queue.clone(), creates_queue: query.create, jobs, source: None };
-        let result = requests::call(&context, &queue, enqueue).await?.pop();
+        let result = requests::call_for(&context, work_owner(&context, &parts), &queue, enqueue).await?.pop();
         let result = result.unwrap_or(Err(state::JobsError::UnknownJob));
         let status = result.map_err(|error| from_jobs_error(queue.as_str(), &error))?;
         let code = if status.is_new { StatusCode::CREATED } else { StatusCode::OK };

@@ -10,11 +10,11 @@ use crate::context::Context;
 
 /// Adds the holds of the queues that this broker owns.
 pub(crate) async fn add_holds(context: &Context, report: &mut HoldReport) {
-    let owned = context.jobs.queues.call_available(&ListQueues).await;
+    let owned = context.jobs.queues.call_available(&ListQueues::DELAY_TOPICS).await;
     report.state_partitions += owned.len();
     for queue in owned.concat() {
         let topic = context.image.read(|state| state.topic(queue.name.as_str()).cloned());
-        let (Some(topic), Some(_)) = (topic, &queue.settings.deliver_to) else { continue };
+        let Some(topic) = topic else { continue };
         let request = FetchPositions { queue: queue.name.clone(), topic_id: topic.topic_id };
         // Without a position, all records are held.
         let positions = requests::call(context, &queue.name, request).await.unwrap_or_default();

@@ -47,7 +47,7 @@ impl JobMetrics {
 
     /// Updates the metrics before they are encoded. They are omitted if an owner does not respond.
     pub(crate) async fn refresh(&self, context: &Context) {
-        let queues = timeout(OWNER_TIMEOUT, context.jobs.queues.call_available(&ListQueues)).await;
+        let queues = timeout(OWNER_TIMEOUT, context.jobs.queues.call_available(&ListQueues::ALL)).await;
         let queues = queues.unwrap_or_default();
         let snapshot = QueueSnapshot {
             queues: queues.into_iter().flatten().collect(),
@@ -106,6 +106,8 @@ mod tests {
         let queue = QueueDescription {
             name: TopicName::new("mail").unwrap(),
             settings: QueueSettings::default(),
+            owner: None,
+            pause_reason: None,
             counts: JobCounts { ready: 3, dead: 1, ..JobCounts::default() },
             waiting_workers: 0,
             ready_since_ms: Some(1_000),

@@ -28,6 +28,8 @@ mod gateway;
 mod holds;
 mod inspect;
 mod metrics;
+mod owners;
+mod pages;
 mod placement;
 mod problems;
 mod queues;
@@ -50,6 +52,7 @@ pub use delay_topics::start_delay_topics;
 pub use gateway::JobGateway;
 pub(super) use holds::add_holds;
 pub(super) use metrics::JobMetrics;
+pub use owners::job_owner_rules;
 pub(super) use problems::unknown_queue;
 
 use crate::context::Context;

@@ -1,18 +1,23 @@
 //! Converts queue errors to problems.
 
+use access::quota::QuotaKey;
 use coordinator::jobs::JobsError;
 use coordinator_runtime::CoordinatorError;
 use http_api::{ErrorCode, Problem, paths};
+use runtime::quotas::exhausted;
 
 /// Converts a queue error to a problem.
 pub(super) fn from_jobs_error(queue: &str, error: &JobsError) -> Problem {
     let code = match error {
         JobsError::UnknownQueue => return unknown_queue(queue),
+        JobsError::QuotaExceeded { wait } => return exhausted(QuotaKey::ProducerByteRate, *wait),
         JobsError::UnknownJob => ErrorCode::UnknownJob,
         JobsError::UnknownSchedule => ErrorCode::UnknownSchedule,
         JobsError::JobExists => ErrorCode::JobExists,
         JobsError::LeaseExpired => ErrorCode::LeaseExpired,
-        JobsError::MemoryExhausted { .. } | JobsError::TooManyWorkers { .. } => ErrorCode::Overloaded,
+        JobsError::MemoryExhausted { .. } | JobsError::TooManyWorkers { .. } | JobsError::Paused(_) => {
+            ErrorCode::Overloaded
+        }
         JobsError::Delivers
         | JobsError::HasJobs
         | JobsError::NotWaiting

@@ -11,24 +11,28 @@ use axum::{
 };
 use common::{BrokerId, TopicName};
 use coordinator::jobs::{DeleteQueue, DescribeQueue, ListQueues, PutQueue, QueueChanges};
+use futures_util::future::BoxFuture;
 use http_api::{
     ErrorCode, Problem, headers, paths,
-    queues::{DELAY_MS_MAX, PutQueueRequest, QueueInfo},
+    queues::{DELAY_MS_MAX, PutQueueRequest, QueueInfo, QueuesQuery},
 };
 use runtime::{
     Permissions,
-    http::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse},
+    http::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse, QueryParams},
 };
 use tokio::time::Instant;
 
 use super::{
     convert::{ATTEMPTS_MAX, queue_info},
+    pages::{self, PAGE_ITEMS, Page},
     problems::{check_range, invalid},
     requests,
 };
 use crate::{
     context::Context,
-    forward::{COORDINATOR_TIMEOUT, CoordinatorRequest, check_metadata, not_available, retry_until},
+    forward::{
+        COORDINATOR_TIMEOUT, CoordinatorRequest, check_metadata, not_available, retry_until, work_owner,
+    },
     holds,
 };
 
@@ -40,6 +44,7 @@ use crate::{
     path = paths::QUEUES,
     tag = "jobs",
     operation_id = "listQueues",
+    params(QueuesQuery),
     responses(
         (status = 200, body = Vec<QueueInfo>),
         (status = 503, description = "A broker that owns queues does not respond", body = Problem, content_type = "application/problem+json"),
@@ -47,39 +52,62 @@ use crate::{
 )]
 pub(crate) async fn list(
     State(context): State<Arc<Context>>,
-    _: NoQueryParams,
+    QueryParams(query): QueryParams<QueuesQuery>,
     permissions: Permissions,
     request_headers: HeaderMap,
-) -> Result<Json<Vec<QueueInfo>>, ProblemResponse> {
+) -> Result<Response, ProblemResponse> {
     let is_forwarded = request_headers.contains_key(headers::FORWARDED_BY);
-    let mut queues = find_queues(&context, !is_forwarded).await?;
-    queues.retain(|queue| permissions.sees(ResourceType::Topic, &queue.name));
-    queues.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok(Json(queues))
+    let read = move |after: Option<TopicName>| -> BoxFuture<'static, Result<QueuePage, Problem>> {
+        let (context, permissions) = (Arc::clone(&context), permissions.clone());
+        Box::pin(async move {
+            let mut page = find_queues(&context, after.as_ref(), !is_forwarded).await?;
+            page.items.retain(|queue| permissions.sees(ResourceType::Topic, &queue.name));
+            // A broker merges one page from each of the others.
+            page.next.take_if(|_| is_forwarded);
+            Ok(page)
+        })
+    };
+    let first = read(query.after).await?;
+    Ok(pages::respond(first, move |after| read(Some(after))))
 }
 
-/// Returns the queues of this broker, or of all brokers.
-async fn find_queues(context: &Context, of_all_brokers: bool) -> Result<Vec<QueueInfo>, Problem> {
+type QueuePage = Page<QueueInfo, TopicName>;
+
+/// Returns the next queues of this broker, or of all brokers.
+async fn find_queues(
+    context: &Context,
+    after: Option<&TopicName>,
+    of_all_brokers: bool,
+) -> Result<QueuePage, Problem> {
     // The broker that forwarded the request retries it.
     let retry_time = if of_all_brokers { COORDINATOR_TIMEOUT } else { Duration::ZERO };
-    retry_until(Instant::now() + retry_time, || request_queues(context, of_all_brokers)).await
+    retry_until(Instant::now() + retry_time, || request_queues(context, after, of_all_brokers)).await
 }
 
-async fn request_queues(context: &Context, of_all_brokers: bool) -> Result<Vec<QueueInfo>, Problem> {
+async fn request_queues(
+    context: &Context,
+    after: Option<&TopicName>,
+    of_all_brokers: bool,
+) -> Result<QueuePage, Problem> {
     check_metadata(context)?;
-    let queues = context.jobs.queues.call_all(&ListQueues).await;
+    let list = ListQueues { after: after.cloned(), limit: PAGE_ITEMS, only_delay_topics: false };
+    let queues = context.jobs.queues.call_all(&list).await;
     let queues = queues.map_err(|error| not_available(error.to_string()))?;
     let mut queues: Vec<QueueInfo> =
         queues.into_iter().flatten().map(|queue| queue_info(queue, context.broker_id)).collect();
     if of_all_brokers {
         let owners = context.jobs.queues.topic().coordinators();
-        let (others, missing) = context.records.ask_all(owners, paths::QUEUES).await;
+        let query = after.map(|name| format!("?after={name}")).unwrap_or_default();
+        let (others, missing) = context.records.ask_all(owners, &format!("{}{query}", paths::QUEUES)).await;
         if let Some(broker) = missing.first() {
             return Err(not_available(format!("broker {broker} does not respond")));
         }
         queues.extend(others.into_iter().flat_map(|(_, queues): (BrokerId, Vec<QueueInfo>)| queues));
     }
-    Ok(queues)
+    queues.sort_by(|one, other| one.name.cmp(&other.name));
+    queues.truncate(PAGE_ITEMS);
+    let next = queues.get(PAGE_ITEMS - 1).and_then(|last| TopicName::new(&last.name).ok());
+    Ok(Page { items: queues, next })
 }
 
 /// Describe a job queue
@@ -141,7 +169,7 @@ pub(crate) async fn put(
     let local = || async {
         let deliver_to = settings.deliver_to.clone();
         let put = PutQueue { queue: queue.clone(), changes: changes.clone(), deliver_to };
-        let changed = requests::call(&context, &queue, put).await?;
+        let changed = requests::call_for(&context, work_owner(&context, &received), &queue, put).await?;
         if let Some(target) = &settings.deliver_to {
             holds::announce(&context).await;
             // The delay topic keeps the records that it delivers.
@@ -149,6 +177,7 @@ pub(crate) async fn put(
             added.map_err(|reason| {
                 Problem::new(ErrorCode::QuorumUnavailable, format!("{reason}; repeat the request"))
             })?;
+            pause_if_looping(&context, &queue, target).await?;
         }
         Ok(Json(queue_info(changed, context.broker_id)).into_response())
     };
@@ -191,14 +220,40 @@ async fn check_delivery(
     for topic in [source, target] {
         context.records.topic(topic.as_str()).await?;
     }
-    let queues = find_queues(context, true).await?;
-    let targets = queues.iter().filter_map(|queue| Some((queue.name.as_str(), queue.deliver_to.as_ref()?)));
-    if comes_back(source, target, &targets.collect()) {
+    if is_looping(context, source, target).await? {
         let detail =
             format!("records written to `{target}` would loop back to `{source}` and never be delivered");
         return Err(invalid("deliverTo", detail));
     }
     Ok(())
+}
+
+/// Repeats the check for a loop after the change. The queues of a loop can be on different brokers,
+/// so two concurrent requests can both pass the first check. At least one of them fails this one.
+async fn pause_if_looping(context: &Context, source: &TopicName, target: &TopicName) -> Result<(), Problem> {
+    if !is_looping(context, source, target).await? {
+        return Ok(());
+    }
+    let changes = QueueChanges { is_paused: Some(true), ..QueueChanges::default() };
+    requests::call(context, source, PutQueue { queue: source.clone(), changes, deliver_to: None }).await?;
+    let detail = format!(
+        "after a concurrent change, records written to `{target}` loop back to `{source}`, so this \
+         queue was paused; change one of the targets, then continue it"
+    );
+    Err(invalid("deliverTo", detail))
+}
+
+async fn is_looping(context: &Context, source: &TopicName, target: &TopicName) -> Result<bool, Problem> {
+    let (mut targets, mut after) = (BTreeMap::new(), None);
+    loop {
+        let page = find_queues(context, after.as_ref(), true).await?;
+        targets.extend(page.items.into_iter().filter_map(|queue| Some((queue.name, queue.deliver_to?))));
+        after = page.next;
+        if after.is_none() {
+            let targets = targets.iter().map(|(name, target)| (name.as_str(), target));
+            return Ok(comes_back(source, target, &targets.collect()));
+        }
+    }
 }
 
 /// Whether records written to `source` would loop back to it. `targets` contains the targets of all

@@ -17,14 +17,18 @@ use http_api::{
 use runtime::http::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
 
 use super::{problems::check_range, requests, settle::job_ids};
-use crate::{context::Context, forward::CoordinatorRequest};
+use crate::{
+    context::Context,
+    forward::{CoordinatorRequest, work_owner},
+};
 
 /// Maximum value of `perSecond`.
 const RATE_MAX: u32 = 100_000;
 
 /// Redrive dead jobs
 ///
-/// The jobs' attempt counts are reset. Without `perSecond`, they are ready immediately.
+/// The jobs' attempt counts are reset. Without `perSecond`, they are ready immediately. The
+/// bytes that the broker writes count against your `producer_byte_rate`.
 #[utoipa::path(
     post,
     path = paths::REDRIVE_JOBS,
@@ -64,7 +68,7 @@ pub(crate) async fn redrive(
             delay_ms,
             is_dry_run: request.dry_run,
         };
-        let result = requests::call(&context, &queue, redrive).await?;
+        let result = requests::call_for(&context, work_owner(&context, &received), &queue, redrive).await?;
         let jobs = result.jobs.iter().map(ToString::to_string).collect();
         Ok(Json(RedriveResponse { jobs, more: result.has_more }).into_response())
     };

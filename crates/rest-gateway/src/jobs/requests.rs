@@ -1,5 +1,8 @@
 //! Requests to the queues that this broker owns.
 
+use std::future::Future;
+
+use access::WorkOwner;
 use common::TopicName;
 use coordinator::jobs::{Call, JobsError};
 use http_api::{ErrorCode, Problem};
@@ -12,9 +15,37 @@ pub(super) async fn call<T, C>(context: &Context, queue: &TopicName, request: C)
 where
     C: Call<Reply = Result<T, JobsError>>,
 {
-    let reply = context.jobs.queues.call(queue.as_str(), request).await;
-    let reply = reply.map_err(|error| problems::unavailable(queue.as_str(), error))?;
-    reply.map_err(|error| problems::from_jobs_error(queue.as_str(), &error))
+    call_for(context, None, queue, request).await
+}
+
+/// Like [`call`], for a user who owns what the request creates and is charged for it.
+pub(super) async fn call_for<T, C>(
+    context: &Context,
+    sender: Option<WorkOwner>,
+    queue: &TopicName,
+    request: C,
+) -> Result<T, Problem>
+where
+    C: Call<Reply = Result<T, JobsError>>,
+{
+    submit(context, sender, queue, request).await?.await
+}
+
+/// Like [`call_for`], but returns the pending reply as soon as the request is in the owner's queue.
+pub(super) async fn submit<'a, T, C>(
+    context: &Context,
+    sender: Option<WorkOwner>,
+    queue: &'a TopicName,
+    request: C,
+) -> Result<impl Future<Output = Result<T, Problem>> + use<'a, T, C>, Problem>
+where
+    C: Call<Reply = Result<T, JobsError>>,
+{
+    let unavailable = move |error| problems::unavailable(queue.as_str(), error);
+    let reply = context.jobs.queues.submit(sender, queue.as_str(), request).await.map_err(unavailable)?;
+    Ok(async move {
+        reply.await.map_err(unavailable)?.map_err(|error| problems::from_jobs_error(queue.as_str(), &error))
+    })
 }
 
 /// Creates `__jobs` if it does not exist, for requests that can create a queue.

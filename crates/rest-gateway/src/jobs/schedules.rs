@@ -10,8 +10,12 @@ use axum::{
 };
 use bytes::Bytes;
 use common::TopicName;
-use coordinator::jobs::{CronExpression, DeleteSchedule, ListSchedules, PutSchedule, Recurrence, Schedule};
+use coordinator::{
+    JobId,
+    jobs::{CronExpression, DeleteSchedule, ListSchedules, PutSchedule, Recurrence, ScheduleDescription},
+};
 use coordinator_runtime::INLINE_BYTES_MAX;
+use futures_util::future::BoxFuture;
 use http_api::{
     Problem, paths,
     queues::{DELAY_MS_MAX, JOB_ID_BYTES_MAX, PRIORITY_MAX, PutScheduleRequest, ScheduleInfo},
@@ -20,10 +24,14 @@ use runtime::http::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
 
 use super::{
     convert::{ATTEMPTS_MAX, check_id},
+    pages::{self, PAGE_ITEMS, Page},
     problems::{check_length, check_range, invalid, with_name},
     requests,
 };
-use crate::{context::Context, forward::CoordinatorRequest};
+use crate::{
+    context::Context,
+    forward::{CoordinatorRequest, work_owner},
+};
 
 /// The minimum interval of a schedule, in ms.
 const INTERVAL_MS_MIN: i64 = 1_000;
@@ -54,16 +62,31 @@ pub(crate) async fn list(
 ) -> Result<Response, ProblemResponse> {
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
-        let schedules = requests::call(&context, &queue, ListSchedules { queue: queue.clone() }).await?;
-        let schedules = schedules.iter().map(|(name, schedule)| schedule_info(name.as_str(), schedule));
-        Ok(Json(schedules.collect::<Vec<_>>()).into_response())
+        let (context, queue) = (Arc::clone(&context), queue.clone());
+        let first = read_page(&context, &queue, None).await?;
+        Ok(pages::respond(first, move |after| read_page(&context, &queue, Some(after))))
     };
     Ok(request.run(local).await?)
 }
 
+fn read_page(
+    context: &Arc<Context>,
+    queue: &TopicName,
+    after: Option<JobId>,
+) -> BoxFuture<'static, Result<Page<ScheduleInfo, JobId>, Problem>> {
+    let (context, queue) = (Arc::clone(context), queue.clone());
+    Box::pin(async move {
+        let list = ListSchedules { queue: queue.clone(), after, limit: PAGE_ITEMS };
+        let schedules = requests::call(&context, &queue, list).await?;
+        let next = schedules.get(PAGE_ITEMS - 1).map(|last| last.name.clone());
+        Ok(Page { items: schedules.into_iter().map(schedule_info).collect(), next })
+    })
+}
+
 /// Create or replace a schedule
 ///
-/// Each occurrence enqueues a job with the id `name@time`.
+/// Each occurrence enqueues a job with the id `name@time`. You become the owner of the
+/// schedule, which pauses while you lack the permission, the quota or the memory for its job.
 #[utoipa::path(
     put,
     path = paths::SCHEDULE,
@@ -105,8 +128,8 @@ pub(crate) async fn put(
             priority: request.priority,
             max_attempts: request.max_attempts,
         };
-        let schedule = requests::call(&context, &queue, put).await?;
-        Ok(Json(schedule_info(&name, &schedule)).into_response())
+        let schedule = requests::call_for(&context, work_owner(&context, &received), &queue, put).await?;
+        Ok(Json(schedule_info(schedule)).into_response())
     };
     Ok(queue_request.run(local).await?)
 }
@@ -167,10 +190,11 @@ fn body(request: &PutScheduleRequest) -> Result<Bytes, Problem> {
     Ok(body.into())
 }
 
-fn schedule_info(name: &str, schedule: &Schedule) -> ScheduleInfo {
+fn schedule_info(ScheduleDescription { name, schedule, pause_reason }: ScheduleDescription) -> ScheduleInfo {
     let (every_ms, cron) = match &schedule.recurrence {
         Recurrence::Every(ms) => (Some(*ms), None),
         Recurrence::Cron(expression) => (None, Some(expression.to_string())),
     };
-    ScheduleInfo { name: name.to_owned(), every_ms, cron, next_at: schedule.next_ms }
+    let owner = schedule.owner.map(|owner| owner.principal.to_string());
+    ScheduleInfo { name: name.to_string(), every_ms, cron, next_at: schedule.next_ms, owner, pause_reason }
 }

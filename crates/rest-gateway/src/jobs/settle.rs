@@ -28,7 +28,10 @@ use super::{
     problems::{check_range, invalid},
     requests,
 };
-use crate::{context::Context, forward::CoordinatorRequest};
+use crate::{
+    context::Context,
+    forward::{CoordinatorRequest, work_owner},
+};
 
 /// Finish jobs
 ///
@@ -76,7 +79,7 @@ pub(crate) async fn ack(
     let local = || async {
         let lease = JobLease(request.lease);
         let ack = AckJobs { queue: queue.clone(), lease, jobs: jobs.clone(), others };
-        let result = requests::call(&context, &queue, ack).await?;
+        let result = requests::call_for(&context, work_owner(&context, &received), &queue, ack).await?;
         let names = |ids: Vec<JobId>| ids.iter().map(ToString::to_string).collect::<Vec<String>>();
         let response = AckJobsResponse {
             acknowledged: result.acknowledged,
@@ -127,7 +130,7 @@ pub(crate) async fn fail(
             retry_in_ms: request.retry_in_ms,
             is_final: request.dead,
         };
-        let failed = requests::call(&context, &queue, fail).await?;
+        let failed = requests::call_for(&context, work_owner(&context, &received), &queue, fail).await?;
         Ok(Json(failed.iter().map(job_status).collect::<Vec<_>>()).into_response())
     };
     Ok(queue_request.run(local).await?)

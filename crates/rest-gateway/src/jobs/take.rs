@@ -2,7 +2,7 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use access::Operation;
+use access::{Operation, WorkOwner};
 use axum::{
     Json,
     extract::State,
@@ -26,7 +26,10 @@ use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
 use super::{convert::taken_job, delay_topics::check_lease, problems::check_range, requests};
-use crate::{context::Context, forward::CoordinatorRequest};
+use crate::{
+    context::Context,
+    forward::{CoordinatorRequest, work_owner},
+};
 
 /// Take jobs
 ///
@@ -76,11 +79,11 @@ pub(crate) async fn take(
             jobs_max: request.max_jobs,
             lease_ms: request.lease_ms,
             waits: Instant::now() < deadline,
-            is_delivery: false,
+            deliver_to: None,
             partitions: None,
         };
         let guard = ReturnGuard { context: &context, queue: &queue, lease: Some(lease) };
-        let jobs = wait_for_jobs(&context, &queue, take, deadline).await?;
+        let jobs = wait_for_jobs(&context, work_owner(&context, &received), &queue, take, deadline).await?;
         // The client can lose its permission while it waits.
         permissions.require_topic(Operation::Read, queue.as_str())?;
         guard.disarm();
@@ -100,12 +103,14 @@ fn response(lease: JobLease, jobs: &[state::TakenJob]) -> TakeResponse {
 /// Takes jobs. If there are none, waits until `deadline`, or until the broker is shutting down.
 pub(super) async fn wait_for_jobs(
     context: &Context,
+    worker: Option<WorkOwner>,
     queue: &TopicName,
     request: TakeJobs,
     deadline: Instant,
 ) -> Result<Vec<state::TakenJob>, Problem> {
     let (lease, waits) = (request.lease, request.waits);
-    let mut reply = pin!(requests::call(context, queue, request));
+    // The take must be in the owner's queue before the request that ends its wait.
+    let mut reply = pin!(requests::submit(context, worker, queue, request).await?);
     if waits {
         tokio::select! {
             biased;
@@ -113,8 +118,7 @@ pub(super) async fn wait_for_jobs(
             () = sleep_until(deadline) => {}
             () = context.records.stopping() => {}
         }
-        // This makes the reply arrive immediately, possibly with jobs. Drive both requests
-        // together: both may still be waiting for the owner, which must receive them in order.
+        // This makes the reply arrive immediately, possibly with jobs.
         let stop = context.jobs.queues.call(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
         return future::join(reply, stop).await.0;
     }

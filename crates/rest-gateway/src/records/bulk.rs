@@ -17,10 +17,11 @@ use http_api::{
         Acks, BulkPartition, BulkProblem, BulkProduceResponse, NewRecord, RecordOutcome, WrittenRecord,
     },
 };
-use runtime::Permissions;
+use runtime::{Permissions, budget::Reservation};
 use tokio::time::Instant;
 
 use super::{gateway::RecordGateway, produce::PendingRecord};
+use crate::body_reader::{BodyReader, SMALL_BODY_BYTES};
 
 /// Maximum length of a line in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
@@ -45,9 +46,10 @@ pub(super) async fn write(
     gateway: &RecordGateway,
     topic: &Topic,
     permissions: &Permissions,
+    reader: BodyReader,
     body: Body,
 ) -> Result<BulkProduceResponse, Problem> {
-    let mut lines = LineReader { body: body.into_data_stream(), buffer: BytesMut::new(), ended: false };
+    let mut lines = LineReader::new(reader, body);
     let mut bulk = Bulk::default();
     let mut default_partition = gateway.next_partition(topic);
     let mut admissions = gateway.admissions();
@@ -143,10 +145,22 @@ struct LineReader {
     body: BodyDataStream,
     buffer: BytesMut,
     ended: bool,
+    reader: BodyReader,
+    /// The memory for a long line, until the next line is read.
+    memory: Reservation,
 }
 
 impl LineReader {
+    fn new(reader: BodyReader, body: Body) -> Self {
+        let (body, memory) = (body.into_data_stream(), Reservation::default());
+        Self { body, buffer: BytesMut::new(), ended: false, reader, memory }
+    }
+
     async fn next(&mut self) -> Option<Result<Bytes, Problem>> {
+        if self.memory.bytes() > 0 {
+            // The rest of the buffer would keep the allocation of the long line.
+            (self.buffer, self.memory) = (BytesMut::from(self.buffer.as_ref()), Reservation::default());
+        }
         let mut searched = 0;
         loop {
             let found = self.buffer.iter().skip(searched).position(|byte| *byte == b'\n');
@@ -155,8 +169,11 @@ impl LineReader {
                 None if self.ended => std::mem::take(&mut self.buffer).freeze(),
                 None => {
                     searched = self.buffer.len();
-                    if searched > LINE_BYTES_MAX {
-                        return Some(Err(self.too_long()));
+                    if let Err(problem) = self.reserve_line().await {
+                        // The rest of this line cannot be skipped in bounded memory.
+                        self.ended = true;
+                        self.buffer.clear();
+                        return Some(Err(problem));
                     }
                     match self.body.next().await {
                         Some(Ok(chunk)) => self.buffer.extend_from_slice(&chunk),
@@ -182,23 +199,44 @@ impl LineReader {
         }
     }
 
-    /// Stops reading the body, because the rest of this line cannot be skipped in bounded memory.
-    fn too_long(&mut self) -> Problem {
-        self.ended = true;
-        self.buffer.clear();
-        let detail = format!("a line exceeds the maximum length of {LINE_BYTES_MAX} bytes");
-        Problem::new(ErrorCode::RecordTooLarge, detail).with("bound", LINE_BYTES_MAX)
+    /// Checks that the unfinished line in the buffer may grow. A long one reserves the maximum.
+    async fn reserve_line(&mut self) -> Result<(), Problem> {
+        if self.buffer.len() > LINE_BYTES_MAX {
+            let detail = format!("a line exceeds the maximum length of {LINE_BYTES_MAX} bytes");
+            return Err(Problem::new(ErrorCode::RecordTooLarge, detail).with("bound", LINE_BYTES_MAX));
+        }
+        if self.buffer.len() > SMALL_BODY_BYTES && self.memory.bytes() == 0 {
+            self.memory = self.reader.reserve(LINE_BYTES_MAX).await?;
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use runtime::budget::{Budget, Class, Owner};
+
     use super::*;
+
+    fn reader() -> BodyReader {
+        let account = Budget::new("test", 4 * LINE_BYTES_MAX).account(Owner::Cluster, Class::Ordinary);
+        BodyReader { owner: Owner::Cluster, account, length: None }
+    }
+
+    #[tokio::test]
+    async fn a_long_line_reserves_memory_until_the_next_one() {
+        let chunks = [vec![b'x'; SMALL_BODY_BYTES + 1], b"\n{}\n".to_vec()].map(Ok::<_, std::io::Error>);
+        let mut lines = LineReader::new(reader(), Body::from_stream(futures_util::stream::iter(chunks)));
+        for reserved in [LINE_BYTES_MAX, 0] {
+            lines.next().await.unwrap().unwrap();
+            assert_eq!(lines.reader.account.held_bytes(), reserved);
+        }
+    }
 
     async fn read_lines(chunks: Vec<Vec<u8>>) -> Vec<Result<String, ErrorCode>> {
         let chunks = chunks.into_iter().map(|chunk| Ok::<_, std::io::Error>(Bytes::from(chunk)));
         let body = Body::from_stream(futures_util::stream::iter(chunks));
-        let mut lines = LineReader { body: body.into_data_stream(), buffer: BytesMut::new(), ended: false };
+        let mut lines = LineReader::new(reader(), body);
         let mut found = Vec::new();
         while let Some(line) = lines.next().await {
             found.push(match line {

@@ -76,6 +76,8 @@ impl RecordFilter {
 pub(super) struct ConvertedPage {
     pub(super) records: Vec<ReadRecord>,
     pub(super) next: Offset,
+    /// The size of the records in JSON.
+    pub(super) bytes: usize,
 }
 
 /// A record or batch that cannot be converted, and the offset after it.
@@ -91,7 +93,7 @@ pub(super) fn convert_page(
     pieces: &[Bytes],
     request: &PageRequest,
 ) -> Result<ConvertedPage, UnreadableRecord> {
-    let mut page = ConvertedPage { records: Vec::new(), next: request.from };
+    let mut page = ConvertedPage { records: Vec::new(), next: request.from, bytes: 0 };
     let mut bytes = 0;
     let mut aborted = AbortedFilter::new(request.aborted.iter().map(|it| (it.producer, it.first)));
     for batch in pieces.iter().flat_map(|piece| Batch::all(piece)) {
@@ -113,7 +115,7 @@ pub(super) fn convert_page(
             Err(error) => return Err(UnreadableRecord { error, next }),
         }
     }
-    Ok(page)
+    Ok(ConvertedPage { bytes, ..page })
 }
 
 /// Adds the records of a batch to a page. Returns `false` if the page is full.

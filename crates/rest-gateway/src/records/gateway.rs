@@ -11,7 +11,10 @@ use std::{
 
 use axum::http::{HeaderName, HeaderValue, Method};
 use cluster_link::{image::SharedImage, wall_clock::WallClock};
-use common::{BrokerId, MetadataVersion, PartitionId, Topic};
+use common::{
+    BrokerId, MetadataVersion, PartitionId, Topic,
+    pool::{Charge, Pool},
+};
 use futures_util::future::{BoxFuture, join_all};
 use http_api::{ErrorCode, Problem, headers, records::Acks};
 use kafka_client::{
@@ -20,15 +23,21 @@ use kafka_client::{
 };
 use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse};
 use replica_manager::partition::Partitions;
-use runtime::{Shutdown, clock, quotas::BROKER_CLIENT_IDS};
+use runtime::{
+    Shutdown,
+    budget::{Budget, PoolCollector, Turn, Turns, fit_to_memory_limit, memory_limit},
+    clock,
+    connections::current_client,
+    quotas::BROKER_CLIENT_IDS,
+};
 use serde::de::DeserializeOwned;
 use settings::topic_config::TopicConfig;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::Instant,
-};
+use tokio::time::Instant;
 
-use super::{problems, search_budget::SearchBudget, transactional_producers::TransactionalProducers};
+use super::{
+    buffer_share::BufferShare, problems, read::READ_BYTES_MAX, search_budget::SearchBudget,
+    transactional_producers::TransactionalProducers,
+};
 use crate::breaker::CircuitBreakers;
 
 /// How long to keep retrying a write before its outcome is reported as unknown.
@@ -41,8 +50,17 @@ const TOPIC_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for the other brokers when aggregating their responses.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum number of open streams.
-const STREAMS_MAX: usize = 500;
+/// The memory for records that wait in the shared producers, in bytes.
+const BUFFER_BYTES_MAX: usize = 64 << 20;
+
+/// The memory that a stream counts as, in bytes.
+const STREAM_BYTES: usize = 1 << 20;
+
+/// The memory of all streams, in bytes. One user can open 540.
+const STREAMS_BYTES_MAX: usize = 768 << 20;
+
+/// The maximum number of pages that are being read and converted for one owner.
+const READS_PER_OWNER_MAX: usize = 64;
 
 /// Writes and reads records for the REST API. All requests of a broker share it.
 #[derive(Debug)]
@@ -58,18 +76,23 @@ pub struct RecordGateway {
     leaders_as_of: AtomicU64,
     /// One producer for each `acks` value, created when it is first needed.
     producers: [OnceLock<Producer>; 3],
+    /// The records in `producers`.
+    buffer: Budget,
     pub(super) transactional_producers: TransactionalProducers,
     breakers: CircuitBreakers<BrokerId>,
-    streams: Arc<Semaphore>,
+    streams: Pool,
+    /// Limits the batches that wait in memory for their conversion.
+    pub(super) reads: Turns,
     pub(super) searches: SearchBudget,
     /// Held while a record that is too large for a page is in memory.
-    pub(super) large_records: Arc<tokio::sync::Mutex<()>>,
+    large_records: Turns,
 }
 
-/// The decisions of the circuit breakers for one request.
+/// The decisions of the circuit breakers for one request, and its memory in the producers.
 pub(super) struct Admissions<'a> {
     gateway: &'a RecordGateway,
     decisions: BTreeMap<BrokerId, Result<(), Problem>>,
+    pub(super) buffer: BufferShare,
 }
 
 impl Admissions<'_> {
@@ -87,6 +110,7 @@ impl RecordGateway {
         http: &HttpClient,
         shutdown: &Shutdown,
     ) -> Self {
+        let reads_per_owner = (memory_limit() / 128 / READ_BYTES_MAX).clamp(2, READS_PER_OWNER_MAX);
         Self {
             broker_id,
             image: Arc::clone(image),
@@ -96,11 +120,13 @@ impl RecordGateway {
             cluster: OnceLock::new(),
             leaders_as_of: AtomicU64::new(0),
             producers: Default::default(),
+            buffer: Budget::new("rest_writes", BUFFER_BYTES_MAX.min(memory_limit() / 32)),
             transactional_producers: TransactionalProducers::new(broker_id),
             breakers: CircuitBreakers::default(),
-            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            streams: Pool::default(),
+            reads: Turns::new(2 * reads_per_owner, reads_per_owner),
             searches: SearchBudget::new(),
-            large_records: Arc::default(),
+            large_records: Turns::new(1, 1),
         }
     }
 
@@ -215,14 +241,21 @@ impl RecordGateway {
             Acks::None => (none, kafka_client::Acks::None),
         };
         let cluster = self.cluster()?.clone();
-        let options =
-            ProducerOptions { acks, delivery_timeout: DELIVERY_TIMEOUT, ..ProducerOptions::default() };
+        // Only `buffer` limits the memory, because the producer's own limit has no shares.
+        let options = ProducerOptions {
+            acks,
+            buffer_bytes: usize::MAX,
+            delivery_timeout: DELIVERY_TIMEOUT,
+            ..ProducerOptions::default()
+        };
         Ok(slot.get_or_init(|| Producer::new(cluster, options)))
     }
 
     /// Returns the circuit breakers' decisions for a new request. Each leader is checked only once.
     pub(super) fn admissions(&self) -> Admissions<'_> {
-        Admissions { gateway: self, decisions: BTreeMap::new() }
+        let (owner, class) = current_client();
+        let buffer = BufferShare::new(self.buffer.account(owner, class));
+        Admissions { gateway: self, decisions: BTreeMap::new(), buffer }
     }
 
     /// Sends a GET request to other brokers, which must not forward it again. Returns the responses
@@ -312,15 +345,28 @@ impl RecordGateway {
         self.breakers.record_failure(leader, Instant::now());
     }
 
-    /// Reserves a stream slot until the permit is dropped.
-    pub(super) fn reserve_stream(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
-            Problem::new(
-                ErrorCode::Overloaded,
-                format!("{STREAMS_MAX} streams are open, which is the maximum"),
-            )
-            .with("bound", STREAMS_MAX)
+    /// Reserves the memory of a stream for the current client.
+    pub(super) fn reserve_stream(&self) -> Result<Charge, Problem> {
+        let ((owner, class), bytes_max) = (current_client(), fit_to_memory_limit(STREAMS_BYTES_MAX));
+        self.streams.try_charge(&owner, class, STREAM_BYTES, bytes_max).ok_or_else(|| {
+            let open = self.streams.read(|shares| shares.held(&owner)) / STREAM_BYTES;
+            let detail = format!(
+                "{owner} has {open} open streams, which is its share of this broker; close one, or use another broker"
+            );
+            Problem::new(ErrorCode::Overloaded, detail).with("bound", open)
         })
+    }
+
+    /// Waits until the current client may hold a record that is too large for a page.
+    pub(super) async fn large_record_turn(&self) -> Turn {
+        self.large_records.take(&current_client().0).await
+    }
+
+    /// Adds the memory of writes and streams to the metrics.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        pools.add_budget(&self.buffer);
+        let streams = self.streams.clone();
+        pools.add("rest_streams", move || streams.usage(fit_to_memory_limit(STREAMS_BYTES_MAX)));
     }
 }
 

@@ -31,7 +31,7 @@ use settings::broker_config::SOCKET_REQUEST_MAX_BYTES;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-use super::{decoded_record::DecodedRecord, gateway::RecordGateway, problems};
+use super::{decoded_record::DecodedRecord, gateway::RecordGateway, problems, produce::ProblemLimit};
 
 /// How long to try to write a batch.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,8 +105,10 @@ async fn write_within(
     let mut batches: BTreeMap<PartitionId, BatchBuilder> = BTreeMap::new();
     // The partition of each record, and its index in the batch.
     let mut positions = Vec::with_capacity(records.len());
+    let (mut of_records, mut of_outcomes) = (ProblemLimit::default(), ProblemLimit::default());
     for record in records {
-        positions.push(add_to_batch(topic, record, identity, codec, gateway.wall_clock(), &mut batches));
+        let position = add_to_batch(topic, record, identity, codec, gateway.wall_clock(), &mut batches);
+        positions.push(position.map_err(|problem| of_records.apply(problem)));
     }
     let written = batches.into_iter().map(async |(partition, batch)| {
         let delivery = Delivery::new(gateway, topic, partition, time_limit(partition));
@@ -123,7 +125,7 @@ async fn write_within(
         // A record without its own timestamp keeps the time of the first attempt, which this broker
         // may not know.
         Ok(written) => RecordOutcome::Written(WrittenRecord { timestamp: record.timestamp, ..written }),
-        Err(problem) => RecordOutcome::Problem { problem: Box::new(problem) },
+        Err(problem) => RecordOutcome::Problem { problem: Box::new(of_outcomes.apply(problem)) },
     });
     outcomes.collect()
 }

@@ -8,8 +8,8 @@ use http_api::{
     records::{ReadRecord, RequestedFormat},
 };
 use kafka_client::{Consumer, ConsumerOptions, Record, StartAt, TopicPartition};
-use runtime::blocking;
-use tokio::{sync::MutexGuard, time::timeout};
+use runtime::{blocking, budget::Turn};
+use tokio::time::timeout;
 
 use super::{convert, gateway::RecordGateway, stream::from_consume_error};
 
@@ -44,16 +44,16 @@ impl LargeRecord {
         Some(Self { offset: Offset(next.checked_sub(1)?), size_bytes })
     }
 
-    /// Reads the record. No other large record can be read until the caller drops the guard.
-    pub(crate) async fn read<'a>(
+    /// Reads the record. No other large record can be read until the caller drops the turn.
+    pub(crate) async fn read(
         self,
-        gateway: &'a RecordGateway,
+        gateway: &RecordGateway,
         topic: &str,
         partition: PartitionId,
         part: RecordPart,
         format: RequestedFormat,
-    ) -> Result<(ReadRecord, MutexGuard<'a, ()>), Problem> {
-        let turn = gateway.large_records.lock().await;
+    ) -> Result<(ReadRecord, Turn), Problem> {
+        let turn = gateway.large_record_turn().await;
         let options = ConsumerOptions {
             // Fetch a single batch; the leader returns the first one regardless of its size.
             fetch_max_bytes: 1,

@@ -1,7 +1,5 @@
 //! Converts batches to JSON for the polls of share groups.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use http_api::{
@@ -9,9 +7,8 @@ use http_api::{
     records::{ReadRecord, RequestedFormat},
 };
 use record_batch::BatchError;
-use replica_manager::partition::{Partition, ReservedMemory};
-use runtime::blocking;
-use tokio::sync::OwnedMutexGuard;
+use replica_manager::partition::{DecompressionBusy, Partition, ReservedMemory};
+use runtime::{blocking, budget::Turn};
 
 use super::{convert, gateway::RecordGateway, problems, read::convert_on_thread};
 
@@ -34,7 +31,7 @@ pub(crate) enum RecordMemory {
     /// The memory of a page.
     Page { _reserved: ReservedMemory },
     /// Exclusive permission to hold a record that is too large for a page in memory.
-    Large { _turn: OwnedMutexGuard<()> },
+    Large { _turn: Turn },
 }
 
 /// Records in JSON.
@@ -76,10 +73,18 @@ pub(crate) async fn convert_leased(
         filter: convert::RecordFilter::default(),
         aborted: Vec::new(),
     };
+    // A wait could be one for the pages of this poll, and would count as a failure of this leader.
+    if log.services().decompression().waits_for_client() {
+        return Err(ConversionError::Busy(problems::decompression_busy(&DecompressionBusy)));
+    }
     let converted = convert_on_thread(log, batches.clone(), request).await;
     let (page, _, memory) =
         converted.map_err(|busy| ConversionError::Busy(problems::decompression_busy(&busy)))?;
-    let memory = memory.map(|_reserved| RecordMemory::Page { _reserved });
+    let memory = memory.map(|mut reserved| {
+        // The poll keeps the page while it converts other partitions.
+        reserved.shrink_to(page.as_ref().map_or(0, |page| page.bytes));
+        RecordMemory::Page { _reserved: reserved }
+    });
     let convert::UnreadableRecord { error, next } = match page {
         Ok(page) => return Ok(ConvertedRecords { records: page.records, next: page.next, memory }),
         Err(unreadable) => unreadable,
@@ -89,8 +94,8 @@ pub(crate) async fn convert_leased(
     if !is_first {
         return Ok(ConvertedRecords { records: Vec::new(), next: offset, memory: None });
     }
-    // The blocking thread holds the lock even if the request is cancelled.
-    let turn = Arc::clone(&gateway.large_records).lock_owned().await;
+    // The blocking thread holds the turn even if the request is cancelled.
+    let turn = gateway.large_record_turn().await;
     let convert = move || (convert::convert_large(&batches, offset, partition, format), turn);
     let (record, _turn) = blocking::run(convert).await;
     let records = record.map_err(|error| unreadable(log, error, next))?.into_iter().collect();

@@ -20,6 +20,7 @@
 //! use producers of their own ([`transactional_producers`]). All writes decode records with
 //! [`decoded_record`].
 
+mod buffer_share;
 mod bulk;
 mod condition;
 mod convert;
@@ -47,8 +48,9 @@ pub(super) use import::{__path_import, import};
 pub(super) use large_record::{LargeRecord, RecordPart};
 pub(super) use leased::{ConversionError, LeasedRange, RecordMemory, convert_leased};
 pub(super) use problems::offset_after_undecodable;
-pub(super) use produce::{__path_produce, produce};
+pub(super) use produce::{__path_produce, ProblemLimit, produce};
 pub(super) use read::{__path_read, EXPECTED_TOPIC_ID, read, replaced_topic};
+pub(super) use request_body::process_bytes;
 pub(super) use stream::{__path_stream, stream};
 pub(super) use trace::{__path_trace, describe_client, trace};
 pub(super) use transaction::{__path_write_transaction, write_transaction};

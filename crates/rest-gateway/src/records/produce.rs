@@ -13,7 +13,7 @@ use http_api::{
     ErrorCode, Problem, headers,
     records::{Acks, BulkProduceResponse, NewRecord, ProduceRequest, RecordOutcome, WrittenRecord},
 };
-use kafka_client::{Delivery, ProduceError};
+use kafka_client::{Delivery, ProduceError, producer::estimate_size};
 use runtime::{
     Permissions,
     http::{NoQueryParams, PathParams, ProblemResponse},
@@ -26,7 +26,22 @@ use super::{
     gateway::{Admissions, RecordGateway},
     idempotent, problems, request_body,
 };
-use crate::context::Context;
+use crate::{body_reader::BodyReader, context::Context};
+
+/// The number of problems that a response describes. A description needs several times as much
+/// memory as its record has reserved.
+const DESCRIBED_PROBLEMS_MAX: usize = 1_000;
+
+/// Counts the problems of a request, and keeps only the code of those above the maximum.
+#[derive(Default)]
+pub(crate) struct ProblemLimit(usize);
+
+impl ProblemLimit {
+    pub(crate) fn apply(&mut self, problem: Problem) -> Problem {
+        self.0 += 1;
+        if self.0 <= DESCRIBED_PROBLEMS_MAX { problem } else { Problem::new(problem.code, "") }
+    }
+}
 
 /// Write records
 ///
@@ -72,7 +87,9 @@ pub(crate) async fn produce(
         if idempotency_key.is_some() {
             return Err(unsupported_key("a bulk request").into());
         }
-        let response = bulk::write(gateway, &topic, &permissions, request.into_body()).await?;
+        let (parts, body) = request.into_parts();
+        let reader = BodyReader::new(&context, &parts);
+        let response = bulk::write(gateway, &topic, &permissions, reader, body).await?;
         return Ok(Json(response).into_response());
     }
     request_body::process(&context, request, |body| produce_json(gateway, &topic, idempotency_key, body))
@@ -119,7 +136,8 @@ fn respond(outcomes: Vec<RecordOutcome>) -> Result<Response, ProblemResponse> {
     let is_written = |outcome: &RecordOutcome| matches!(outcome, RecordOutcome::Written(_));
     match outcomes.first() {
         Some(RecordOutcome::Problem { problem }) if !outcomes.iter().any(is_written) => {
-            let outcomes = serde_json::to_value(&outcomes).unwrap_or_default();
+            let listed: Vec<_> = outcomes.iter().take(DESCRIBED_PROBLEMS_MAX).collect();
+            let outcomes = serde_json::to_value(listed).unwrap_or_default();
             Err((**problem).clone().with("records", outcomes).into())
         }
         _ => Ok(Json(outcomes).into_response()),
@@ -136,15 +154,23 @@ async fn write(
     let default_partition = gateway.next_partition(topic);
     let mut admissions = gateway.admissions();
     let mut pending = Vec::with_capacity(records.len());
+    let mut limit = ProblemLimit::default();
     for record in records {
-        pending.push(
-            PendingRecord::send(gateway, &mut admissions, topic, record, default_partition, acks).await,
-        );
+        let sent =
+            PendingRecord::send(gateway, &mut admissions, topic, record, default_partition, acks).await;
+        pending.push(sent.map_err(|problem| limit.apply(problem)));
     }
+    // A new count, so that the first problem in the order of the records has a description.
+    let mut limit = ProblemLimit::default();
     let mut outcomes = Vec::with_capacity(pending.len());
     for record in pending {
         outcomes.push(match record {
-            Ok(record) => record.outcome(gateway).await,
+            Ok(record) => match record.outcome(gateway).await {
+                RecordOutcome::Problem { problem } => {
+                    RecordOutcome::Problem { problem: Box::new(limit.apply(*problem)) }
+                }
+                written @ RecordOutcome::Written(_) => written,
+            },
             Err(problem) => RecordOutcome::Problem { problem: Box::new(problem) },
         });
     }
@@ -176,8 +202,10 @@ impl PendingRecord {
         let headers = decoded.headers();
         let record = decoded.with_headers(&headers);
         let name = topic.topic_name.as_str();
+        let memory = admissions.buffer.reserve(estimate_size(&record)).await;
         let delivery = gateway.producer(acks)?.send(name, Some(partition), &record).await;
         let delivery = delivery.map_err(|error| problems::from_produce_error(&error))?;
+        delivery.hold(memory);
         Ok(Self { delivery, leader, timestamp: decoded.visible_timestamp(topic) })
     }
 
@@ -205,5 +233,18 @@ impl PendingRecord {
                 RecordOutcome::Problem { problem: Box::new(problems::from_produce_error(&error)) }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_problems_of_a_request_have_a_description() {
+        let problem = Problem::new(ErrorCode::UnknownPartition, "no partition 9").with("partition", 9);
+        let mut limit = ProblemLimit::default();
+        assert!((0..DESCRIBED_PROBLEMS_MAX).all(|_| limit.apply(problem.clone()) == problem));
+        assert_eq!(limit.apply(problem), Problem::new(ErrorCode::UnknownPartition, ""));
     }
 }

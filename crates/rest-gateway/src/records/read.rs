@@ -28,6 +28,7 @@ use replica_manager::partition::{
 };
 use runtime::{
     Permissions, blocking, clock,
+    connections::current_client,
     http::{PathParams, ProblemResponse, QueryParams},
 };
 use tokio::{sync::Notify, time::Instant};
@@ -36,7 +37,7 @@ use super::{condition::Condition, convert, gateway::RecordGateway, page_body::Pa
 use crate::context::Context;
 
 /// Maximum size of the batches that are read for one page, in bytes.
-const READ_BYTES_MAX: usize = 1 << 20;
+pub(super) const READ_BYTES_MAX: usize = 1 << 20;
 
 /// Uncompressed batches up to this size, in bytes, are converted on the current thread.
 const SMALL_BYTES: usize = 64 << 10;
@@ -47,6 +48,13 @@ const GROWTH_MAX: usize = 12;
 
 /// How long to retry while the leader changes.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a leader works on a forwarded read. A missing response would open the circuit breaker
+/// of the other broker for all users, although the read may only wait for its own user's memory.
+const FORWARDED_TIMEOUT: Duration = Duration::from_millis(4_500);
+
+/// How long a read waits for the earlier reads of its client.
+const READ_TURN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -95,9 +103,14 @@ pub(crate) async fn read(
         let started = Instant::now();
         let result = match RecordGateway::leader(&topic, partition) {
             Ok(leader) if leader == gateway.broker_id => {
-                read_local(gateway, &topic, partition, &query, &filter)
-                    .await
-                    .map(|(page, memory)| respond(&page, &request_headers, memory))
+                let read = tokio::select! {
+                    biased;
+                    read = read_local(gateway, &topic, partition, &query, &filter) => read,
+                    () = tokio::time::sleep_until(wait_end + FORWARDED_TIMEOUT), if is_forwarded => {
+                        Err(problems::decompression_busy(&DecompressionBusy))
+                    }
+                };
+                read.map(|(page, memory)| respond(&page, &request_headers, memory))
             }
             Ok(leader) if !is_forwarded => {
                 let uri = with_wait(&uri, query.max_wait_ms);
@@ -218,11 +231,13 @@ async fn read_local(
         aborted: Vec::new(),
     };
     let deadline = Instant::now() + Duration::from_millis(query.max_wait_ms);
-    let notify = Arc::new(Notify::new());
+    let (notify, (owner, _)) = (Arc::new(Notify::new()), current_client());
     // The watch starts before the first read, so no record is missed.
     let _watch = replica.watch(PartitionEvent::Committed, &notify);
     loop {
         let turn = if filter.is_set() { Some(gateway.searches.wait_for_turn().await?) } else { None };
+        let reading = tokio::time::timeout(READ_TURN_TIMEOUT, gateway.reads.take(&owner)).await;
+        let reading = reading.map_err(|_| problems::decompression_busy(&DecompressionBusy))?;
         let (offsets, mut read) = read_batches(&replica, isolation, request.from).await.map_err(problem)?;
         request.aborted = read.aborted.take().unwrap_or_default();
         let pieces = read.take_batches();
@@ -234,8 +249,8 @@ async fn read_local(
         (page, request, memory) = convert_on_thread(&replica, pieces, request)
             .await
             .map_err(|busy| problems::decompression_busy(&busy))?;
-        // Other searches continue while this one waits for new records.
-        drop(turn);
+        // Other reads continue while this one waits for new records.
+        drop((turn, reading));
         let page = page.map_err(|unreadable| problems::unreadable_record(&unreadable, name, partition))?;
         request.from = page.next;
         // A search returns after each part of the log, so that the client can report progress.
@@ -375,7 +390,8 @@ pub(super) async fn forward(
     let mut request =
         request.ok_or_else(unregistered)?.timeout(LEADER_TIMEOUT + Duration::from_millis(max_wait_ms));
     gateway.admit(leader)?;
-    for name in [header::ACCEPT, EXPECTED_TOPIC_ID] {
+    // The leader charges its memory to the user.
+    for name in [header::ACCEPT, EXPECTED_TOPIC_ID, HeaderName::from_static(headers::ON_BEHALF_OF)] {
         request.headers.extend(request_headers.get(&name).map(|value| (name.clone(), value.clone())));
     }
     match gateway.send(leader, request).await {

@@ -10,10 +10,11 @@ use std::{
 
 use access::quota::{Rate, TokenBucket};
 use http_api::{ErrorCode, Problem};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::{Instant, sleep, timeout},
+use runtime::{
+    budget::{Turn, Turns},
+    connections::current_client,
 };
+use tokio::time::{Instant, sleep, timeout};
 
 /// The combined rate, in bytes per second, at which a broker's searches may read logs.
 const RATE: Rate = Rate { per_second: 50e6, burst: Duration::from_millis(100) };
@@ -28,7 +29,7 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The limits that all searches of a broker share.
 #[derive(Debug)]
 pub(super) struct SearchBudget {
-    turns: Semaphore,
+    turns: Turns,
     bytes: Mutex<TokenBucket>,
     created_at: Instant,
 }
@@ -36,26 +37,26 @@ pub(super) struct SearchBudget {
 impl SearchBudget {
     pub(super) fn new() -> Self {
         Self {
-            turns: Semaphore::new(READS_MAX),
+            turns: Turns::new(READS_MAX, READS_MAX),
             bytes: Mutex::new(TokenBucket::new(RATE, Duration::ZERO)),
             created_at: Instant::now(),
         }
     }
 
-    /// Waits until a search may read. It keeps the permit until it has examined the records.
+    /// Waits until a search may read. It keeps the turn until it has examined the records.
     ///
     /// # Errors
     /// Returns `OVERLOADED` if other searches use the budget for too long.
-    pub(super) async fn wait_for_turn(&self) -> Result<SemaphorePermit<'_>, Problem> {
+    pub(super) async fn wait_for_turn(&self) -> Result<Turn, Problem> {
         let waiting = async {
-            let turn = self.turns.acquire().await.ok()?;
+            let turn = self.turns.take(&current_client().0).await;
             let pause = self.charge(0);
             if !pause.is_zero() {
                 sleep(pause).await;
             }
-            Some(turn)
+            turn
         };
-        timeout(TURN_TIMEOUT, waiting).await.ok().flatten().ok_or_else(|| {
+        timeout(TURN_TIMEOUT, waiting).await.map_err(|_| {
             let rate = RATE.per_second / 1e6;
             let detail =
                 format!("other searches have exhausted this broker's limit of {rate} MB/s; retry later");

@@ -14,7 +14,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use bytes::Bytes;
-use common::{LeaderEpoch, Offset, PartitionId, Topic};
+use common::{LeaderEpoch, Offset, PartitionId, Topic, pool::Charge};
 use futures_util::stream;
 use http_api::{
     ErrorCode, Problem, headers,
@@ -30,7 +30,7 @@ use runtime::{
     Permissions,
     http::{PathParams, ProblemResponse, QueryParams},
 };
-use tokio::{sync::OwnedSemaphorePermit, time::Instant};
+use tokio::time::Instant;
 
 use super::{
     convert::{self, UnreadableRecord},
@@ -79,7 +79,7 @@ pub(crate) async fn stream(
     permissions: Permissions,
     request_headers: HeaderMap,
 ) -> Result<Response, ProblemResponse> {
-    let permit = context.records.reserve_stream()?;
+    let charge = context.records.reserve_stream()?;
     let topic = context.records.topic(&topic).await?;
     if let Some(partition) = query.partition {
         RecordGateway::leader(&topic, partition)?;
@@ -88,7 +88,7 @@ pub(crate) async fn stream(
         Some(id) if !id.is_empty() => Some(parse_id(&String::from_utf8_lossy(id.as_bytes()))?),
         _ => None,
     };
-    let events = EventStream::start(context, permissions, &topic, &query, after, permit).await?;
+    let events = EventStream::start(context, permissions, &topic, &query, after, charge).await?;
     let events = stream::unfold(Some(events), async |events| {
         let (bytes, rest) = events?.next().await;
         Some((Ok::<_, std::convert::Infallible>(bytes), rest))
@@ -122,7 +122,7 @@ struct EventStream {
     /// Whether the first event was sent. It contains only an id, so that clients can reconnect
     /// before the first record.
     is_started: bool,
-    _permit: OwnedSemaphorePermit,
+    _charge: Charge,
 }
 
 impl EventStream {
@@ -132,7 +132,7 @@ impl EventStream {
         topic: &Topic,
         query: &StreamQuery,
         after: Option<BTreeMap<PartitionId, Offset>>,
-        permit: OwnedSemaphorePermit,
+        charge: Charge,
     ) -> Result<Self, Problem> {
         let isolation = match query.isolation {
             Isolation::ReadUncommitted => IsolationLevel::ReadUncommitted,
@@ -152,7 +152,7 @@ impl EventStream {
             sent_at: Instant::now(),
             checked_at: Instant::now(),
             is_started: false,
-            _permit: permit,
+            _charge: charge,
         };
         let start = match query.offset {
             StartOffset::Earliest => StartAt::Listed(OffsetSpec::Earliest),

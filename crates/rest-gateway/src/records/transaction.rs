@@ -17,6 +17,7 @@ use http_api::{
 use kafka_client::{Delivery, TransactionError, TransactionFailure, TransactionalProducer};
 use runtime::{
     Permissions,
+    connections::current_client,
     http::{NoQueryParams, ProblemResponse},
 };
 
@@ -82,7 +83,7 @@ async fn commit(
     gateway: &RecordGateway,
     topics: &[(Arc<Topic>, &[NewRecord])],
 ) -> Result<TransactionResponse, Problem> {
-    let mut reserved = gateway.transactional_producers.reserve().await?;
+    let mut reserved = gateway.transactional_producers.reserve(&current_client().0).await?;
     let mut producer = reserved.take(gateway.cluster()?).await.map_err(|error| not_committed(&error))?;
     let written = match send(gateway, &mut producer, topics).await {
         Ok(written) => written,

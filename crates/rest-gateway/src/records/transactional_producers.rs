@@ -11,15 +11,16 @@ use std::{
 use common::BrokerId;
 use http_api::{ErrorCode, Problem};
 use kafka_client::{Cluster, ProducerOptions, TransactionError, TransactionOptions, TransactionalProducer};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::timeout,
-};
+use runtime::budget::{Owner, Turn, Turns};
+use tokio::time::timeout;
 
 use super::gateway::DELIVERY_TIMEOUT;
 
 /// Maximum number of concurrent transactions.
 const PRODUCERS_MAX: usize = 32;
+
+/// Maximum number of concurrent transactions of one owner.
+const PRODUCERS_PER_OWNER: usize = 24;
 
 /// How long a request waits for a producer.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,7 +33,7 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Debug)]
 pub(super) struct TransactionalProducers {
     broker_id: BrokerId,
-    permits: Semaphore,
+    turns: Turns,
     idle: Mutex<Vec<IdleProducer>>,
 }
 
@@ -49,26 +50,33 @@ struct IdleProducer {
 pub(super) struct ReservedProducer<'a> {
     producers: &'a TransactionalProducers,
     idle: IdleProducer,
-    _permit: SemaphorePermit<'a>,
+    _turn: Turn,
 }
 
 impl TransactionalProducers {
     /// Creates the pool. It opens no connections yet.
     pub(super) fn new(broker_id: BrokerId) -> Self {
         let idle = (0..PRODUCERS_MAX).map(|number| IdleProducer { number, producer: None });
-        Self { broker_id, permits: Semaphore::new(PRODUCERS_MAX), idle: Mutex::new(idle.collect()) }
+        Self {
+            broker_id,
+            turns: Turns::new(PRODUCERS_MAX, PRODUCERS_PER_OWNER),
+            idle: Mutex::new(idle.collect()),
+        }
     }
 
     /// Waits for a producer. Prefers the most recently used one, so that an abandoned transaction
     /// ends soon.
-    pub(super) async fn reserve(&self) -> Result<ReservedProducer<'_>, Problem> {
-        // A permit is released only after its producer is back in the pool.
-        if let Ok(Ok(permit)) = timeout(WAIT_TIMEOUT, self.permits.acquire()).await
+    pub(super) async fn reserve(&self, owner: &Owner) -> Result<ReservedProducer<'_>, Problem> {
+        // A turn ends only after its producer is back in the pool.
+        if let Ok(turn) = timeout(WAIT_TIMEOUT, self.turns.take(owner)).await
             && let Some(idle) = self.idle().pop()
         {
-            return Ok(ReservedProducer { producers: self, idle, _permit: permit });
+            return Ok(ReservedProducer { producers: self, idle, _turn: turn });
         }
-        let detail = format!("{PRODUCERS_MAX} transactions are in progress, which is the maximum");
+        let detail = format!(
+            "too many transactions are in progress; the maximum is {PRODUCERS_PER_OWNER} for a user and \
+             {PRODUCERS_MAX} in total. Retry later"
+        );
         Err(Problem::new(ErrorCode::Overloaded, detail).with("bound", PRODUCERS_MAX))
     }
 
@@ -112,14 +120,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_number_of_transactions_is_limited() {
         let producers = TransactionalProducers::new(BrokerId(101));
+        let [greedy, other]: [Owner; 2] = ["User:greedy", "User:other"].map(|text| text.parse().unwrap());
         let mut reserved = Vec::new();
-        for _ in 0..PRODUCERS_MAX {
-            reserved.push(producers.reserve().await.unwrap());
+        for (owner, total) in [(&greedy, PRODUCERS_PER_OWNER), (&other, PRODUCERS_MAX)] {
+            while reserved.len() < total {
+                reserved.push(producers.reserve(owner).await.unwrap());
+            }
+            assert_eq!(producers.reserve(owner).await.err().unwrap().code, ErrorCode::Overloaded);
         }
-        assert_eq!(producers.reserve().await.err().unwrap().code, ErrorCode::Overloaded);
         let last = reserved.pop().unwrap();
         let number = last.idle.number;
         drop(last);
-        assert_eq!(producers.reserve().await.unwrap().idle.number, number);
+        assert_eq!(producers.reserve(&other).await.unwrap().idle.number, number);
     }
 }

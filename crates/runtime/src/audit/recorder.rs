@@ -7,7 +7,10 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use common::PrincipalName;
+use common::{
+    PrincipalName,
+    pool::{Class, Owner, Shares},
+};
 use http_api::audit::{AuditActivity, AuditEntry};
 use tokio::sync::Notify;
 
@@ -51,6 +54,8 @@ struct Events {
     merged: BTreeMap<Event, Occurrences>,
     /// The number of unknown user names in `merged`, by address.
     unknown_users: BTreeMap<IpAddr, usize>,
+    /// The number of entries in `merged` that each client has caused.
+    shares: Shares,
     lost: u64,
 }
 
@@ -61,6 +66,15 @@ struct Event {
     user: Option<String>,
     address: IpAddr,
     detail: String,
+}
+
+impl Event {
+    /// Returns the client that has caused the event. A refused login proves no user name.
+    fn owner(&self) -> Owner {
+        let user = self.user.as_deref().filter(|_| self.activity != AuditActivity::LoginRefused);
+        let user = user.and_then(|name| name.parse().ok()).unwrap_or_else(PrincipalName::anonymous);
+        Owner::of_client(&user, self.address)
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -167,14 +181,19 @@ impl Events {
         if !self.merged.contains_key(&event) && self.details_of(&event) >= details_max {
             OTHERS.clone_into(&mut event.detail);
         }
-        let is_full = self.merged.len() >= ENTRIES_MAX;
+        // The share covers all addresses of a user. No entries are reserved.
+        let owner = event.owner();
+        let is_full = self.shares.room(&owner, Class::Administrator, ENTRIES_MAX) == 0;
         let added = Occurrences { first_ms: now_ms, last_ms: now_ms, count: 0 };
         let occurrences = match self.merged.entry(event) {
             Entry::Vacant(_) if is_full => {
                 self.lost = self.lost.saturating_add(1);
                 return;
             }
-            entry => entry.or_insert(added),
+            entry => entry.or_insert_with(|| {
+                self.shares.charge(&owner, 1);
+                added
+            }),
         };
         occurrences.last_ms = now_ms;
         occurrences.count = occurrences.count.saturating_add(1);
@@ -251,14 +270,16 @@ mod tests {
     }
 
     #[test]
-    fn events_above_the_maximum_are_counted() {
+    fn events_above_the_share_of_a_user_are_counted() {
         let recorder = AuditRecorder::default();
         for address in 0..=ENTRIES_MAX {
             record(&recorder, u32::try_from(address).unwrap(), "a");
         }
+        recorder.record(REFUSED, Some("User:bob"), Ipv4Addr::LOCALHOST.into(), "b");
         let entries = recorder.take("broker-101");
-        assert_eq!(entries.len(), ENTRIES_MAX + 1);
+        assert_eq!(entries.len(), 1_500 + 2);
+        assert!(entries.iter().any(|entry| entry.detail == "b"));
         let lost = entries.last().unwrap();
-        assert_eq!((lost.activity, lost.count), (AuditActivity::EntriesLost, 1));
+        assert_eq!((lost.activity, lost.count), (AuditActivity::EntriesLost, 501));
     }
 }

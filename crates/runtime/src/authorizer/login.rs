@@ -13,11 +13,10 @@ use common::{Principal, PrincipalName};
 use http_api::audit::AuditActivity;
 use oidc::OidcUser;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::Authorizer;
-use crate::{ClientSession, TaskKind, Tasks, blocking};
+use crate::{ClientSession, TaskKind, Tasks, blocking, budget::Turns, connections::current_client};
 
 /// The maximum number of concurrent password checks. Each check takes milliseconds of CPU time.
 const CHECKS_MAX: usize = 2;
@@ -63,6 +62,11 @@ impl Login {
         &self.roles
     }
 
+    /// Whether the cluster stores the credential: a password or an API token.
+    pub(crate) fn is_stored(&self) -> bool {
+        !matches!(self.credential, Credential::Oidc { .. })
+    }
+
     /// Creates a login from a completed SCRAM exchange.
     pub fn with_scram(mechanism: ScramMechanism, login: ScramLogin) -> Self {
         Self::new(login.principal, Credential::Password { mechanism, stored_key: login.stored_key })
@@ -72,7 +76,7 @@ impl Login {
 /// Checks passwords and caches the valid ones, since HTTP clients send theirs with every request.
 #[derive(Debug)]
 pub(super) struct PasswordChecks {
-    slots: Arc<Semaphore>,
+    turns: Turns,
     /// A random key, so that the hashes in `valid` are useless outside of this process.
     salt: [Uuid; 2],
     /// Maps a hash of user name and password to the matching credential and its user.
@@ -82,7 +86,7 @@ pub(super) struct PasswordChecks {
 impl Default for PasswordChecks {
     fn default() -> Self {
         let salt = [Uuid::new_v4(), Uuid::new_v4()];
-        Self { slots: Arc::new(Semaphore::new(CHECKS_MAX)), salt, valid: Mutex::default() }
+        Self { turns: Turns::new(CHECKS_MAX, CHECKS_MAX), salt, valid: Mutex::default() }
     }
 }
 
@@ -142,11 +146,11 @@ impl Authorizer {
             Some(principal) => principal,
             None => {
                 // The blocking task keeps running if the client disconnects, so it must own the
-                // slot.
-                let slot = Arc::clone(&self.passwords.slots).acquire_owned().await;
+                // turn.
+                let turn = self.passwords.turns.take(&current_client().0).await;
                 let checked = credential.clone();
                 let verified = blocking::run(move || {
-                    let _slot = slot;
+                    let _turn = turn;
                     let decoy = users.decoy(ScramMechanism::Sha256, login.user());
                     login.verify(checked.as_ref(), decoy).ok()
                 });

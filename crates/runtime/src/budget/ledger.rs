@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use common::pool::{PoolUsage, fair_room};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{Class, Owner};
@@ -14,9 +15,6 @@ pub(super) const SMALL_BYTES: usize = 64 << 10;
 
 /// A reservation that waits this long signals a shortage.
 pub(super) const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// An owner can hold this multiple of the bytes that remain free in a part.
-const HELD_PER_FREE_BYTE: usize = 3;
 
 /// A part of a budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,10 +131,9 @@ impl Usage {
         self.owners.get(owner).copied().unwrap_or_default()
     }
 
-    /// Returns the largest `n` with `held + n <= HELD_PER_FREE_BYTE * (free - n)`.
     fn room_in(&self, part: Part, held: &Amounts) -> usize {
         let free = (self.bytes_max / 16 * part.sixteenths()).saturating_sub(self.used.get(part));
-        free.saturating_mul(HELD_PER_FREE_BYTE).saturating_sub(held.get(part)) / (HELD_PER_FREE_BYTE + 1)
+        fair_room(free, held.get(part))
     }
 
     /// Returns the size of the largest reservation that fits into the owner's share.
@@ -198,6 +195,17 @@ impl Ledger {
 
     pub(super) fn waiter_count(&self) -> usize {
         self.queues.iter().map(|queue| queue.waiters.len()).sum()
+    }
+
+    pub(super) fn pool_usage(&self) -> PoolUsage {
+        PoolUsage {
+            bytes: self.usage.used.total(),
+            max_bytes: self.usage.bytes_max,
+            largest_share_bytes: self.usage.owners.values().map(Amounts::total).max().unwrap_or(0),
+            waiting: self.waiter_count(),
+            waits: self.waits,
+            refusals: 0,
+        }
     }
 
     /// Queues a reservation that does not fit. The receiver gets the part that was charged.

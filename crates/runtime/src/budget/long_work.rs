@@ -1,19 +1,19 @@
 //! [`LongWork`]: keeps expensive requests away from the threads that serve other clients.
 
 use std::{
-    collections::BTreeMap,
     future::{Future, poll_fn},
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Mutex, PoisonError},
+    task::Poll,
 };
 
-use super::Owner;
-use crate::{blocking, lock::abort_if_poisoned};
+use super::{Owner, weak_map::WeakMap};
+use crate::blocking;
 
 /// Gives each owner one thread at a time for long computations.
 #[derive(Debug, Default)]
 pub struct LongWork {
-    owners: Mutex<BTreeMap<Owner, Weak<OwnerLocks>>>,
+    owners: WeakMap<Owner, OwnerLocks>,
     unreserved: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -21,7 +21,8 @@ pub struct LongWork {
 struct OwnerLocks {
     /// Not an async lock, which could be handed to a future that is not being polled.
     running: Mutex<()>,
-    /// Limits the owner to one place in the queue of [`LongWork::unreserved`].
+    /// Limits the owner to one place in the queue of [`LongWork::unreserved`], and to one step of
+    /// [`OwnerThread::run_in_steps`].
     queued: tokio::sync::Mutex<()>,
 }
 
@@ -35,13 +36,7 @@ pub struct OwnerThread {
 impl LongWork {
     /// Returns the thread of an owner.
     pub fn thread_of(&self, owner: &Owner) -> OwnerThread {
-        let mut owners = abort_if_poisoned(self.owners.lock());
-        let locks = owners.get(owner).and_then(Weak::upgrade).unwrap_or_else(|| {
-            owners.retain(|_, locks| locks.strong_count() > 0);
-            let locks = Arc::default();
-            owners.insert(owner.clone(), Arc::downgrade(&locks));
-            locks
-        });
+        let locks = self.owners.get_or_create(owner.clone(), OwnerLocks::default);
         OwnerThread { locks, unreserved: Arc::clone(&self.unreserved) }
     }
 }
@@ -58,6 +53,24 @@ impl OwnerThread {
             })
         })
         .await
+    }
+
+    /// Like [`run`](Self::run), but waits for its turns without a thread, so it needs no
+    /// reservation. The caller must keep polling it, or the owner's other work stops.
+    pub async fn run_in_steps<F: Future + Unpin>(&self, mut work: F) -> F::Output {
+        loop {
+            let turn = self.locks.queued.lock().await;
+            let step =
+                poll_fn(|context| Poll::Ready(blocking::in_place(|| Pin::new(&mut work).poll(context))));
+            if let Poll::Ready(output) = step.await {
+                return output;
+            }
+            drop(turn);
+            // The work has this task's waker, so the second poll follows its next event.
+            let mut is_woken = false;
+            poll_fn(|_| if std::mem::replace(&mut is_woken, true) { Poll::Ready(()) } else { Poll::Pending })
+                .await;
+        }
     }
 
     /// Runs work whose memory is not known yet, such as decoding. One such call runs at a time, and

@@ -1,17 +1,44 @@
-//! The memory limit of the process's cgroup, which default sizes follow; see cgroups(7).
+//! The memory limit of the process, which default sizes follow. It is that of its cgroup, see
+//! cgroups(7), unless `DMQ_MEMORY_LIMIT_BYTES` is set.
 
-use std::{fs, path::Path};
+use std::{env, fs, num::NonZero, path::Path, sync::LazyLock};
 
 use transport::simulation;
 
-/// Returns `bytes`, or a sixteenth of the cgroup's memory limit if that is less. A simulation
-/// ignores the limit, so that its result does not depend on the machine.
+const VARIABLE: &str = "DMQ_MEMORY_LIMIT_BYTES";
+
+/// Read once, so that all pools follow the same limit.
+static LIMIT_BYTES: LazyLock<Option<usize>> = LazyLock::new(|| {
+    configured_limit().ok().flatten().or_else(|| {
+        let memberships = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        read_limit(Path::new("/sys/fs/cgroup"), &memberships)
+    })
+});
+
+/// Returns `bytes`, or a sixteenth of the memory limit if that is less.
 pub fn fit_to_memory_limit(bytes: usize) -> usize {
-    if simulation::is_active() {
-        return bytes;
+    bytes.min(memory_limit() / 16)
+}
+
+/// Returns the memory limit in bytes, or `usize::MAX` if there is none. A simulation has none, so
+/// that its result does not depend on the machine.
+///
+/// The table "Limit the memory" in docs/operations.md lists the fractions that are in use.
+pub fn memory_limit() -> usize {
+    if simulation::is_active() { usize::MAX } else { LIMIT_BYTES.unwrap_or(usize::MAX) }
+}
+
+/// Returns the limit in the environment, or the reason why it is invalid.
+pub(crate) fn configured_limit() -> Result<Option<usize>, String> {
+    env::var_os(VARIABLE).map_or(Ok(None), |text| parse_limit(&text.to_string_lossy()))
+}
+
+fn parse_limit(text: &str) -> Result<Option<usize>, String> {
+    match text.parse::<NonZero<usize>>() {
+        Ok(bytes) => Ok(Some(bytes.get())),
+        Err(_) if text.is_empty() => Ok(None),
+        Err(_) => Err(format!("`{VARIABLE}` is `{text}`; it must be a number of bytes, such as 536870912")),
     }
-    let memberships = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    read_limit(Path::new("/sys/fs/cgroup"), &memberships).map_or(bytes, |limit| bytes.min(limit / 16))
 }
 
 /// Returns the lowest limit of the process's cgroup and its ancestors, in bytes.
@@ -36,6 +63,12 @@ fn read_limit(root: &Path, memberships: &str) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_configured_limit_is_a_number_of_bytes() {
+        assert_eq!((parse_limit("536870912"), parse_limit("")), (Ok(Some(512 << 20)), Ok(None)));
+        assert!(["0", "-1", "512M"].into_iter().all(|text| parse_limit(text).is_err()));
+    }
 
     #[test]
     fn the_lowest_limit_of_all_ancestors_applies() {

@@ -2,9 +2,7 @@
 //!
 //! A client opens an [`Account`] and takes [`Reservation`]s from it. The rules are:
 //!
-//! - An [`Owner`] can hold three times as much as remains free. A single owner can therefore use
-//!   three quarters, and busy owners converge to equal shares (Choudhury and Hahne, "Dynamic queue
-//!   length thresholds for shared-memory packet switches", 1998).
+//! - Each [`Owner`] gets a fair share, see [`common::pool`].
 //! - Small reservations and some [`Class`]es of clients have reserves that others cannot use.
 //! - One reservation at a time can exceed the budget. Owners take turns, so a reservation of any
 //!   size is eventually granted.
@@ -13,15 +11,20 @@
 
 mod account;
 mod collector;
+mod keyed_semaphore;
 mod ledger;
 mod long_work;
 mod memory_limit;
-mod owner;
 #[cfg(test)]
 mod tests;
+mod turns;
+mod weak_map;
 
 pub use account::{Account, Budget, Reservation};
-pub use collector::BudgetCollector;
+pub use collector::PoolCollector;
+pub use common::pool::{Class, Owner};
+pub use keyed_semaphore::KeyedSemaphore;
 pub use long_work::{LongWork, OwnerThread};
-pub use memory_limit::fit_to_memory_limit;
-pub use owner::{Class, Owner};
+pub(crate) use memory_limit::configured_limit;
+pub use memory_limit::{fit_to_memory_limit, memory_limit};
+pub use turns::{Turn, Turns};

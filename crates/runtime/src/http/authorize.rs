@@ -28,6 +28,7 @@ use super::{ProblemResponse, audit::AuditedRequest};
 use crate::{
     ClientSession,
     authorizer::{Authorizer, Login, Permissions},
+    connections,
 };
 
 /// Middleware that rejects unauthorized requests. Handlers receive the user's session and
@@ -146,6 +147,7 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
         .ok_or_else(|| Problem::new(ErrorCode::Internal, "no client session is attached to the request"))?;
     let session = identify(authorizer, &session, &mut parts.headers).await?;
     let permissions = authorizer.permissions(&session);
+    connections::record_request(&session.owner(), permissions.budget_class());
     let template = parts.extensions.get::<MatchedPath>().cloned();
     if let Some(template) = template.filter(|_| !permissions.is_unlimited()) {
         // Routes that are missing from the table, such as Raft's, are only for nodes.
@@ -311,16 +313,21 @@ fn log_in<'a>(
             return Err(Problem::new(ErrorCode::NotAuthenticated, detail));
         }
         let credentials = parse(value);
+        // Tokens cannot be guessed, so a valid one need not wait for the failures of its address.
+        if let Some(Credentials::Token(token)) = &credentials
+            && let Some(login) = authorizer.log_in_with_token(token)
+        {
+            return Ok(login);
+        }
         let user = match &credentials {
             Some(Credentials::Password(login)) => Some(login.user().to_owned()),
             _ => None,
         };
         let attempt = authorizer.begin_login(session, user.as_deref()).await;
         let login = match credentials {
-            Some(Credentials::Token(token)) => authorizer.log_in_with_token(&token),
             Some(Credentials::Oidc(token)) => authorizer.log_in_with_oidc(&token).await,
             Some(Credentials::Password(login)) => authorizer.log_in(login).await,
-            None => None,
+            Some(Credentials::Token(_)) | None => None,
         };
         if let Some(login) = login {
             authorizer.end_login(&attempt);

@@ -3,15 +3,17 @@
 use std::{
     error::Error,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
 
 use bytes::Bytes;
+use common::pool::Charge;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::Sleep;
 
-use super::connection::ActiveRequest;
+use super::{connection::ActiveRequest, responses::with_charge};
 
 /// A request body that fails if no data arrives for `timeout`. The timer runs only while a reader
 /// waits for data.
@@ -59,12 +61,13 @@ impl Body for StallTimeoutBody {
 /// A response body. Its request counts as active until the body has been sent or dropped.
 pub(super) struct ActiveBody {
     inner: axum::body::Body,
+    charge: Option<Arc<Charge>>,
     _request: ActiveRequest,
 }
 
 impl ActiveBody {
-    pub(super) fn new(inner: axum::body::Body, request: ActiveRequest) -> Self {
-        Self { inner, _request: request }
+    pub(super) fn new(inner: axum::body::Body, charge: Option<Arc<Charge>>, request: ActiveRequest) -> Self {
+        Self { inner, charge, _request: request }
     }
 }
 
@@ -76,7 +79,9 @@ impl Body for ActiveBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        Pin::new(&mut self.inner).poll_frame(cx)
+        let polled = Pin::new(&mut self.inner).poll_frame(cx);
+        let Some(charge) = &self.charge else { return polled };
+        polled.map_ok(|frame| frame.map_data(|bytes| with_charge(bytes, charge)))
     }
 
     fn is_end_stream(&self) -> bool {

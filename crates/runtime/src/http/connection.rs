@@ -42,6 +42,7 @@ use super::{
     HttpLimits, KnownHosts, PeerName, ProblemResponse,
     body::{ActiveBody, StallTimeoutBody},
     request_span,
+    responses::ResponseMemory,
 };
 use crate::{
     ClientSession, ConnectionIdentity,
@@ -49,12 +50,13 @@ use crate::{
     tasks::{StopSignal, panic_message},
 };
 
-/// The server's router and host names.
+/// The parts of a server that its connections share.
 #[derive(Debug, Clone)]
 pub(super) struct Service {
     pub(super) router: Router,
     /// The host names by which clients can reach this server.
     pub(super) hosts: KnownHosts,
+    pub(super) responses: ResponseMemory,
 }
 
 /// How long a request may still run after the client's certificate has become invalid.
@@ -111,6 +113,7 @@ pub(super) async fn serve(
     let connection = http1::Builder::new()
         // hyper reads the machine's real clock for the `Date` header.
         .auto_date_header(!simulation::is_active())
+        .max_buf_size(limits.buffer_bytes_max)
         .serve_connection(TokioIo::new(transport), service);
     let mut connection = std::pin::pin!(connection);
     let result = tokio::select! {
@@ -143,7 +146,7 @@ fn refuse_plain(socket: &TcpStream) {
 }
 
 async fn respond(
-    Service { mut router, hosts }: Service,
+    Service { mut router, hosts, responses }: Service,
     request: Request<Incoming>,
     client: Client,
     body_stall_timeout: Duration,
@@ -151,13 +154,16 @@ async fn respond(
 ) -> Result<Response<ActiveBody>, Infallible> {
     if let Err(problem) = hosts.check(&request) {
         tracing::debug!(event = "http.cross_site", peer = %client.address, "{problem}");
-        return Ok(ProblemResponse::from(problem).into_response().map(|body| ActiveBody::new(body, active)));
+        return Ok(ProblemResponse::from(problem)
+            .into_response()
+            .map(|body| ActiveBody::new(body, None, active)));
     }
     let mut request = request.map(|body| Body::new(StallTimeoutBody::new(body, body_stall_timeout)));
     let session = session(&request, client.address, client.identity);
     request.extensions_mut().insert(Arc::new(session));
     request.extensions_mut().insert(client.name);
     let span = request_span::start(&request);
+    let (method, uri) = (request.method().clone(), request.uri().clone());
     let call = AssertUnwindSafe(router.call(request)).catch_unwind();
     let result = spans::within(span.as_ref().map(Span::context), call).await;
     let mut response = match result {
@@ -165,11 +171,12 @@ async fn respond(
         Ok(Err(never)) => match never {},
         Err(panic) => internal_error(panic.as_ref()),
     };
+    let charge = responses.charge(&method, &uri, &mut response);
     request_span::end(span, response.status());
     if client.is_encrypted {
         encrypt_urls(response.headers_mut());
     }
-    Ok(response.map(|body| ActiveBody::new(body, active)))
+    Ok(response.map(|body| ActiveBody::new(body, charge, active)))
 }
 
 /// Creates the session of the client that sent `request`.

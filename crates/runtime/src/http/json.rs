@@ -8,7 +8,7 @@ use axum::{
 };
 use http_api::{ErrorCode, Problem};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use serde_path_to_error::{Path, Segment};
 
@@ -16,6 +16,10 @@ use super::{HttpLimits, ProblemResponse};
 
 /// The maximum number of characters echoed from an invalid value.
 const SHOWN_CHARS_MAX: usize = 200;
+
+/// The largest body whose invalid value is echoed. A tree of its values can need 100 times as much
+/// memory as the body, and nothing has reserved it.
+const ECHOED_BODY_BYTES_MAX: usize = 16 << 10;
 
 /// The fields whose values are never echoed in a response.
 const SECRET_FIELDS: [&str; 2] = ["password", SECRET_KEY];
@@ -103,7 +107,12 @@ fn explain_error(
     headers: &HeaderMap,
     error: Option<serde_path_to_error::Error<serde_json::Error>>,
 ) -> ProblemResponse {
-    let whole: Value = match serde_json::from_slice(bytes) {
+    let parsed = if bytes.len() <= ECHOED_BODY_BYTES_MAX {
+        serde_json::from_slice::<Value>(bytes).map(Some)
+    } else {
+        serde_json::from_slice::<IgnoredAny>(bytes).map(|_| None)
+    };
+    let whole = match parsed {
         Ok(whole) => whole,
         Err(error) => return invalid_json(&error, headers),
     };
@@ -113,7 +122,7 @@ fn explain_error(
             "the body continues after the JSON value",
         );
     };
-    if !whole.is_object() {
+    if !bytes.trim_ascii_start().starts_with(b"{") {
         let detail = "the body must be a JSON object";
         return ProblemResponse::because(ErrorCode::InvalidRequest, detail);
     }
@@ -127,7 +136,7 @@ fn explain_error(
         return ProblemResponse::because(ErrorCode::InvalidRequest, reason);
     }
     let mut problem = Problem::new(ErrorCode::InvalidRequest, format!("`{field}`: {reason}"));
-    if let Some(value) = value_at(&whole, error.path()) {
+    if let Some(value) = whole.as_ref().and_then(|whole| value_at(whole, error.path())) {
         let mut value = value.clone();
         remove_secrets(&mut value);
         problem = problem.with("value", shorten(&value));
@@ -197,6 +206,17 @@ mod tests {
             axum::response::IntoResponse::into_response(explain::<T>(body.as_bytes(), &HeaderMap::new()));
         let bytes = response.into_body().collect().await.unwrap().to_bytes();
         String::from_utf8(bytes.to_vec()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_error_of_a_large_body_names_the_field_without_its_value() {
+        let body = |items: usize| format!(r#"{{"name": [{}0]}}"#, "0,".repeat(items));
+        for (items, has_value) in [(1, true), (ECHOED_BODY_BYTES_MAX, false)] {
+            let problem = response::<http_api::users::CreateTokenRequest>(&body(items)).await;
+            let problem: Value = serde_json::from_str(&problem).unwrap();
+            assert_eq!(problem["field"], "name");
+            assert_eq!(problem.get("value").is_some(), has_value, "{problem}");
+        }
     }
 
     #[tokio::test]

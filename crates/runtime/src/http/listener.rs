@@ -1,21 +1,21 @@
 //! Opens a listener and accepts connections.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr};
 
 use axum::{Router, extract::DefaultBodyLimit};
 use thiserror::Error;
-use tokio::sync::Semaphore;
-use transport::{Listener, Socket};
+use transport::Listener;
 
-use super::{HttpLimits, KnownHosts, connection, connection::Service};
+use super::{
+    HttpLimits, KnownHosts, connection, connection::Service, limits::CONNECTION_BYTES,
+    responses::ResponseMemory,
+};
 use crate::{
     accept::accept_connections,
+    budget::PoolCollector,
+    connections::{ConnectionLimits, ConnectionPool, ConnectionSlot},
     tasks::{TaskKind, Tasks},
 };
-
-/// The response sent when the connection limit has been reached.
-const OVERLOADED: &[u8] =
-    b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
 /// The reason why a process cannot listen on an address.
 #[derive(Debug, Error)]
@@ -85,52 +85,52 @@ pub async fn bind(host: &str, port: u16) -> Result<Listener, BindError> {
     Listener::bind(address).await.map_err(|source| BindError::new(address, source))
 }
 
-/// Serves `router` on `listener` in tasks of `tasks`. At shutdown, the listener closes immediately,
-/// and each connection closes after its current request.
-///
-/// Each request has the extension `Arc<ClientSession>`. Requests from web pages of other sites are
-/// rejected; `hosts` contains the names of this server.
+/// Starts an [`HttpServer`] whose pools have no metrics.
 pub fn serve(tasks: &Tasks, listener: Listener, router: Router, limits: HttpLimits, hosts: KnownHosts) {
-    let router = router.layer(DefaultBodyLimit::max(limits.body_bytes_max));
-    let service = Service { router, hosts };
-    let connections = tasks.clone();
-    tasks.spawn(TaskKind::Listener, "http.listener", move |stop| async move {
-        let acceptor = Acceptor {
-            slots: Arc::new(Semaphore::new(limits.connections_max.min(Semaphore::MAX_PERMITS))),
-            tasks: connections,
-            service,
-            limits,
-        };
-        let start = |socket, peer| acceptor.start(socket, peer);
-        accept_connections(listener, &stop, "http.refused", start).await;
-    });
+    HttpServer::new(limits).serve(tasks, listener, router, hosts);
 }
 
-struct Acceptor {
-    slots: Arc<Semaphore>,
-    tasks: Tasks,
-    service: Service,
+/// An HTTP server that has not started yet.
+#[derive(Debug)]
+pub struct HttpServer {
     limits: HttpLimits,
+    connections: ConnectionPool,
+    responses: ResponseMemory,
 }
 
-impl Acceptor {
-    fn start(&self, socket: Socket, peer: SocketAddr) -> Result<(), String> {
-        let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
-            // Best effort: do not wait if the socket buffer is full.
-            let _ = socket.try_write(OVERLOADED);
-            return Err(format!(
-                "rejecting connections: the limit of {} open connections has been reached",
-                self.limits.connections_max
-            ));
+impl HttpServer {
+    /// Creates a server with empty pools.
+    pub fn new(limits: HttpLimits) -> Self {
+        let responses = ResponseMemory::new(limits.unsent_bytes_max);
+        Self { limits, connections: ConnectionPool::default(), responses }
+    }
+
+    /// Adds the pools of connections and of responses to the metrics.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        let (connections, connections_max) = (self.connections.clone(), self.limits.connections_max);
+        pools.add("http_connections", move || connections.usage(connections_max, CONNECTION_BYTES));
+        let responses = self.responses.clone();
+        pools.add("http_responses", move || responses.usage());
+    }
+
+    /// Serves `router` on `listener` in tasks of `tasks`. At shutdown, the listener closes
+    /// immediately, and each connection closes after its current request.
+    ///
+    /// Each request has the extension `Arc<ClientSession>`. Requests from web pages of other sites
+    /// are rejected; `hosts` contains the names of this server.
+    pub fn serve(self, tasks: &Tasks, listener: Listener, router: Router, hosts: KnownHosts) {
+        let Self { limits, connections, responses } = self;
+        let router = router.layer(DefaultBodyLimit::max(limits.body_bytes_max));
+        let (service, connection_tasks) = (Service { router, hosts, responses }, tasks.clone());
+        let start = move |socket, peer, slot: ConnectionSlot| {
+            let service = service.clone();
+            connection_tasks.spawn(TaskKind::Connection, "http.connection", move |stop| {
+                slot.serve(Box::pin(connection::serve(socket, peer, service, limits, stop)))
+            });
         };
-        // Send small responses immediately, without waiting for earlier acknowledgements. If the
-        // socket is already closed, this fails and the next read ends the connection.
-        let _ = socket.set_nodelay();
-        let (service, limits) = (self.service.clone(), self.limits);
-        self.tasks.spawn(TaskKind::Connection, "http.connection", move |stop| async move {
-            connection::serve(socket, peer, service, limits, stop).await;
-            drop(slot);
+        let counts = ConnectionLimits { total: limits.connections_max, per_address: usize::MAX };
+        tasks.spawn(TaskKind::Listener, "http.listener", move |stop| async move {
+            accept_connections(listener, &stop, "http.refused", &connections, || counts, start).await;
         });
-        Ok(())
     }
 }

@@ -1,9 +1,10 @@
 //! Serves an axum router over HTTP/1.1, in the same way for all processes.
 //!
 //! - [`bind`] and [`resolve`]: open a listener.
-//! - [`serve`]: accepts connections within [`HttpLimits`] and closes them gracefully at shutdown.
+//! - [`HttpServer`]: accepts connections within [`HttpLimits`] and closes them at shutdown.
 //! - [`RouteTable`]: the routes of a server and its OpenAPI document.
 //! - [`authorize`]: identifies users and checks their permissions.
+//! - [`limit_reads`]: keeps listings away from the threads that serve connections.
 //! - [`KnownHosts`]: rejects requests from web pages of other sites.
 //! - [`JsonBody`], [`PathParams`], [`QueryParams`], [`NoQueryParams`]: strict extractors. Their
 //!   errors name the field, its value and the allowed values.
@@ -21,10 +22,13 @@ mod json;
 mod limits;
 mod listener;
 mod livez;
+mod long_reads;
 mod params;
 mod peer_name;
+mod quotas;
 mod refusal;
 mod request_span;
+mod responses;
 mod route_table;
 
 pub use audit::AuditNote;
@@ -33,12 +37,14 @@ pub use fallback::{method_not_allowed, path_not_found};
 pub use hosts::{HostPattern, KnownHosts};
 pub use json::{JsonBody, JsonBytesMax, OptionalJsonBody};
 pub use limits::HttpLimits;
-pub use listener::{BindError, bind, resolve, serve};
+pub use listener::{BindError, HttpServer, bind, resolve, serve};
 pub use livez::livez;
+pub use long_reads::{LongReads, limit_reads};
 pub use params::{NoQueryParams, PathParams, QueryParams, parse_query};
 #[doc(hidden)]
 pub use pastey::paste;
 pub use peer_name::PeerName;
+pub use quotas::{kv_quota_keys, run_within_quotas};
 pub use refusal::ProblemResponse;
 pub use route_table::{Resource, RouteTable};
 pub use transport::Listener;

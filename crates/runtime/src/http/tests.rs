@@ -29,6 +29,9 @@ const GRACE: Duration = Duration::from_secs(30);
 /// The timeout that a test examines. It is shorter than the defaults of all others.
 const SHORT: Duration = Duration::from_millis(400);
 
+/// More than the buffers of a socket can hold.
+const LARGE_BYTES: usize = 32 << 20;
+
 async fn panicking_handler() {
     panic!("handler")
 }
@@ -50,6 +53,7 @@ async fn server(limits: HttpLimits) -> (Tasks, SocketAddr) {
     let router = Router::new()
         .route("/hello", get(|| async { "hello" }))
         .route("/slow", get(|| async { tokio::time::sleep(SHORT * 4).await }))
+        .route("/large", get(|| async { vec![0_u8; LARGE_BYTES] }))
         .route("/panic", get(panicking_handler))
         .route("/length", post(|body: Bytes| async move { body.len().to_string() }))
         .merge(livez);
@@ -225,15 +229,29 @@ fn clients_that_do_not_read_the_response_are_disconnected() {
     });
 }
 
+#[test]
+fn a_connection_above_the_limit_replaces_the_idlest_one() {
+    with_paused_clock(async {
+        let (_tasks, address) = server(HttpLimits { connections_max: 1, ..HttpLimits::default() }).await;
+        let mut watch = Client::connect(address).await;
+        watch.get("/livez?watch=true").await;
+        let mut second = Client::connect(address).await;
+        assert!(second.get("/hello").await.starts_with("HTTP/1.1 200 OK"));
+        assert!(!watch.read_to_end().await.contains("leaving"));
+    });
+}
+
 #[tokio::test]
-async fn connections_above_the_limit_receive_503() {
-    let (_tasks, address) = server(HttpLimits { connections_max: 1, ..HttpLimits::default() }).await;
-    let mut first = Client::connect(address).await;
-    first.get("/hello").await;
-    let mut second = Client::connect(address).await;
-    assert!(second.read_to_end().await.starts_with("HTTP/1.1 503"));
-    first.read_until("hello").await;
-    assert!(first.get("/hello").await.starts_with("HTTP/1.1 200 OK"));
+async fn unread_responses_count_against_the_share_of_their_client() {
+    let (_tasks, address) =
+        server(HttpLimits { unsent_bytes_max: LARGE_BYTES, ..HttpLimits::default() }).await;
+    let (mut unread, mut second) = (Client::connect(address).await, Client::connect(address).await);
+    assert!(unread.get("/large").await.starts_with("HTTP/1.1 200 OK"));
+    assert!(second.get("/large").await.starts_with("HTTP/1.1 503"));
+    second.read_until("}").await;
+    assert!(second.get("/hello").await.starts_with("HTTP/1.1 200 OK"));
+    unread.0.read_exact(&mut vec![0; LARGE_BYTES]).await.unwrap();
+    assert!(unread.get("/large").await.starts_with("HTTP/1.1 200 OK"));
 }
 
 #[tokio::test]

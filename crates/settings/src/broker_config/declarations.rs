@@ -90,9 +90,9 @@ settings! {
     PerBroker "group.coordinator.memory.max.bytes" GROUP_COORDINATOR_MEMORY_MAX_BYTES: usize =
         long(1_048_576), "1073741824",
         "Maximum memory of the groups and committed offsets that this broker coordinates, in bytes (not in \
-         Kafka). At nine tenths, new groups are refused, and at the maximum also new members and offsets. \
+         Kafka). Each user has a fair share, at which new groups, members and offsets are refused. \
          Jobs have the same limit. Transactional ids and the states of share groups each have half as much. \
-         All four are counted separately.";
+         All four are counted separately. The default is at most a sixteenth of the memory limit.";
     PerBroker "group.initial.rebalance.delay.ms" GROUP_INITIAL_REBALANCE_DELAY_MS: i32 = int(0), "3000",
         "Time that an empty classic group waits for more members before its first rebalance.";
     PerBroker "group.max.session.timeout.ms" GROUP_MAX_SESSION_TIMEOUT_MS: i32 = int(1), "1800000",

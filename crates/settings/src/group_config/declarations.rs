@@ -54,6 +54,10 @@ pub const ERRORS_DEADLETTERQUEUE_TOPIC_NAME: SettingKey<String> = SettingKey::ne
     doc: "Topic for the dead letters of this share group. If empty, brokers create one.",
 });
 
+/// The entry next to [`ERRORS_DEADLETTERQUEUE_TOPIC_NAME`] that names the user who has set it, in
+/// JSON. The controllers write it. It is not a setting: clients neither see nor change it.
+pub const DEAD_LETTER_OWNER: &str = "errors.deadletterqueue.topic.owner";
+
 /// `share.auto.offset.reset`.
 pub const SHARE_AUTO_OFFSET_RESET: SettingKey<OffsetReset> = SettingKey::new(Setting {
     name: "share.auto.offset.reset",

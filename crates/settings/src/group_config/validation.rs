@@ -7,8 +7,8 @@ use common::{limits::GROUP_ID_BYTES_MAX, topic_name::TOPIC_NAME_LENGTH_MAX};
 use thiserror::Error;
 
 use super::declarations::{
-    CONSUMER_HEARTBEAT_INTERVAL_MS, CONSUMER_SESSION_TIMEOUT_MS, GroupBounds, GroupSetting, SETTINGS,
-    SHARE_HEARTBEAT_INTERVAL_MS, SHARE_SESSION_TIMEOUT_MS,
+    CONSUMER_HEARTBEAT_INTERVAL_MS, CONSUMER_SESSION_TIMEOUT_MS, DEAD_LETTER_OWNER, GroupBounds,
+    GroupSetting, SETTINGS, SHARE_HEARTBEAT_INTERVAL_MS, SHARE_SESSION_TIMEOUT_MS,
 };
 use crate::{Configs, SettingKey, ValueKind, setting::shorten};
 
@@ -90,9 +90,16 @@ pub fn setting(name: &str) -> Result<&'static GroupSetting, InvalidGroupConfig> 
     found.ok_or_else(|| InvalidGroupConfig::Unknown(shorten(name)))
 }
 
+/// Returns the stored settings of a group as clients see them.
+pub fn without_owner(stored: &Configs) -> Configs {
+    let mut configs = stored.clone();
+    configs.remove(DEAD_LETTER_OWNER);
+    configs
+}
+
 /// Checks all settings of a group. A group without settings is always valid.
 pub fn validate(configs: &Configs, cluster_configs: &Configs) -> Result<(), InvalidGroupConfig> {
-    for (name, value) in configs {
+    for (name, value) in configs.iter().filter(|(name, _)| *name != DEAD_LETTER_OWNER) {
         let known = setting(name)?;
         let bytes_max =
             if known.setting.kind == ValueKind::TopicName { TOPIC_NAME_LENGTH_MAX } else { VALUE_BYTES_MAX };

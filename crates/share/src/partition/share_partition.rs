@@ -68,6 +68,11 @@ impl SharePartition {
         Offset(self.end)
     }
 
+    /// Returns the number of ranges that the window can reach without another delivery.
+    pub fn count_ranges_max(&self) -> usize {
+        self.runs.len_max()
+    }
+
     /// Returns the time of the next [`tick`](Self::tick).
     pub fn next_deadline(&self) -> Option<i64> {
         self.runs.next_deadline().map(|(deadline_ms, _)| deadline_ms)

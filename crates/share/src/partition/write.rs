@@ -37,7 +37,13 @@ impl SharePartition {
     /// Stores the records that consumers hold as delivered, so that the next leader does not
     /// [skip](Self::skip_expired) them. Returns the write that does so.
     pub fn store_deliveries(&mut self) -> WriteId {
-        (self.stored_deliveries_end, self.has_unsaved_start) = (self.end, true);
+        self.stored_deliveries_end = self.end;
+        self.request_write()
+    }
+
+    /// Causes a write even if no record has changed, and returns it.
+    pub fn request_write(&mut self) -> WriteId {
+        self.has_unsaved_start = true;
         self.next_write()
     }
 

@@ -2,7 +2,11 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use common::{LeaderEpoch, Offset, TopicId, limits::GROUP_ID_BYTES_MAX};
+use common::{
+    LeaderEpoch, Offset, TopicId,
+    limits::GROUP_ID_BYTES_MAX,
+    pool::{Charges, Class, Owner, Pool, Requester},
+};
 use thiserror::Error;
 
 use super::merge::{are_ascending, merge};
@@ -51,6 +55,10 @@ pub struct ShareState {
     pub start: Option<Offset>,
     /// The states of records from the start offset on, in ascending order.
     pub batches: Vec<StateBatch>,
+    /// Data that the leaders of the partition pass on to each other. A reset removes it.
+    pub leader_data: Vec<u8>,
+    /// The digest of the user who has created the state, and is charged for its memory.
+    pub charged_to: Owner,
 }
 
 impl ShareState {
@@ -71,6 +79,7 @@ impl ShareState {
             leader_epoch: self.leader_epoch,
             start: None,
             batches,
+            leader_data: Vec::new(),
         }
     }
 }
@@ -111,6 +120,8 @@ pub struct WriteState {
     pub start: Option<Offset>,
     /// The changed records, in ascending order.
     pub batches: Vec<StateBatch>,
+    /// See [`ShareState::leader_data`]. Empty: unchanged.
+    pub leader_data: Vec<u8>,
 }
 
 /// The progress of a share partition.
@@ -147,8 +158,8 @@ pub enum StateError {
     },
     /// GROUP_MAX_SIZE_REACHED (81), as for other groups. Kafka has no such limit.
     #[error(
-        "the memory for the states of share groups is exhausted; delete unused share groups, or raise \
-         `group.coordinator.memory.max.bytes`"
+        "this user's share of the memory for the states of share groups is exhausted; delete unused \
+         share groups, or raise `group.coordinator.memory.max.bytes`"
     )]
     MemoryExhausted,
     /// NON_EMPTY_GROUP (68). The state is the only trace of these dead letters.
@@ -165,39 +176,37 @@ pub enum StateError {
 #[derive(Debug)]
 pub struct ShareStates {
     states: BTreeMap<StateKey, ShareState>,
-    bytes: usize,
-    /// New states must fit below this number of bytes.
-    creation_bytes_max: usize,
-    /// Existing states can grow up to this number of bytes.
+    /// Shared with the other partitions on this broker.
+    pool: Pool,
+    charges: Charges,
     bytes_max: usize,
 }
 
 impl Default for ShareStates {
     fn default() -> Self {
-        Self { states: BTreeMap::new(), bytes: 0, creation_bytes_max: usize::MAX, bytes_max: usize::MAX }
+        Self::new(Pool::default(), usize::MAX)
     }
 }
 
 impl ShareStates {
+    /// Creates an empty store that uses a pool of `bytes_max`.
+    pub fn new(pool: Pool, bytes_max: usize) -> Self {
+        Self { states: BTreeMap::new(), charges: Charges::new(&pool), pool, bytes_max }
+    }
+
+    /// Changes the size of the pool.
+    pub fn set_bytes_max(&mut self, bytes_max: usize) {
+        self.bytes_max = bytes_max;
+    }
+
     /// Applies a log record, even if it exceeds the memory limit.
     pub fn replay(&mut self, (key, state): StateRecord) {
-        self.remove(&key);
-        if let Some(state) = state {
-            self.bytes += memory_of(&key, &state.batches);
-            self.states.insert(key, state);
-        }
-    }
-
-    /// Returns the estimated memory of all states, in bytes.
-    pub fn memory_bytes(&self) -> usize {
-        self.bytes
-    }
-
-    /// Limits the memory to `max` bytes, of which other partitions use `used_elsewhere`. The last
-    /// tenth is reserved for existing states.
-    pub fn limit_memory(&mut self, max: usize, used_elsewhere: usize) {
-        self.bytes_max = max.saturating_sub(used_elsewhere);
-        self.creation_bytes_max = self.bytes_max.saturating_sub(max / 10);
+        let charge = |state: &ShareState| (state.charged_to.clone(), memory_of(&key, &state.batches));
+        self.charges.replace(self.states.get(&key).map(charge), state.as_ref().map(charge));
+        match state {
+            Some(state) => self.states.insert(key, state),
+            None => self.states.remove(&key),
+        };
     }
 
     /// Returns the keys of all states, sorted by group.
@@ -224,9 +233,13 @@ impl ShareStates {
     ///
     /// # Errors
     /// Returns [`StateError`].
-    pub fn initialize(&mut self, request: InitializeState) -> Result<Option<StateRecord>, StateError> {
+    pub fn initialize(
+        &mut self,
+        request: InitializeState,
+        requester: &Requester,
+    ) -> Result<Option<StateRecord>, StateError> {
         let InitializeState { key, state_epoch: requested, start } = request;
-        if let Some(state) = self.states.get(&key) {
+        let charged_to = if let Some(state) = self.states.get(&key) {
             let current = state.state_epoch;
             if requested < current {
                 return Err(StateError::FencedStateEpoch { requested, current });
@@ -237,12 +250,24 @@ impl ShareStates {
             if state.has_pending_letters() {
                 return Err(StateError::DeadLettersPending);
             }
+            state.charged_to.clone()
         } else if !(1..=GROUP_ID_BYTES_MAX).contains(&key.group_id.len()) {
             return Err(StateError::Invalid("the group id is empty or too long"));
-        } else if self.bytes + memory_of(&key, &[]) > self.creation_bytes_max {
-            return Err(StateError::MemoryExhausted);
-        }
-        let state = ShareState { state_epoch: requested, leader_epoch: None, start, batches: Vec::new() };
+        } else {
+            let owner = requester.digest_owner();
+            if !self.pool.admits_new(&owner, requester.class, memory_of(&key, &[]), self.bytes_max) {
+                return Err(StateError::MemoryExhausted);
+            }
+            owner
+        };
+        let state = ShareState {
+            state_epoch: requested,
+            charged_to,
+            leader_epoch: None,
+            start,
+            batches: Vec::new(),
+            leader_data: Vec::new(),
+        };
         Ok(Some(self.store(key, state)))
     }
 
@@ -272,7 +297,7 @@ impl ShareStates {
     /// # Errors
     /// Returns [`StateError`].
     pub fn write(&mut self, request: WriteState) -> Result<StateRecord, StateError> {
-        let WriteState { key, state_epoch: requested, leader_epoch, start, batches } = request;
+        let WriteState { key, state_epoch: requested, leader_epoch, start, batches, leader_data } = request;
         let state = self.states.get(&key).ok_or(StateError::Invalid("the state is not initialized"))?;
         let current = state.state_epoch;
         if requested != current {
@@ -288,11 +313,16 @@ impl ShareStates {
             return Err(StateError::Invalid("the state has too many batches"));
         }
         let growth = memory_of(&key, &batches).saturating_sub(memory_of(&key, &state.batches));
-        if growth > 0 && self.bytes + growth > self.bytes_max {
+        let charged_to = state.charged_to.clone();
+        if growth > 0 && !self.pool.admits(&charged_to, Class::Ordinary, growth, self.bytes_max) {
             return Err(StateError::MemoryExhausted);
         }
         let leader_epoch = leader_epoch.or(state.leader_epoch);
-        Ok(self.store(key, ShareState { state_epoch: current, leader_epoch, start, batches }))
+        let leader_data = if leader_data.is_empty() { state.leader_data.clone() } else { leader_data };
+        Ok(self.store(
+            key,
+            ShareState { state_epoch: current, charged_to, leader_epoch, start, batches, leader_data },
+        ))
     }
 
     /// Removes a state. Returns `None` if it does not exist.
@@ -308,13 +338,13 @@ impl ShareStates {
 
     fn remove(&mut self, key: &StateKey) -> Option<StateRecord> {
         let (key, state) = self.states.remove_entry(key)?;
-        self.bytes -= memory_of(&key, &state.batches);
+        self.charges.replace(Some((state.charged_to, memory_of(&key, &state.batches))), None);
         Some((key, None))
     }
 
     /// Returns the progress of a share partition. `None` if its state is not initialized.
     pub fn summary(&self, key: &StateKey) -> Option<StateSummary> {
-        let ShareState { state_epoch, leader_epoch, start, ref batches } = *self.states.get(key)?;
+        let ShareState { state_epoch, leader_epoch, start, ref batches, .. } = *self.states.get(key)?;
         Some(StateSummary { state_epoch, leader_epoch, start, finished: count_finished(batches) })
     }
 

@@ -1,6 +1,9 @@
 //! Epochs, merged updates and the result of a replay.
 
-use common::{LeaderEpoch, Offset, TopicId};
+use common::{
+    LeaderEpoch, Offset, TopicId,
+    pool::{Class, Pool, Requester},
+};
 use proptest::prelude::*;
 use uuid::Uuid;
 
@@ -21,26 +24,33 @@ fn initialize(state_epoch: i32) -> InitializeState {
 
 fn write(state_epoch: i32, leader: i32, start: i64, batches: Vec<StateBatch>) -> WriteState {
     let leader_epoch = Some(LeaderEpoch(leader));
-    WriteState { key: key("a:b"), state_epoch, leader_epoch, start: Some(Offset(start)), batches }
+    WriteState {
+        key: key("a:b"),
+        state_epoch,
+        leader_epoch,
+        start: Some(Offset(start)),
+        batches,
+        leader_data: Vec::new(),
+    }
 }
 
 #[test]
 fn a_repeated_initialization_keeps_the_progress() {
     let mut states = ShareStates::default();
-    assert!(states.initialize(initialize(1)).unwrap().is_some());
+    assert!(states.initialize(initialize(1), &Requester::CLUSTER).unwrap().is_some());
     states.write(write(1, 0, 7, vec![batch(9, 9, DeliveryState::Acknowledged)])).unwrap();
-    assert_eq!(states.initialize(initialize(1)), Ok(None));
+    assert_eq!(states.initialize(initialize(1), &Requester::CLUSTER), Ok(None));
     let summary = states.summary(&key("a:b")).unwrap();
     assert_eq!((summary.start, summary.finished), (Some(Offset(7)), 1));
     let fenced = StateError::FencedStateEpoch { requested: 0, current: 1 };
-    assert_eq!(states.initialize(initialize(0)), Err(fenced));
+    assert_eq!(states.initialize(initialize(0), &Requester::CLUSTER), Err(fenced));
 }
 
 #[test]
 fn states_with_dead_letters_are_found_until_these_are_written() {
     let mut states = ShareStates::default();
-    states.initialize(initialize(1)).unwrap();
-    states.initialize(InitializeState { key: key("other"), ..initialize(1) }).unwrap();
+    states.initialize(initialize(1), &Requester::CLUSTER).unwrap();
+    states.initialize(InitializeState { key: key("other"), ..initialize(1) }, &Requester::CLUSTER).unwrap();
     assert_eq!(states.with_dead_letters(), []);
     states.write(write(1, 0, 5, vec![batch(5, 6, DeliveryState::Archiving)])).unwrap();
     let found = states.with_dead_letters();
@@ -52,41 +62,45 @@ fn states_with_dead_letters_are_found_until_these_are_written() {
 #[test]
 fn a_state_with_a_pending_dead_letter_is_neither_reset_nor_deleted() {
     let mut states = ShareStates::default();
-    states.initialize(initialize(1)).unwrap();
+    states.initialize(initialize(1), &Requester::CLUSTER).unwrap();
     states.write(write(1, 0, 5, vec![batch(5, 5, DeliveryState::Archiving)])).unwrap();
-    assert_eq!(states.initialize(initialize(2)), Err(StateError::DeadLettersPending));
+    assert_eq!(states.initialize(initialize(2), &Requester::CLUSTER), Err(StateError::DeadLettersPending));
     assert_eq!(states.delete(&key("a:b")), Err(StateError::DeadLettersPending));
     states.write(write(1, 0, 5, vec![batch(5, 5, DeliveryState::Available)])).unwrap();
-    assert!(states.initialize(initialize(2)).unwrap().is_some());
+    assert!(states.initialize(initialize(2), &Requester::CLUSTER).unwrap().is_some());
 }
 
 #[test]
-fn the_memory_of_states_is_limited() {
-    let mut states = ShareStates::default();
-    states.limit_memory(100_000, 40_000);
-    states.initialize(initialize(0)).unwrap();
+fn each_user_has_a_share_of_the_memory_also_after_a_failover() {
+    const MAX: usize = 200_000;
+    let pool = Pool::default();
+    let mut states = ShareStates::new(pool.clone(), MAX);
+    let [eve, ann] = ["User:eve", "User:ann"]
+        .map(|name| Requester { owner: name.parse().unwrap(), class: Class::Ordinary });
+    states.initialize(initialize(0), &eve).unwrap();
     let request = |group: usize| InitializeState { key: key(&group.to_string()), ..initialize(0) };
-    let mut accepted = 0;
-    while states.initialize(request(accepted)).is_ok() {
-        accepted += 1;
-    }
-    assert_eq!((accepted, states.len()), (11, 12));
-    assert_eq!(states.initialize(request(accepted)), Err(StateError::MemoryExhausted));
+    let accepted = (0..100).take_while(|group| states.initialize(request(*group), &eve).is_ok()).count();
+    assert_eq!((accepted, states.len()), (30, 31));
+    let records = states.to_vec();
+    states = ShareStates::new(pool.clone(), MAX);
+    records.into_iter().for_each(|(key, state)| states.replay((key, Some(state))));
+    assert_eq!(states.initialize(request(accepted), &eve), Err(StateError::MemoryExhausted));
     let gaps = |count: i64| (0..count).map(|at| batch(2 * at, 2 * at, DeliveryState::Acknowledged)).collect();
-    let used = states.memory_bytes();
+    let used = pool.used();
     assert_eq!(states.write(write(0, 0, 0, gaps(1_000))), Err(StateError::MemoryExhausted));
     states.write(write(0, 0, 0, gaps(100))).expect("existing states have a reserve");
     states.write(write(0, 0, 200, Vec::new())).unwrap();
-    assert_eq!(states.memory_bytes(), used);
-    assert_eq!(states.initialize(request(0)), Ok(None));
+    assert_eq!(pool.used(), used);
+    assert_eq!(states.initialize(request(0), &eve), Ok(None));
     states.delete(&key("7")).unwrap();
-    assert!(states.initialize(request(accepted)).is_ok());
+    assert!(states.initialize(request(accepted), &eve).is_ok());
+    assert!((100..105).all(|group| states.initialize(request(group), &ann).is_ok()));
 }
 
 #[test]
 fn a_new_leader_fences_the_former_one() {
     let mut states = ShareStates::default();
-    states.initialize(initialize(0)).unwrap();
+    states.initialize(initialize(0), &Requester::CLUSTER).unwrap();
     let read = |leader| ReadState { key: key("a:b"), leader_epoch: leader };
     let (state, record) = states.read(read(Some(LeaderEpoch(5)))).unwrap();
     assert!(record.is_some() && state.unwrap().leader_epoch == Some(LeaderEpoch(5)));
@@ -100,14 +114,14 @@ fn a_new_leader_fences_the_former_one() {
 #[test]
 fn the_start_offset_never_decreases_within_a_state_epoch() {
     let mut states = ShareStates::default();
-    states.initialize(initialize(0)).unwrap();
+    states.initialize(initialize(0), &Requester::CLUSTER).unwrap();
     states.write(write(0, 1, 10, Vec::new())).unwrap();
     states.write(write(0, 1, 5, vec![batch(5, 12, DeliveryState::Available)])).unwrap();
     let (state, _) = states.read(ReadState { key: key("a:b"), leader_epoch: None }).unwrap();
     let state = state.unwrap();
     assert_eq!(state.start, Some(Offset(10)));
     assert_eq!(state.batches, [batch(10, 12, DeliveryState::Available)]);
-    states.initialize(initialize(1)).unwrap();
+    states.initialize(initialize(1), &Requester::CLUSTER).unwrap();
     assert_eq!(states.summary(&key("a:b")).unwrap().start, Some(Offset(0)), "a reset moves it back");
 }
 
@@ -116,7 +130,7 @@ fn the_start_offset_never_decreases_within_a_state_epoch() {
 fn a_delayed_write_does_not_undo_an_acknowledgement() {
     let (available, accepted) = (DeliveryState::Available, DeliveryState::Acknowledged);
     let mut states = ShareStates::default();
-    states.initialize(initialize(0)).unwrap();
+    states.initialize(initialize(0), &Requester::CLUSTER).unwrap();
     states.write(write(0, 1, 0, vec![batch(0, 0, available), batch(1, 5, accepted)])).unwrap();
     states.write(write(0, 1, 0, vec![batch(0, 5, available)])).unwrap();
     assert_eq!(states.summary(&key("a:b")).unwrap().finished, 5);
@@ -125,7 +139,7 @@ fn a_delayed_write_does_not_undo_an_acknowledgement() {
 #[test]
 fn states_of_deleted_topics_are_removed() {
     let mut states = ShareStates::default();
-    states.initialize(initialize(0)).unwrap();
+    states.initialize(initialize(0), &Requester::CLUSTER).unwrap();
     assert_eq!(states.delete_topics(|_| false), []);
     assert_eq!(states.delete_topics(|id| id == TopicId(Uuid::nil())), [(key("a:b"), None)]);
     assert!(states.is_empty());
@@ -134,7 +148,7 @@ fn states_of_deleted_topics_are_removed() {
 #[test]
 fn malformed_batches_are_rejected() {
     let mut states = ShareStates::default();
-    states.initialize(initialize(0)).unwrap();
+    states.initialize(initialize(0), &Requester::CLUSTER).unwrap();
     let state = DeliveryState::Acknowledged;
     for batches in [
         vec![batch(5, 4, state)],

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use access::quota::QuotaKey;
 use common::{Offset, TopicId};
 use http_api::topics::RestoreTopicRequest;
 use kafka_wire::{
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario, sleep_ms};
 
 use crate::{
+    quotas::{all_client_ids, set_quota},
     support::{
         BrokerFixture,
         groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
@@ -96,6 +98,63 @@ fn rejected_records_become_dead_letters_and_can_be_sent_back() {
             (&json!(3), &json!("b"))
         );
         broker.stop().await;
+    });
+}
+
+#[test]
+fn a_lease_covers_only_its_own_records_even_after_a_restart() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let request = json!({"topics": ["orders"], "maxWaitMs": 20_000, "maxRecords": 1});
+        let polled = post_to_group(&broker, "poll", request).await;
+        let lease = polled["lease"].as_str().unwrap();
+        broker.stop().await;
+        let broker = start(cluster).await;
+        let (_, positions) = lease.split_once('/').unwrap();
+        for forged in [lease.replace(":0-0:", ":0-2:"), format!("{}/{positions}", uuid::Uuid::nil().simple())]
+        {
+            let response =
+                broker.post("/api/v1/groups/g/ack", &json!({"lease": forged, "reject": true})).await;
+            let problem: Value = response.json().unwrap();
+            assert_eq!(problem["refused"][0]["reason"], "notLeased", "{problem}");
+        }
+        let late = post_to_group(&broker, "ack", json!({"lease": lease, "reject": true})).await;
+        assert_eq!(late["acknowledged"], 1);
+        assert_eq!(dead_letters(&broker, 1).await[0]["value"], "a");
+    });
+}
+
+/// Waits until the dead letters of a group are blocked for a reason that contains this text.
+pub(crate) async fn wait_until_blocked(broker: &BrokerFixture, group: &str, reason: &str) {
+    eventually("the dead letters are blocked", async || {
+        let blocked: Value = broker.get("/api/v1/storage/blocked-groups").await.json().unwrap();
+        blocked[group].as_str().is_some_and(|text| text.contains(reason))
+    })
+    .await;
+}
+
+#[test]
+fn dead_letters_and_redrives_count_against_the_quotas_of_the_reader() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let (clients, bytes, partitions) =
+            (all_client_ids(), QuotaKey::ProducerByteRate, QuotaKey::ControllerMutationRate);
+        for key in [bytes, partitions] {
+            set_quota(cluster, &clients, key, Some(0.001)).await;
+        }
+        assert_eq!(reject_next(&broker).await, 3);
+        wait_until_blocked(&broker, "g", "producer_byte_rate").await;
+        dead_letters(&broker, 1).await;
+        let sent = post_to_group(&broker, "redrive", json!({"dryRun": false})).await;
+        assert_eq!(sent["deadLetters"][0]["problem"]["code"], "QUOTA_EXCEEDED", "{sent}");
+        set_quota(cluster, &clients, bytes, None).await;
+        dead_letters(&broker, 3).await;
+
+        let poll = json!({"topics": ["orders"], "maxWaitMs": 20_000});
+        let polled: Value = broker.post("/api/v1/groups/h/poll", &poll).await.json().unwrap();
+        broker.post("/api/v1/groups/h/ack", &json!({"lease": polled["lease"], "reject": true})).await;
+        wait_until_blocked(&broker, "h", "controller_mutation_rate").await;
+        assert!(find_topic(cluster, "dlq.h").await.is_none());
     });
 }
 

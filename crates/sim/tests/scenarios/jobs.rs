@@ -138,6 +138,26 @@ fn releasing_or_extending_a_lease_finishes_no_job() {
 }
 
 #[test]
+fn lists_with_several_pages_are_complete() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        let names: Vec<String> = (0..1_001).map(|number| format!("q{number:04}")).collect();
+        let schedules = "/api/v1/queues/q0000/schedules";
+        for name in &names {
+            body(&broker.put(&format!("/api/v1/queues/{name}"), b"{}".to_vec()).await);
+            let schedule = br#"{"everyMs": 86400000, "body": 1}"#;
+            body(&broker.put(&format!("{schedules}/{name}"), schedule.to_vec()).await);
+        }
+        for path in ["/api/v1/queues", schedules] {
+            let list = body(&broker.get(path).await);
+            let listed: Vec<&str> =
+                list.as_array().unwrap().iter().map(|it| it["name"].as_str().unwrap()).collect();
+            assert_eq!(listed, names, "{path}");
+        }
+    });
+}
+
+#[test]
 fn only_requests_that_enqueue_suggest_creating_a_queue() {
     scenario(async |cluster| {
         let broker = BrokerFixture::start(cluster, &[]).await;

@@ -553,25 +553,25 @@ fn an_unsupported_api_versions_request_returns_the_supported_versions() {
 }
 
 #[test]
-fn connections_above_the_limit_are_closed() {
+fn a_connection_above_the_limit_replaces_the_idlest_one() {
     scenario(async |cluster| {
-        let broker = start(cluster, &["max.connections.per.ip=3"]).await;
+        let broker = start(cluster, &["max.connections.per.ip=4"]).await;
         let metadata = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-        let connect = async || {
-            let mut client = Client::new(&broker).await;
-            client.send(1, 9, &metadata).await;
-            (!client.is_closed().await).then_some(client)
-        };
-        let mut open = Vec::new();
-        // The broker may still count connections that were closed just before.
-        eventually("three connections are open", async || {
-            open.extend(connect().await);
-            open.len() == 3
-        })
-        .await;
-        assert!(Client::new(&broker).await.is_closed().await);
-        drop(open.pop());
-        eventually("another connection is possible", async || connect().await.is_some()).await;
+        let mut working = Client::new(&broker).await;
+        working.call(9, &metadata).await;
+        let mut silent = Vec::new();
+        for _ in 0..20 {
+            silent.push(Client::new(&broker).await);
+        }
+        let mut newcomer = Client::new(&broker).await;
+        newcomer.call(9, &metadata).await;
+        working.call(9, &metadata).await;
+        // The two working connections leave room for two others.
+        let closing = Stopwatch::start();
+        for client in &mut silent[..18] {
+            assert!(client.is_closed().await);
+        }
+        closing.assert_ms(0..=1_000);
     });
 }
 

@@ -111,7 +111,8 @@ fn idle_transactional_ids_block_neither_ids_nor_groups() {
         commit(&mut client, "new", 0).await;
         let metric = scrape(&broker).await;
         assert!(metric("dmq_transactional_ids_evicted_total") > 100.0);
-        assert!(metric("dmq_transaction_memory_bytes") <= metric("dmq_transaction_memory_max_bytes"));
+        let pool = |name: &str| metric(&format!("dmq_pool_{name}{{pool=\"transactional_ids\"}}"));
+        assert!(pool("bytes") <= pool("max_bytes"));
         broker.stop().await;
     });
 }
@@ -122,7 +123,7 @@ fn share_states_without_a_group_are_limited_and_make_room() {
         let broker = start_coordinator(cluster, LITTLE_MEMORY).await;
         produce_batch(&mut Client::new(&broker).await, batch(&["v"])).await;
         post_to_group(&broker, "poll", json!({"topics": ["orders"], "maxWaitMs": 5_000})).await;
-        let used = async || scrape(&broker).await("dmq_share_state_memory_bytes");
+        let used = async || scrape(&broker).await("dmq_pool_bytes{pool=\"share_states\"}");
         let of_real_group = used().await;
         assert!(of_real_group > 0.0);
         let topic_id = id_of_topic(cluster, "orders").await;

@@ -16,6 +16,7 @@ use serde_json::json;
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{
+    BrokerFixture,
     kafka::{Client, batch, fetch_request, produce_request, start},
     metadata::PUSH_MS,
 };
@@ -24,12 +25,12 @@ use crate::support::{
 const RATE: f64 = 20_000.0;
 const RECORD_BYTES: usize = 30_000;
 
-fn all_client_ids() -> QuotaEntity {
+pub(crate) fn all_client_ids() -> QuotaEntity {
     QuotaEntity { client_id: Some(QuotaTarget::Default), ..QuotaEntity::default() }
 }
 
 /// Changes a quota, and waits until the broker knows it.
-async fn set_quota(cluster: &SimCluster, entity: &QuotaEntity, key: QuotaKey, value: Option<f64>) {
+pub(crate) async fn set_quota(cluster: &SimCluster, entity: &QuotaEntity, key: QuotaKey, value: Option<f64>) {
     let limits = [(key, value.map(|value| QuotaValue::new(value).unwrap()))].into();
     cluster.call(api::alter_quotas(&AlterQuotasRequest { entity: entity.clone(), limits })).await;
     sleep_ms(PUSH_MS).await;
@@ -135,6 +136,24 @@ fn connections_of_an_address_are_limited() {
         set_quota(cluster, &address, QuotaKey::ConnectionCreationRate, None).await;
         eventually("the quota does not apply anymore", async || !is_refused().await && !is_refused().await)
             .await;
+    });
+}
+
+#[test]
+fn rest_connections_of_an_address_are_limited() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &[]).await;
+        let address =
+            QuotaEntity { ip: Some(cluster.client_address().to_string().into()), ..QuotaEntity::default() };
+        set_quota(cluster, &address, QuotaKey::ConnectionCreationRate, Some(0.01)).await;
+        let path = "/api/v1/topics/orders/partitions/0/records?offset=earliest";
+        assert_eq!(broker.get(path).await.status, 200);
+        let on_new_connection = async |path: &str| BrokerFixture::of(cluster, 101).get(path).await;
+        check_refusal(async || on_new_connection(path).await).await;
+        assert_eq!(broker.get(path).await.status, 200, "an open connection counts once");
+        for path in ["/livez", "/metrics"] {
+            assert_eq!(on_new_connection(path).await.status, 200, "{path}");
+        }
     });
 }
 

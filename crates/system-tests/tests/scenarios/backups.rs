@@ -505,6 +505,8 @@ async fn jobs_and_keys_of_a_lost_cluster_are_restored() {
     let store = new.client().call(&api::kv::snapshot()).await.unwrap();
     let keys = store.keys.iter().filter(|it| !it.key.starts_with("_restores/"));
     let keys: Vec<_> = keys.map(|it| (&*it.key, it.value.get(), it.ttl_ms)).collect();
+    let owner_of = |key: &str| store.keys.iter().find(|it| it.key == key).unwrap().owner.as_ref().unwrap();
+    assert_eq!(owner_of("app/db"), owner_of("app/mode"), "a restored key returns to the share of its writer");
     assert_eq!(keys, [("app/cache", "1", Some(3_600_000)), ("app/db", "1", None), ("app/mode", "2", None)]);
     let token = new.client().call(&api::kv::add("later", 1)).await.unwrap().revision;
     assert!(token.0 > last_token.0 + 1_000_000, "the old cluster can have continued for a while");

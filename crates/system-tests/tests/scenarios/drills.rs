@@ -194,6 +194,13 @@ async fn soak() {
     assert_passes("soak", 1, &["--brokers", "4", "--seconds", "20"], Storage::Sqlite).await;
 }
 
+// Other tests load the machine, so only the long form checks the latency: it has no options.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn noisy_neighbor() {
+    let args = ["--seconds", "9", "--ignore-latency", "--raft-profile", "remote"];
+    assert_passes("noisy-neighbor", 1, &args, Storage::Sqlite).await;
+}
+
 // Counters and registers of the key-value store are exact in a cluster with five nodes. All drills
 // without records check them. The database does not affect the number of nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

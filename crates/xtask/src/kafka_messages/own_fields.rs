@@ -34,6 +34,69 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
         r#"{"name": "Owner", "type": "string", "versions": "1+", "taggedVersions": "1+", "tag": 1000,
             "ignorable": true}"#,
     ),
+    // The user whose share of the memory an entry uses: `Owner::to_digest`.
+    (
+        "OffsetCommitValue",
+        "OffsetCommitValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "4+", "taggedVersions": "4+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "GroupMetadataValue",
+        "MemberMetadata",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "4+", "taggedVersions": "4+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "ConsumerGroupMemberMetadataValue",
+        "ConsumerGroupMemberMetadataValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "ConsumerGroupRegularExpressionValue",
+        "ConsumerGroupRegularExpressionValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "ShareGroupMemberMetadataValue",
+        "ShareGroupMemberMetadataValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "ShareGroupStatePartitionMetadataValue",
+        "ShareGroupStatePartitionMetadataValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "ShareSnapshotValue",
+        "ShareSnapshotValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "InitializeShareGroupStateRequest",
+        "InitializeShareGroupStateRequest",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    // Whether that user can use the reserve of administrators.
+    (
+        "InitializeShareGroupStateRequest",
+        "InitializeShareGroupStateRequest",
+        r#"{"name": "IsAdministrator", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 1001,
+            "ignorable": true}"#,
+    ),
+    // Kafka has the expiry only in version 1, which has no tagged fields for the owner.
+    (
+        "OffsetCommitValue",
+        "OffsetCommitValue",
+        r#"{"name": "ExpireTimestampMs", "type": "int64", "versions": "4+", "taggedVersions": "4+", "tag": 1001,
+            "default": -1, "ignorable": true}"#,
+    ),
     // The last use of the newest transactional id that the partition has evicted.
     (
         "TransactionLogValue",
@@ -73,6 +136,25 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
             {"name": "ProducerEpoch", "type": "int16", "versions": "1+"},
             {"name": "Committed", "type": "bool", "versions": "1+"},
             {"name": "TransactionVersion", "type": "int16", "versions": "1+"}]}"#,
+    ),
+    // The key of a share partition's leases, and the owner of its dead letters.
+    (
+        "ShareSnapshotValue",
+        "ShareSnapshotValue",
+        r#"{"name": "LeaderData", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 1001,
+            "ignorable": true}"#,
+    ),
+    (
+        "WriteShareGroupStateRequest",
+        "PartitionData",
+        r#"{"name": "LeaderData", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 1001,
+            "ignorable": true}"#,
+    ),
+    (
+        "ReadShareGroupStateResponse",
+        "PartitionResult",
+        r#"{"name": "LeaderData", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 1001,
+            "ignorable": true}"#,
     ),
 ];
 

@@ -234,8 +234,14 @@ impl Quorum {
 impl QuorumState {
     pub(crate) fn apply(&mut self, command: Command) -> AppliedCommand {
         self.index += 1;
-        let proposal =
-            Proposal { time_ms: 0, author: "test".into(), principal: None, request_id: None, command };
+        let proposal = Proposal {
+            time_ms: 0,
+            author: "test".into(),
+            principal: None,
+            sender: None,
+            request_id: None,
+            command,
+        };
         let applied = self.metadata.apply(MetadataVersion(self.index), &proposal);
         self.deltas.push(&applied.changes);
         for change in &applied.changes {

@@ -29,7 +29,7 @@ use crate::{
 
 /// Prints the topics, settings, users and ACLs of the cluster.
 pub(crate) async fn export(connection: &ConnectionArgs) -> Result<(), Failure> {
-    let image = connection.client()?.call(&api::latest_cluster()).await?;
+    let image = without_owners(connection.client()?.call(&api::latest_cluster()).await?);
     connection.output.emit(&ClusterDocument::of(&image))
 }
 
@@ -57,7 +57,7 @@ impl ApplyArgs {
         let text = read(&file).map_err(|error| invalid(error.to_string()))?;
         let document = ClusterDocument::parse(&text).map_err(invalid)?;
         let client = connection.client()?;
-        let image = client.call(&api::latest_cluster()).await?;
+        let image = without_owners(client.call(&api::latest_cluster()).await?);
         let plan = Plan::new(&document, &image, self.prune);
         connection.output.emit(&plan)?;
         if !plan.conflicts.is_empty() {
@@ -178,4 +178,12 @@ async fn alter_acls(acls: &ListDifference<AclBinding>, client: &MetadataClient) 
         client.call(&api::alter_acls(&request)).await?;
     }
     Ok(())
+}
+
+/// Removes the owners of dead letters, which are stored with the settings of groups.
+fn without_owners(mut image: http_api::ClusterImage) -> http_api::ClusterImage {
+    for configs in image.group_configs.values_mut() {
+        configs.remove(settings::group_config::DEAD_LETTER_OWNER);
+    }
+    image
 }

@@ -45,12 +45,16 @@ pub(crate) struct RunArgs {
     /// rebalance-storm: number of members that join, leave, crash or restart [default: 16]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100_000))]
     churns: Option<u32>,
-    /// soak: duration in seconds [default: 30]
+    /// soak, noisy-neighbor: duration in seconds [default: 30]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     seconds: Option<u32>,
     /// soak: seed of the random faults [default: random]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
+    /// noisy-neighbor: report the latency under attack, but do not fail because of it. Use it on a
+    /// slow or busy machine
+    #[arg(long)]
+    ignore_latency: bool,
     /// upgrade: the `dmq` binary of the earlier release
     #[arg(long, value_name = "PATH", required_if_eq("drill", "upgrade"))]
     old: Option<PathBuf>,
@@ -117,8 +121,17 @@ impl RunArgs {
                 "--kills and --churns are only valid for rebalance-storm; use --times",
             ));
         }
-        if self.drill != Drill::Soak && (self.seconds.is_some() || self.seed.is_some()) {
-            return Err(Failure::usage("--seconds and --seed are only valid for soak"));
+        if self.drill != Drill::Soak && self.seed.is_some() {
+            return Err(Failure::usage("--seed is only valid for soak"));
+        }
+        if !matches!(self.drill, Drill::Soak | Drill::NoisyNeighbor) && self.seconds.is_some() {
+            return Err(Failure::usage("--seconds is only valid for soak and noisy-neighbor"));
+        }
+        if self.drill != Drill::NoisyNeighbor && self.ignore_latency {
+            return Err(Failure::usage("--ignore-latency is only valid for noisy-neighbor"));
+        }
+        if self.drill == Drill::NoisyNeighbor && self.times > 1 {
+            return Err(Failure::usage("noisy-neighbor fills the pools of its cluster once; use --seconds"));
         }
         if self.drill != Drill::Upgrade && self.old.is_some() {
             return Err(Failure::usage("--old and --downgrade are only valid for upgrade"));
@@ -130,7 +143,9 @@ impl RunArgs {
         options.storm.churns = self.churns.map_or(options.storm.churns, count);
         if let Some(seconds) = self.seconds {
             options.soak.duration = Duration::from_secs(seconds.into());
+            options.neighbor.duration = options.soak.duration;
         }
+        options.neighbor.checks_latency = !self.ignore_latency;
         options.shows_outages = self.record_times;
         options.upgrade.downgrade = self.downgrade;
         options.soak.seed = self.seed.unwrap_or_else(|| fastrand::u64(..));

@@ -40,6 +40,9 @@ impl Render for Report {
             self.writes.unknown
         )?;
         render_records(&self.records, out)?;
+        for (name, value) in &self.figures {
+            writeln!(out, "{name}: {value}")?;
+        }
         for (name, check) in &self.checks {
             let mark = if check.failed == 0 { "ok  " } else { "FAIL" };
             writeln!(out, "  {mark} {name} ({} of {})", check.passed, check.passed + check.failed)?;

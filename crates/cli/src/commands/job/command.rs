@@ -11,7 +11,10 @@ use common::TopicName;
 use explain::text::count;
 use http_api::{
     ErrorCode,
-    queues::{JobState, JobsQuery, PatchJobRequest, PutJobQuery, PutQueueRequest, PutScheduleRequest},
+    queues::{
+        JOBS_MAX, JobList, JobState, JobsQuery, PatchJobRequest, PutJobQuery, PutQueueRequest,
+        PutScheduleRequest,
+    },
     records::{JsonBytes, RequestedFormat},
 };
 use metadata_client::{
@@ -263,10 +266,9 @@ impl JobCommand {
                 watch.emit(output, fetch).await
             }
             Self::Jobs { queue, state, limit, watch } => {
-                let query = JobsQuery { state: state.map(JobState::from), limit: Some(limit), after: None };
-                let (mut brokers, call) = (None, queues::jobs(&queue, &query));
+                let (mut brokers, state) = (None, state.map(JobState::from));
                 let fetch =
-                    async || Brokers::find_and_call(&mut brokers, connection, &call).await.map(JobTable);
+                    async || list_jobs(&mut brokers, connection, &queue, state, limit).await.map(JobTable);
                 watch.emit(output, fetch).await
             }
             Self::Describe { queue, id } => {
@@ -396,6 +398,27 @@ impl ScheduleArgs {
             say!("replaced schedule `{name}`");
         }
         connection.output.emit(&ScheduleTable(vec![schedule]))
+    }
+}
+
+/// Reads the first `limit` jobs of a queue, in as many pages as necessary.
+async fn list_jobs(
+    brokers: &mut Option<Brokers>,
+    connection: &ConnectionArgs,
+    queue: &str,
+    state: Option<JobState>,
+    limit: usize,
+) -> Result<JobList, Failure> {
+    let mut list = JobList { jobs: Vec::new(), next: None };
+    loop {
+        let missing = limit.saturating_sub(list.jobs.len());
+        let query = JobsQuery { state, limit: Some(missing.min(JOBS_MAX)), after: list.next };
+        let page = Brokers::find_and_call(brokers, connection, &queues::jobs(queue, &query)).await?;
+        list.jobs.extend(page.jobs);
+        list.next = page.next;
+        if list.next.is_none() || list.jobs.len() >= limit {
+            return Ok(list);
+        }
     }
 }
 

@@ -25,7 +25,11 @@ impl Render for QueueTable {
         for queue in &self.0 {
             let dead = queue.dead.to_string();
             table.row([
-                if queue.paused { format!("{} (paused)", queue.name) } else { queue.name.clone() },
+                if queue.paused || queue.pause_reason.is_some() {
+                    format!("{} (paused)", queue.name)
+                } else {
+                    queue.name.clone()
+                },
                 queue.ready.to_string(),
                 queue.scheduled.to_string(),
                 queue.taken.to_string(),
@@ -35,8 +39,13 @@ impl Render for QueueTable {
                 or_dash(queue.ready_since.map(utc_or_number)),
             ]);
         }
-        table.write(out)
+        table.write(out)?;
+        self.0.iter().try_for_each(|queue| write_pause(out, &queue.name, queue.pause_reason.as_deref()))
     }
+}
+
+fn write_pause(out: &mut dyn Write, name: &str, reason: Option<&str>) -> io::Result<()> {
+    reason.map_or(Ok(()), |reason| writeln!(out, "`{}` is paused: {reason}", name.escape_debug()))
 }
 
 /// The jobs of a queue.
@@ -165,7 +174,7 @@ pub(super) struct ScheduleTable(pub(super) Vec<ScheduleInfo>);
 
 impl Render for ScheduleTable {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut table = Table::new(["SCHEDULE", "TIMES", "NEXT"]);
+        let mut table = Table::new(["SCHEDULE", "TIMES", "NEXT", "OWNER"]);
         for schedule in &self.0 {
             let interval = schedule.every_ms.map(|ms| match ms % 1_000 {
                 0 => format!("every {} s", ms / 1_000),
@@ -174,10 +183,16 @@ impl Render for ScheduleTable {
             table.row([
                 schedule.name.clone(),
                 or_dash(schedule.cron.clone().or(interval)),
-                utc_or_number(schedule.next_at),
+                if schedule.pause_reason.is_some() {
+                    highlighted("paused".to_owned())
+                } else {
+                    utc_or_number(schedule.next_at)
+                },
+                or_dash(schedule.owner.as_ref()),
             ]);
         }
-        table.write(out)
+        table.write(out)?;
+        self.0.iter().try_for_each(|it| write_pause(out, &it.name, it.pause_reason.as_deref()))
     }
 }
 
@@ -207,15 +222,18 @@ mod tests {
     }
 
     #[test]
-    fn intervals_are_not_rounded() {
+    fn schedules_show_exact_intervals_and_the_reason_for_a_pause() {
         let schedule = |every_ms| ScheduleInfo {
             name: "report".to_owned(),
             every_ms: Some(every_ms),
             cron: None,
             next_at: 0,
+            owner: None,
+            pause_reason: (every_ms == 1_500).then(|| "the owner was deleted".to_owned()),
         };
         let table = text(Format::Table, &ScheduleTable(vec![schedule(1_500), schedule(60_000)]));
         assert!(table.contains("every 1500 ms") && table.contains("every 60 s"), "{table}");
+        assert!(table.ends_with("`report` is paused: the owner was deleted\n"), "{table}");
     }
 
     #[test]

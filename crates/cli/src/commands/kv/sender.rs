@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use common::BrokerStatus;
-use http_api::{BrokerInfo, Retry};
+use http_api::{BrokerInfo, ErrorCode, Retry};
 use metadata_client::{Call, CallError, HttpClient, MetadataClient, api};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
@@ -64,13 +64,17 @@ impl KvSender {
     /// Sends a request and retries it if a process does not respond. This is safe because every
     /// request has an idempotency key.
     pub(super) async fn call<T: DeserializeOwned>(&self, call: &Call<T>) -> Result<T, Failure> {
-        let deadline = Instant::now() + self.retry_time;
+        let mut deadline = Instant::now() + self.retry_time;
         loop {
             let Some(url) = fastrand::choice(&self.urls) else {
                 return Ok(self.client.call(call).await?);
             };
             match call.send(&self.http, url).await {
                 Ok(response) => return Ok(response),
+                Err(CallError::Problem(problem)) if problem.code == ErrorCode::QuotaExceeded => {
+                    sleep(Duration::from_secs(problem.retry_after_seconds().unwrap_or(1))).await;
+                    deadline = Instant::now() + self.retry_time;
+                }
                 Err(error) if may_retry(&error) && Instant::now() < deadline => sleep(RETRY_PAUSE).await,
                 Err(error) => return Err(error.into()),
             }

@@ -1,6 +1,6 @@
 //! Records of groups that use the consumer protocol (KIP-848).
 
-use common::TopicId;
+use common::{TopicId, pool::Owner};
 use coordinator::{
     api::{Protocol, TopicPartitions},
     records::{
@@ -46,6 +46,7 @@ impl Value for ConsumerGroupMemberMetadataValue {
             rebalance_timeout_ms: self.rebalance_timeout_ms,
             server_assignor: self.server_assignor,
             classic_member_metadata: self.classic_member_metadata.map(classic),
+            owner_digest: self.owner.to_digest(),
         }
     }
 
@@ -65,6 +66,7 @@ impl Value for ConsumerGroupMemberMetadataValue {
             rebalance_timeout_ms: value.rebalance_timeout_ms,
             server_assignor: value.server_assignor,
             classic_member_metadata: value.classic_member_metadata.map(classic),
+            owner: Owner::from_digest(value.owner_digest),
         }
     }
 }
@@ -148,10 +150,20 @@ impl Value for RegularExpressionValue {
     type Key = wire::ConsumerGroupRegularExpressionKey;
 
     fn into_wire(self) -> WireValue<Self> {
-        WireValue::<Self> { topics: self.topics, version: self.version, timestamp: self.timestamp_ms }
+        WireValue::<Self> {
+            topics: self.topics,
+            version: self.version,
+            timestamp: self.timestamp_ms,
+            owner_digest: self.owner.to_digest(),
+        }
     }
 
     fn from_wire(value: WireValue<Self>) -> Self {
-        Self { topics: value.topics, version: value.version, timestamp_ms: value.timestamp }
+        Self {
+            topics: value.topics,
+            version: value.version,
+            timestamp_ms: value.timestamp,
+            owner: Owner::from_digest(value.owner_digest),
+        }
     }
 }

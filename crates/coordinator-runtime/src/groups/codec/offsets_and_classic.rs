@@ -1,14 +1,17 @@
 //! Offset records, and records of groups that use the classic protocol.
 
-use common::{Offset, TopicId};
+use common::{Offset, TopicId, pool::Owner};
 use coordinator::records::{GroupMetadataMember, GroupMetadataValue, OffsetCommitValue};
 use kafka_wire::group_records::{self as wire, group_metadata::MemberMetadata};
 use uuid::Uuid;
 
 use super::{Value, WireValue};
 
-/// The version in which Kafka writes classic groups. Later versions add no data.
+/// The version in which Kafka writes classic groups. It cannot store owners.
 const GROUP_METADATA_VERSION: i16 = 3;
+
+/// The first version of both values that has tagged fields. Kafka reads it since 3.5 (KIP-915).
+const TAGGED_VERSION: i16 = 4;
 
 /// The sentinel for an absent timestamp.
 const NO_TIME: i64 = -1;
@@ -32,6 +35,7 @@ impl Value for Legacy {
             commit_timestamp_ms: value.commit_timestamp,
             expire_timestamp_ms: None,
             topic_id: None,
+            owner: Owner::Cluster,
         })
     }
 }
@@ -39,11 +43,12 @@ impl Value for Legacy {
 impl Value for OffsetCommitValue {
     type Key = wire::OffsetCommitKey;
 
-    /// Only version 1 has an expiry time, and only version 4 has the topic id.
+    /// Kafka reads an expiry time only in version 1, which has neither a topic id nor an owner.
     fn version(&self) -> i16 {
         match (self.expire_timestamp_ms, self.topic_id) {
+            _ if self.owner != Owner::Cluster => TAGGED_VERSION,
             (Some(_), _) => 1,
-            (None, Some(_)) => 4,
+            (None, Some(_)) => TAGGED_VERSION,
             (None, None) => 3,
         }
     }
@@ -56,6 +61,8 @@ impl Value for OffsetCommitValue {
             commit_timestamp: self.commit_timestamp_ms,
             expire_timestamp: self.expire_timestamp_ms.unwrap_or(NO_TIME),
             topic_id: self.topic_id.map_or(Uuid::nil(), |id| id.0),
+            owner_digest: self.owner.to_digest(),
+            expire_timestamp_ms: self.expire_timestamp_ms.unwrap_or(NO_TIME),
         }
     }
 
@@ -65,7 +72,10 @@ impl Value for OffsetCommitValue {
             leader_epoch: value.leader_epoch,
             metadata: value.metadata,
             commit_timestamp_ms: value.commit_timestamp,
-            expire_timestamp_ms: (value.expire_timestamp != NO_TIME).then_some(value.expire_timestamp),
+            expire_timestamp_ms: [value.expire_timestamp, value.expire_timestamp_ms]
+                .into_iter()
+                .find(|ms| *ms != NO_TIME),
+            owner: Owner::from_digest(value.owner_digest),
             topic_id: (!value.topic_id.is_nil()).then_some(TopicId(value.topic_id)),
         }
     }
@@ -75,7 +85,8 @@ impl Value for GroupMetadataValue {
     type Key = wire::GroupMetadataKey;
 
     fn version(&self) -> i16 {
-        GROUP_METADATA_VERSION
+        let has_owners = self.members.iter().any(|member| member.owner != Owner::Cluster);
+        if has_owners { TAGGED_VERSION } else { GROUP_METADATA_VERSION }
     }
 
     fn into_wire(self) -> WireValue<Self> {
@@ -84,6 +95,7 @@ impl Value for GroupMetadataValue {
             group_instance_id: member.group_instance_id.map(|id| id.as_str().to_owned()),
             client_id: member.client_id,
             client_host: member.client_host,
+            owner_digest: member.owner.to_digest(),
             rebalance_timeout: member.rebalance_timeout_ms,
             session_timeout: member.session_timeout_ms,
             subscription: member.subscription,
@@ -111,6 +123,7 @@ impl Value for GroupMetadataValue {
                 given => given,
             },
             session_timeout_ms: member.session_timeout,
+            owner: Owner::from_digest(member.owner_digest),
             subscription: member.subscription,
             assignment: member.assignment,
         };

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use common::{TopicId, TopicName};
+use common::{TopicId, TopicName, pool::Owner};
 use coordinator::{
     api::TopicPartitions,
     share_records::{
         ShareCurrentAssignment, ShareGroupChange, ShareGroupEpoch, ShareMemberMetadata, ShareRecord,
-        SharedTopic,
+        SharedTopic, SharedTopics,
     },
 };
 use kafka_wire::{
@@ -51,7 +51,7 @@ pub(super) fn encode(record: ShareRecord) -> Result<EncodedRecord, EncodeError> 
 
 /// Encodes the partitions that may have state. Partitions that were added to a topic count as
 /// initializing, and the others as initialized, because their leaders initialize them on demand.
-fn encode_states(group_id: String, topics: Option<Vec<SharedTopic>>) -> Result<EncodedRecord, EncodeError> {
+fn encode_states(group_id: String, topics: Option<SharedTopics>) -> Result<EncodedRecord, EncodeError> {
     let info = |topic: &SharedTopic, partitions: Vec<i32>| states::TopicPartitionsInfo {
         topic_id: topic.topic_id.0,
         topic_name: topic.name.as_str().to_owned(),
@@ -61,11 +61,12 @@ fn encode_states(group_id: String, topics: Option<Vec<SharedTopic>>) -> Result<E
         let partitions = topic.partitions.iter().filter(|id| topic.added.binary_search(id).is_err());
         info(topic, partitions.copied().collect())
     };
-    let value = topics.map(|topics| {
+    let value = topics.map(|SharedTopics { topics, owner }| {
         let grown = topics.iter().filter(|topic| !topic.added.is_empty());
         let value = wire::ShareGroupStatePartitionMetadataValue {
             initialized_topics: topics.iter().map(first).collect(),
             initializing_topics: grown.map(|topic| info(topic, topic.added.clone())).collect(),
+            owner_digest: owner.to_digest(),
             ..Default::default()
         };
         value.to_bytes(0)
@@ -106,7 +107,7 @@ pub(super) fn decode(kind: i16, key: &Bytes, value: Option<&Bytes>) -> Result<Sh
     Ok(ShareRecord { group_id: group_id.into(), change })
 }
 
-fn decode_states(value: &Bytes) -> Result<Vec<SharedTopic>, RecordError> {
+fn decode_states(value: &Bytes) -> Result<SharedTopics, RecordError> {
     let value = wire::ShareGroupStatePartitionMetadataValue::from_bytes(value)?;
     let mut topics: BTreeMap<TopicId, SharedTopic> = BTreeMap::new();
     for topic in value.initialized_topics.into_iter().chain(value.initializing_topics) {
@@ -114,7 +115,7 @@ fn decode_states(value: &Bytes) -> Result<Vec<SharedTopic>, RecordError> {
         let none = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };
         topics.entry(topic_id).or_insert(none).extend(&topic.partitions);
     }
-    Ok(topics.into_values().collect())
+    Ok(SharedTopics { topics: topics.into_values().collect(), owner: Owner::from_digest(value.owner_digest) })
 }
 
 /// The epoch of a target assignment. Its timestamp is not stored.
@@ -132,6 +133,7 @@ impl Value for ShareMemberMetadata {
             client_id: self.client_id,
             client_host: self.client_host,
             subscribed_topic_names: self.subscribed_topic_names,
+            owner_digest: self.owner.to_digest(),
         }
     }
 
@@ -141,6 +143,7 @@ impl Value for ShareMemberMetadata {
             client_id: value.client_id,
             client_host: value.client_host,
             subscribed_topic_names: value.subscribed_topic_names,
+            owner: Owner::from_digest(value.owner_digest),
         }
     }
 }
@@ -236,6 +239,7 @@ mod tests {
             client_id: "client".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
             subscribed_topic_names: vec!["orders".to_owned()],
+            owner: Owner::Digest(7),
         };
         let current = ShareCurrentAssignment {
             member_epoch: 3,
@@ -248,12 +252,10 @@ mod tests {
             ShareGroupChange::TargetEpoch(Some(3)),
             ShareGroupChange::Target("m".into(), Some(partitions)),
             ShareGroupChange::Current("m".into(), Some(current)),
-            ShareGroupChange::States(Some(vec![SharedTopic {
-                topic_id,
-                name,
-                partitions: vec![0, 1, 2],
-                added: vec![1, 2],
-            }])),
+            ShareGroupChange::States(Some(SharedTopics {
+                owner: Owner::Digest(8),
+                topics: vec![SharedTopic { topic_id, name, partitions: vec![0, 1, 2], added: vec![1, 2] }],
+            })),
             ShareGroupChange::Member("m".into(), None),
             ShareGroupChange::States(None),
         ];

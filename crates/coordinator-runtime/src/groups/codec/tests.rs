@@ -1,7 +1,7 @@
 //! Tests that every record can be decoded again.
 
 use bytes::Bytes;
-use common::{Offset, TopicId, TopicName};
+use common::{Offset, TopicId, TopicName, pool::Owner};
 use coordinator::{
     GroupId, Record,
     api::{Protocol, TopicPartitions},
@@ -15,7 +15,7 @@ fn topic() -> TopicPartitions {
     TopicPartitions { topic_id: TopicId(Uuid::from_u128(7)), partitions: vec![0, 3] }
 }
 
-fn offset(expire_timestamp_ms: Option<i64>, topic_id: Option<TopicId>) -> Record {
+fn offset(expire_timestamp_ms: Option<i64>, topic_id: Option<TopicId>, owner: Owner) -> Record {
     Record::OffsetCommit {
         group_id: "g".into(),
         topic: TopicName::new("orders").unwrap(),
@@ -27,11 +27,12 @@ fn offset(expire_timestamp_ms: Option<i64>, topic_id: Option<TopicId>) -> Record
             commit_timestamp_ms: 1_700_000_000_123,
             expire_timestamp_ms,
             topic_id,
+            owner,
         }),
     }
 }
 
-fn group() -> Record {
+fn group(owner: Owner) -> Record {
     let member = GroupMetadataMember {
         member_id: "m".into(),
         group_instance_id: Some("i".into()),
@@ -41,6 +42,7 @@ fn group() -> Record {
         session_timeout_ms: 45_000,
         subscription: Bytes::from_static(b"s"),
         assignment: Bytes::from_static(b"a"),
+        owner,
     };
     let value = GroupMetadataValue {
         protocol_type: "consumer".into(),
@@ -67,6 +69,7 @@ fn member(classic: bool) -> Record {
         rebalance_timeout_ms: 9,
         server_assignor: Some("uniform".into()),
         classic_member_metadata,
+        owner: Owner::Digest(-7),
     };
     Record::ConsumerGroupMemberMetadata { group_id: "g".into(), member_id: "m".into(), value: Some(value) }
 }
@@ -80,7 +83,12 @@ fn consumer_group_records() -> Vec<Record> {
         assigned_partitions: vec![topic()],
         partitions_pending_revocation: vec![],
     };
-    let expression = RegularExpressionValue { topics: vec!["orders".into()], version: 9, timestamp_ms: 10 };
+    let expression = RegularExpressionValue {
+        topics: vec!["orders".into()],
+        version: 9,
+        timestamp_ms: 10,
+        owner: Owner::Digest(7),
+    };
     vec![
         Record::ConsumerGroupMetadata {
             group_id: group_id.clone(),
@@ -112,10 +120,13 @@ fn consumer_group_records() -> Vec<Record> {
 #[test]
 fn encoded_records_can_be_decoded() {
     let mut records = vec![
-        offset(None, None),
-        offset(None, Some(TopicId(Uuid::from_u128(7)))),
-        offset(Some(5), None),
-        group(),
+        offset(None, None, Owner::Cluster),
+        offset(None, Some(TopicId(Uuid::from_u128(7))), Owner::Cluster),
+        offset(Some(5), None, Owner::Cluster),
+        offset(Some(5), None, Owner::Digest(7)),
+        offset(None, None, Owner::Digest(7)),
+        group(Owner::Cluster),
+        group(Owner::Digest(7)),
         member(false),
         member(true),
     ];
@@ -130,7 +141,14 @@ fn encoded_records_can_be_decoded() {
 fn records_of_newer_brokers_are_distinguished_from_damaged_ones() {
     assert_eq!(decode(&[0, 99, 1], None), Err(RecordError::Unknown(99)));
     assert_eq!(decode(&[0], None), Err(RecordError::NoKey));
-    let (key, _) = encode(group()).unwrap();
+    let (key, _) = encode(group(Owner::Cluster)).unwrap();
     assert!(decode(&key, Some(&[0, 77])).unwrap_err().is_from_newer_broker());
     assert!(!decode(&key, Some(&[0, 3, 1])).unwrap_err().is_from_newer_broker());
+}
+
+#[test]
+fn the_owner_of_an_offset_takes_eleven_bytes() {
+    let size = |owner| encode(offset(None, Some(topic().topic_id), owner)).unwrap().1.unwrap().len();
+    let long_name = format!("User:{}", "x".repeat(500)).parse().unwrap();
+    assert_eq!(size(long_name) - size(Owner::Cluster), 11);
 }

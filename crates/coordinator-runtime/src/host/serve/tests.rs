@@ -71,7 +71,8 @@ fn ask(
     guard: Option<TransactionGuard>,
 ) -> PendingReply {
     let (reply_to, reply) = oneshot::channel();
-    requests.try_send(Command::Request { request: request.into(), guard, reply_to }).unwrap();
+    let request = (common::pool::Requester::CLUSTER, request.into());
+    requests.try_send(Command::Request { request, guard, reply_to, places: None }).unwrap();
     reply
 }
 

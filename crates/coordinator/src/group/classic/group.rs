@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::pool::Charge;
+
 use super::{member::Member, protocols::Protocols};
-use crate::{
-    GroupError, GroupId, GroupState, InstanceId, MemberId, MemoryBudget, Now, Token,
-    memory::{self, MemoryShare},
-};
+use crate::{GroupError, GroupId, GroupState, InstanceId, MemberId, Now, Token, memory};
 
 /// A group that uses the classic protocol, or a group that only has offsets.
 #[derive(Debug)]
@@ -29,7 +28,7 @@ pub(crate) struct ClassicGroup {
     pub(in crate::group) static_members: BTreeMap<InstanceId, MemberId>,
     /// Members that have to join again with the id that they received (KIP-394). Each has a session
     /// timer; none is in `members`.
-    pub(in crate::group) pending_members: BTreeMap<MemberId, MemoryShare>,
+    pub(in crate::group) pending_members: BTreeMap<MemberId, Charge>,
     /// The protocols that the members support.
     pub(in crate::group) protocols: Protocols,
     /// Members that have joined and wait for the others. Only in `Preparing`.
@@ -45,7 +44,7 @@ pub(crate) struct ClassicGroup {
     /// Whether a static member received a new id since the last record was written.
     pub(in crate::group) has_unwritten_ids: bool,
     /// The memory used by the group, excluding its members. Call `update_memory` after a change.
-    pub(in crate::group) memory: MemoryShare,
+    pub(in crate::group) memory: Charge,
 }
 
 /// The phase of a classic group.
@@ -70,8 +69,8 @@ pub(in crate::group) struct InitialDelay {
 }
 
 impl ClassicGroup {
-    /// Creates a group without members.
-    pub(crate) fn new(id: GroupId, since_unix_ms: i64, budget: &MemoryBudget) -> Self {
+    /// Creates a group without members, whose size is added to `memory`.
+    pub(crate) fn new(id: GroupId, since_unix_ms: i64, memory: Charge) -> Self {
         let mut group = Self {
             id,
             phase: Phase::Empty,
@@ -90,7 +89,7 @@ impl ClassicGroup {
             subscribed_topics: None,
             is_stored: false,
             has_unwritten_ids: false,
-            memory: MemoryShare::new(budget, 0),
+            memory,
         };
         group.update_memory();
         group
@@ -109,8 +108,8 @@ impl ClassicGroup {
 
     fn measure_own_memory(&self) -> usize {
         let names = [&self.protocol_type, &self.protocol_name].into_iter().flatten().map(String::len);
-        let topics = memory::of_names(self.subscribed_topics.iter().flatten());
-        memory::GROUP_BYTES + self.id.as_str().len() + names.sum::<usize>() + topics
+        let maps = if self.protocol_type.is_some() { memory::MEMBER_MAPS_BYTES } else { 0 };
+        memory::GROUP_BYTES + self.id.as_str().len() + names.sum::<usize>() + maps
     }
 
     pub(crate) fn state(&self) -> GroupState {

@@ -8,7 +8,7 @@ use crate::{
     GroupError, MemberId, Reply, Token,
     api::{JoinGroup, JoinRejection, JoinedGeneration, JoinedMember},
     context::{Context, new_member_id},
-    memory::{MemoryShare, of_pending_member},
+    memory::of_pending_member,
     timers::Timer,
 };
 
@@ -43,10 +43,7 @@ impl ClassicGroup {
             return Err(GroupError::GroupMaxSizeReached { max });
         }
         let known = self.members.get(returning.unwrap_or(&request.member_id));
-        match Member::growth(known, request) {
-            0 => Ok(()),
-            more => ctx.check_memory(more),
-        }
+        Member::check_memory(ctx, known, request)
     }
 
     /// Whether the member can join without exceeding `group.max.size`. During a rebalance, only
@@ -67,8 +64,8 @@ impl ClassicGroup {
         match instance_id.and_then(|id| self.static_members.get(id)).cloned() {
             Some(replaced) => self.replace_static_member(ctx, token, request, &replaced, member_id),
             None if instance_id.is_none() && request.require_known_member_id => {
-                let share = MemoryShare::new(ctx.memory, of_pending_member(member_id.as_str()));
-                self.pending_members.insert(member_id.clone(), share);
+                let charge = ctx.memory.charge(of_pending_member(member_id.as_str()));
+                self.pending_members.insert(member_id.clone(), charge);
                 ctx.restart_session(&self.id, &member_id, request.session_timeout_ms);
                 reject_join(ctx, token, member_id, GroupError::MemberIdRequired);
             }
@@ -120,7 +117,7 @@ impl ClassicGroup {
             self.static_members.insert(instance_id.clone(), member_id.clone());
             self.has_unwritten_ids = true;
         }
-        let member = Member::new(request, ctx.memory);
+        let member = Member::new(request, ctx.memory.charge(0));
         self.protocols.add(&member);
         self.members.insert(member_id.clone(), member);
         self.leader.get_or_insert_with(|| member_id.clone());
@@ -145,7 +142,7 @@ impl ClassicGroup {
             member.rebalance_timeout_ms = request.rebalance_timeout_ms;
             member.client_id = request.client_id;
             member.client_host = request.client_host;
-            member.update_memory();
+            member.update_memory_for(ctx);
             self.protocols.add(member);
             let timeout_ms =
                 if member.is_new { NEW_MEMBER_JOIN_TIMEOUT_MS } else { member.session_timeout_ms };

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use common::pool::Charge;
 
 use crate::{
-    InstanceId, MemoryBudget,
+    GroupError, InstanceId,
     api::{JoinGroup, Protocol},
-    memory::{self, MemoryShare},
+    context::Context,
+    memory,
 };
 
 /// A member of a classic group.
@@ -26,11 +28,11 @@ pub(in crate::group) struct Member {
     /// not know its id and cannot send heartbeats.
     pub(in crate::group) is_new: bool,
     /// The memory used by the member. Call `update_memory` after a change.
-    pub(in crate::group) memory: MemoryShare,
+    pub(in crate::group) memory: Charge,
 }
 
 impl Member {
-    pub(in crate::group) fn new(request: JoinGroup, budget: &MemoryBudget) -> Self {
+    pub(in crate::group) fn new(request: JoinGroup, memory: Charge) -> Self {
         let mut member = Self {
             instance_id: request.group_instance_id,
             client_id: request.client_id,
@@ -40,7 +42,7 @@ impl Member {
             protocols: distinct(request.protocols),
             assignment: Bytes::new(),
             is_new: true,
-            memory: MemoryShare::new(budget, 0),
+            memory,
         };
         member.update_memory();
         member
@@ -50,19 +52,38 @@ impl Member {
         self.memory.resize(self.measure_memory());
     }
 
-    pub(in crate::group) fn measure_memory(&self) -> usize {
-        let instance_id = self.instance_id.as_ref().map_or("", InstanceId::as_str);
-        let ids = [self.client_id.as_str(), self.client_host.as_str(), instance_id];
-        memory::of_classic_member(ids, &self.protocols, self.assignment.len())
+    /// Updates the memory after a request has changed the member. If it has grown, the requester
+    /// takes it over.
+    pub(super) fn update_memory_for(&mut self, ctx: &Context<'_>) {
+        let bytes = self.measure_memory();
+        if bytes > self.memory.bytes() {
+            self.memory.transfer(&ctx.memory.owner());
+        }
+        self.memory.resize(bytes);
     }
 
-    /// The additional memory that a member needs after this join. `known` is its current state.
-    pub(super) fn growth(known: Option<&Self>, request: &JoinGroup) -> usize {
+    pub(in crate::group) fn measure_memory(&self) -> usize {
+        self.measure_with(self.assignment.len())
+    }
+
+    /// The memory of the member with an assignment of this size.
+    pub(super) fn measure_with(&self, assignment_bytes: usize) -> usize {
+        let instance_id = self.instance_id.as_ref().map_or("", InstanceId::as_str);
+        let ids = [self.client_id.as_str(), self.client_host.as_str(), instance_id];
+        memory::of_classic_member(ids, &self.protocols, assignment_bytes)
+    }
+
+    /// Checks that there is memory for a member after this join. `known` is its current state.
+    pub(super) fn check_memory(
+        ctx: &Context<'_>,
+        known: Option<&Self>,
+        request: &JoinGroup,
+    ) -> Result<(), GroupError> {
         let instance_id = request.group_instance_id.as_ref().map_or("", InstanceId::as_str);
         let ids = [request.client_id.as_str(), request.client_host.as_str(), instance_id];
         let assignment_bytes = known.map_or(0, |member| member.assignment.len());
         let needed = memory::of_classic_member(ids, &request.protocols, assignment_bytes);
-        needed.saturating_sub(known.map_or(0, |member| member.memory.bytes()))
+        ctx.claim(known.map(|member| (member.memory.owner(), member.memory.bytes())), needed).map(drop)
     }
 
     /// Returns the metadata for a protocol. Empty if the member does not support it.

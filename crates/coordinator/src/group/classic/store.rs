@@ -8,15 +8,16 @@
 //! written before the members receive them, in a record without a leader. Otherwise the next
 //! coordinator would fence these members because of their previous ids, and a fenced client stops.
 
+use common::pool::{Owner, Pool};
+
 use super::{
     group::{ClassicGroup, Phase},
     member::Member,
 };
 use crate::{
-    GroupId, MemoryBudget, Record,
+    GroupId, Record,
     api::Protocol,
     context::Context,
-    memory::MemoryShare,
     records::{GroupMetadataMember, GroupMetadataValue},
     sizes,
 };
@@ -60,6 +61,7 @@ impl ClassicGroup {
             session_timeout_ms: member.session_timeout_ms,
             subscription: member.metadata(protocol),
             assignment: member.assignment.clone(),
+            owner: member.memory.owner().clone(),
         });
         GroupMetadataValue {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
@@ -72,8 +74,8 @@ impl ClassicGroup {
     }
 
     /// Restores a group from its record, which contains only the selected protocol of each member.
-    pub(crate) fn from_value(id: GroupId, value: GroupMetadataValue, budget: &MemoryBudget) -> Self {
-        let mut group = Self::new(id, value.current_state_timestamp_ms, budget);
+    pub(crate) fn from_value(id: GroupId, value: GroupMetadataValue, pool: &Pool) -> Self {
+        let mut group = Self::new(id, value.current_state_timestamp_ms, pool.charge(&Owner::Cluster, 0));
         group.phase = if value.members.is_empty() { Phase::Empty } else { Phase::Stable };
         group.protocol_type = Some(value.protocol_type).filter(|protocol_type| !protocol_type.is_empty());
         group.generation_id = value.generation;
@@ -90,7 +92,7 @@ impl ClassicGroup {
                 protocols: vec![Protocol { name, metadata: stored.subscription }],
                 assignment: stored.assignment,
                 is_new: false,
-                memory: MemoryShare::new(budget, 0),
+                memory: pool.charge(&stored.owner, 0),
             };
             member.update_memory();
             if let Some(instance_id) = &member.instance_id {

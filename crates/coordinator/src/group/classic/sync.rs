@@ -64,15 +64,13 @@ impl ClassicGroup {
     /// Stores the assignments of the generation. Members without one get an empty assignment.
     fn assign(&mut self, ctx: &mut Context<'_>, assignments: Vec<(MemberId, Bytes)>) {
         let mut assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect();
-        let (mut before, mut after) = (0, 0);
-        for (member_id, member) in &mut self.members {
-            before += member.memory.bytes();
-            member.assignment = assignments.remove(member_id).unwrap_or_default();
-            member.update_memory();
-            after += member.memory.bytes();
+        let has_memory = self.check_assignments(ctx, &assignments);
+        if has_memory.is_ok() {
+            for (member_id, member) in &mut self.members {
+                member.assignment = assignments.remove(member_id).unwrap_or_default();
+                member.update_memory_for(ctx);
+            }
         }
-        // The new assignments are already included in the memory usage.
-        let has_memory = if after > before { ctx.check_memory(0) } else { Ok(()) };
         let has_room = has_memory.and_then(|()| ctx.config.check_record(sizes::of_group(&self.to_value())));
         if let Err(error) = has_room {
             return self.reject_assignment(ctx, &error);
@@ -84,6 +82,26 @@ impl ClassicGroup {
             let synced = self.synced(&member_id);
             ctx.reply(token, Reply::SyncGroup(Ok(synced)));
         }
+    }
+
+    /// Checks that the leader has room for the assignments. It takes over the members that grow.
+    fn check_assignments(
+        &self,
+        ctx: &Context<'_>,
+        assignments: &BTreeMap<MemberId, Bytes>,
+    ) -> Result<(), GroupError> {
+        let leader = ctx.memory.owner();
+        let (mut before, mut after) = (0, 0);
+        for (member_id, member) in &self.members {
+            let bytes = member.measure_with(assignments.get(member_id).map_or(0, Bytes::len));
+            if *member.memory.owner() == leader {
+                before += member.memory.bytes();
+                after += bytes;
+            } else if bytes > member.memory.bytes() {
+                after += bytes;
+            }
+        }
+        if after > before { ctx.check_memory(after - before) } else { Ok(()) }
     }
 
     /// Rejects assignments that exceed the record size limit or the memory limit. As in Kafka, all

@@ -20,7 +20,7 @@ use crate::{
     },
     context::{Context, new_member_id},
     embedded::{encode_assignment, known_partitions},
-    memory::{MemoryShare, of_pending_member},
+    memory::of_pending_member,
     records::ClassicMemberMetadata,
     sizes,
     timers::Timer,
@@ -38,8 +38,8 @@ impl ConsumerGroup {
         let reject = |error| JoinRejection { error, member_id: MemberId::default() };
         let metadata = self.check_join(ctx, request, &member_id).map_err(reject)?;
         if is_new && request.group_instance_id.is_none() && request.require_known_member_id {
-            let share = MemoryShare::new(ctx.memory, of_pending_member(member_id.as_str()));
-            self.pending_members.insert(member_id.clone(), share);
+            let charge = ctx.memory.charge(of_pending_member(member_id.as_str()));
+            self.pending_members.insert(member_id.clone(), charge);
             ctx.restart_session(&self.id, &member_id, request.session_timeout_ms);
             return Err(JoinRejection { error: GroupError::MemberIdRequired, member_id });
         }

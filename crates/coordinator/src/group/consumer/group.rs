@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::TopicId;
+use common::{
+    TopicId,
+    pool::{Charge, Charges},
+};
 
 use super::{
     member::{Member, MemberState},
     subscriptions::Subscriptions,
 };
 use crate::{
-    GroupError, GroupId, GroupState, InstanceId, MemberId, MemoryBudget,
-    assignment::Assignment,
-    memory::{CONSUMER_GROUP_BYTES, MemoryShare},
+    GroupError, GroupId, GroupState, InstanceId, MemberId, assignment::Assignment,
+    memory::CONSUMER_GROUP_BYTES,
 };
 
 /// A group that uses the consumer protocol.
@@ -29,7 +31,7 @@ pub(crate) struct ConsumerGroup {
     pub(in crate::group) members: BTreeMap<MemberId, Member>,
     /// Classic members that have to rejoin with the id they were given (KIP-394). Each has a
     /// session timer.
-    pub(super) pending_members: BTreeMap<MemberId, MemoryShare>,
+    pub(super) pending_members: BTreeMap<MemberId, Charge>,
     /// The members that have an instance id.
     pub(super) static_members: BTreeMap<InstanceId, MemberId>,
     /// The target assignment of each member. Each partition is in at most one target assignment.
@@ -38,7 +40,7 @@ pub(crate) struct ConsumerGroup {
     /// to revoke it.
     pub(super) owners: BTreeMap<(TopicId, i32), MemberId>,
     /// Whether the target assignment is outdated. Only true within the step that converts the group
-    /// from or to the classic protocol.
+    /// from or to the classic protocol, and while a larger assignment waits for memory.
     pub(super) needs_new_target: bool,
     /// The subscriptions of the members.
     pub(super) subscriptions: Subscriptions,
@@ -49,14 +51,19 @@ pub(crate) struct ConsumerGroup {
     pub(super) since_unix_ms: i64,
     /// The state that `since_unix_ms` refers to.
     pub(super) known_state: GroupState,
-    /// The memory used by the group, excluding `pending_members`.
-    pub(super) memory: MemoryShare,
+    /// The number of partitions in the last target assignment, which an overdrawn group cannot
+    /// exceed. `None` after a request has been admitted for more.
+    pub(super) assigned_partitions: Option<usize>,
+    /// The memory of the group itself.
+    pub(in crate::group) memory: Charge,
+    /// The memory of the members and the regular expressions.
+    pub(super) parts: Charges,
 }
 
 impl ConsumerGroup {
-    /// Creates a group without members.
-    pub(crate) fn new(id: GroupId, since_unix_ms: i64, budget: &MemoryBudget) -> Self {
-        let memory = MemoryShare::new(budget, CONSUMER_GROUP_BYTES + id.as_str().len());
+    /// Creates a group without members, whose size is added to `memory`.
+    pub(crate) fn new(id: GroupId, since_unix_ms: i64, mut memory: Charge) -> Self {
+        memory.resize(CONSUMER_GROUP_BYTES + id.as_str().len());
         Self {
             id,
             epoch: 0,
@@ -72,6 +79,8 @@ impl ConsumerGroup {
             raised_ms: None,
             since_unix_ms,
             known_state: GroupState::Empty,
+            assigned_partitions: None,
+            parts: Charges::new(memory.pool()),
             memory,
         }
     }

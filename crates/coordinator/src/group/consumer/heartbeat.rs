@@ -220,9 +220,12 @@ impl ConsumerGroup {
             known.subscribed_topic_names == metadata.subscribed_topic_names
                 && known.subscribed_topic_regex == metadata.subscribed_topic_regex
         });
-        let growth = of_consumer_metadata(&metadata).saturating_sub(known.map_or(0, of_consumer_metadata));
-        if growth > 0 || !is_same_subscription {
-            ctx.check_memory(growth)?;
+        let before = known.map(|known| (&known.owner, of_consumer_metadata(known)));
+        metadata.owner = ctx.claim(before, of_consumer_metadata(&metadata))?;
+        if !is_same_subscription {
+            ctx.check_memory(0)?;
+            metadata.owner = ctx.memory.owner();
+            self.assigned_partitions = None;
         }
         self.write_metadata(ctx, member_id, metadata);
         Ok(!is_same_subscription)

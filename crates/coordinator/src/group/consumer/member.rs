@@ -122,6 +122,7 @@ pub(super) fn no_metadata() -> ConsumerGroupMemberMetadataValue {
         rebalance_timeout_ms: -1,
         server_assignor: None,
         classic_member_metadata: None,
+        owner: common::pool::Owner::Cluster,
     }
 }
 

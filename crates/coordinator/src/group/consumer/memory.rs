@@ -1,5 +1,7 @@
 //! The memory usage of a consumer group. Like the group itself, it changes only through records.
 
+use common::pool::Owner;
+
 use super::{group::ConsumerGroup, member::Member};
 use crate::{
     MemberId, Record,
@@ -38,23 +40,28 @@ impl Part {
 }
 
 impl ConsumerGroup {
-    /// The memory used by a part of the group, or 0 if that part does not exist.
-    pub(super) fn measure(&self, part: &Part) -> usize {
+    /// The owner and the memory of a part of the group. After compaction, a target assignment can
+    /// be replayed before its member.
+    pub(super) fn measure(&self, part: &Part) -> Option<(Owner, usize)> {
         match part {
             Part::Member(member_id) => {
-                let member = self.members.get(member_id).map_or(0, Member::measure_memory);
-                member + self.targets.get(member_id).map_or(0, memory::of_assignment)
+                let target = self.targets.get(member_id).map_or(0, memory::of_assignment);
+                Some(self.members.get(member_id).map_or((Owner::Cluster, target), |member| {
+                    (member.metadata.owner.clone(), member.measure_memory(member_id, target) + target)
+                }))
             }
             Part::Expression(expression) => {
                 let resolved = self.subscriptions.resolved.get(expression);
-                resolved.map_or(0, |value| of_expression(expression, value))
+                resolved.map(|value| (value.owner.clone(), of_expression(expression, value)))
             }
         }
     }
 
     /// Computes the group's memory usage from its current state.
     pub(crate) fn measure_memory(&self) -> usize {
-        let members = self.members.values().map(Member::measure_memory);
+        let members = self.members.iter().map(|(member_id, member)| {
+            member.measure_memory(member_id, self.targets.get(member_id).map_or(0, memory::of_assignment))
+        });
         let targets = self.targets.values().map(memory::of_assignment);
         let resolved = self.subscriptions.resolved.iter();
         let expressions = resolved.map(|(expression, value)| of_expression(expression, value));
@@ -65,10 +72,12 @@ impl ConsumerGroup {
 }
 
 impl Member {
-    fn measure_memory(&self) -> usize {
+    /// The current assignment counts as at least the target, so reaching it needs no more memory.
+    fn measure_memory(&self, member_id: &MemberId, target_bytes: usize) -> usize {
         let assignments = [&self.current.assigned, &self.current.revoking];
         memory::of_consumer_metadata(&self.metadata)
-            + assignments.into_iter().map(memory::of_assignment).sum::<usize>()
+            + memory::of_member_id(member_id)
+            + assignments.into_iter().map(memory::of_assignment).sum::<usize>().max(target_bytes)
     }
 }
 

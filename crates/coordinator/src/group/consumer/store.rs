@@ -41,10 +41,10 @@ impl ConsumerGroup {
     /// order.
     pub(crate) fn apply(&mut self, record: Record) {
         let part = Part::of(&record);
-        let before = part.as_ref().map_or(0, |part| self.measure(part));
+        let before = part.as_ref().and_then(|part| self.measure(part));
         self.change(record);
-        let after = part.as_ref().map_or(0, |part| self.measure(part));
-        self.memory.replace(before, after);
+        let after = part.as_ref().and_then(|part| self.measure(part));
+        self.parts.replace(before, after);
     }
 
     fn change(&mut self, record: Record) {

@@ -105,6 +105,7 @@ impl Subscriptions {
         topics: &Topics,
         all: bool,
         now_unix_ms: i64,
+        owner_of: impl Fn(&str) -> common::pool::Owner,
     ) -> Vec<(String, RegularExpressionValue)> {
         let mut changed = Vec::new();
         for expression in self.expressions.keys() {
@@ -127,7 +128,9 @@ impl Subscriptions {
             let named: Vec<String> = named.map(str::to_owned).collect();
             if known.is_none_or(|known| known.topics != named) || is_filtered != filtered.is_some() {
                 let version = if is_filtered { FILTERED } else { 0 };
-                let value = RegularExpressionValue { topics: named, version, timestamp_ms: now_unix_ms };
+                let owner = owner_of(expression);
+                let value =
+                    RegularExpressionValue { topics: named, version, timestamp_ms: now_unix_ms, owner };
                 changed.push((expression.clone(), value));
             }
         }

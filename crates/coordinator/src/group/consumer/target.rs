@@ -37,10 +37,17 @@ impl ConsumerGroup {
 
     /// Bumps the group epoch and computes a new target assignment, if necessary.
     pub(super) fn update_target(&mut self, ctx: &mut Context<'_>, cause: TargetChange) {
-        self.needs_new_target = false;
-        let has_new_matches = self.refresh_expressions(ctx, cause == TargetChange::Topics);
+        let was_outdated = std::mem::take(&mut self.needs_new_target);
+        let owners = self.members.values().map(|member| &member.metadata.owner);
+        let partitions_max = self.assigned_partitions.filter(|_| ctx.defers_growth(owners));
+        let resolves_all = cause == TargetChange::Topics && partitions_max.is_none();
+        let has_new_matches = self.refresh_expressions(ctx, resolves_all);
+        if partitions_max.is_some_and(|max| self.count_subscribed_partitions(ctx.topics) > max) {
+            self.needs_new_target = true;
+            return;
+        }
         let metadata_hash = self.subscriptions.hash(ctx.topics);
-        let is_new = self.epoch == 0 || self.assignment_epoch < self.epoch;
+        let is_new = was_outdated || self.epoch == 0 || self.assignment_epoch < self.epoch;
         if cause == TargetChange::Members || has_new_matches || metadata_hash != self.metadata_hash || is_new
         {
             let value = ConsumerGroupMetadataValue { epoch: self.epoch.saturating_add(1), metadata_hash };
@@ -49,6 +56,16 @@ impl ConsumerGroup {
             self.raised_ms = Some(ctx.now.monotonic_ms);
             self.assign(ctx);
         }
+        self.note_assigned_partitions();
+    }
+
+    fn count_subscribed_partitions(&self, topics: &Topics) -> usize {
+        let subscribed = self.subscriptions.topics(topics).into_values();
+        subscribed.map(|topic| usize::try_from(topic.partitions).unwrap_or(0)).sum()
+    }
+
+    pub(super) fn note_assigned_partitions(&mut self) {
+        self.assigned_partitions = Some(self.targets.values().map(|target| target.iter().count()).sum());
     }
 
     fn refresh_expressions(&mut self, ctx: &mut Context<'_>, all: bool) -> bool {
@@ -56,7 +73,12 @@ impl ConsumerGroup {
             let group_id = self.id.clone();
             self.write(ctx, Record::ConsumerGroupRegularExpression { group_id, expression, value: None });
         }
-        let changed = self.subscriptions.resolve(ctx.topics, all, ctx.now.unix_ms);
+        let owner_of = |expression: &str| {
+            let mut members = self.members.values().map(|member| &member.metadata);
+            let subscriber = members.find(|it| it.subscribed_topic_regex.as_deref() == Some(expression));
+            subscriber.map(|metadata| metadata.owner.clone()).unwrap_or_default()
+        };
+        let changed = self.subscriptions.resolve(ctx.topics, all, ctx.now.unix_ms, owner_of);
         let has_changed = !changed.is_empty();
         for (expression, value) in changed {
             let (group_id, value) = (self.id.clone(), Some(value));

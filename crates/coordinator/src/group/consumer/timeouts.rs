@@ -41,6 +41,7 @@ impl ConsumerGroup {
         }
         self.since_unix_ms = ctx.now.unix_ms;
         self.known_state = self.state();
+        self.note_assigned_partitions();
     }
 
     /// Handles topic changes.

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use common::pool::{Charge, Charges, Owner};
+
 use crate::{
-    GroupError, GroupId, GroupState, GroupType, MemberId, MemoryBudget, Now,
+    GroupError, GroupId, GroupState, GroupType, MemberId, Now,
     api::{GroupDescription, ListedGroup, ShareGroupDescription, ShareMemberDescription},
     assignment::Assignment,
-    memory::{self, CONSUMER_GROUP_BYTES, MemoryShare},
+    memory::{self, CONSUMER_GROUP_BYTES},
     share_records::{ShareMemberMetadata, SharedTopic},
 };
 
@@ -21,12 +23,20 @@ pub(crate) struct ShareGroup {
     pub(super) targets: BTreeMap<MemberId, Assignment>,
     /// The partitions that may have state in `__share_group_state`, sorted by topic id.
     pub(super) states: Vec<SharedTopic>,
+    /// The user who has last added to `states`.
+    pub(super) states_owner: Owner,
     /// The time at which this coordinator last bumped the epoch, on the monotonic clock in ms.
     pub(super) raised_ms: Option<i64>,
     pub(super) since_unix_ms: i64,
     /// When a poll was last reported or the partition list last changed.
     pub(super) used_unix_ms: i64,
-    pub(super) memory: MemoryShare,
+    /// The number of partitions in the last target assignment, which an overdrawn group cannot
+    /// exceed. `None` after a request has been admitted for more.
+    pub(super) assigned_partitions: Option<usize>,
+    /// The memory of the group itself.
+    pub(in crate::group) memory: Charge,
+    /// The memory of the members and of `states`.
+    pub(super) parts: Charges,
 }
 
 /// A member of a share group.
@@ -38,10 +48,19 @@ pub(crate) struct ShareMember {
     pub(super) assigned: Assignment,
 }
 
+impl ShareMember {
+    /// The current assignment counts as at least the target, so reaching it needs no more memory.
+    fn measure_memory(&self, member_id: &MemberId, target_bytes: usize) -> usize {
+        memory::of_share_member(&self.metadata)
+            + memory::of_member_id(member_id)
+            + memory::of_assignment(&self.assigned).max(target_bytes)
+    }
+}
+
 impl ShareGroup {
-    /// Creates a group without members.
-    pub(crate) fn new(id: GroupId, since_unix_ms: i64, budget: &MemoryBudget) -> Self {
-        let memory = MemoryShare::new(budget, CONSUMER_GROUP_BYTES + id.as_str().len());
+    /// Creates a group without members, whose size is added to `memory`.
+    pub(crate) fn new(id: GroupId, since_unix_ms: i64, mut memory: Charge) -> Self {
+        memory.resize(CONSUMER_GROUP_BYTES + id.as_str().len());
         Self {
             id,
             epoch: 0,
@@ -49,9 +68,12 @@ impl ShareGroup {
             members: BTreeMap::new(),
             targets: BTreeMap::new(),
             states: Vec::new(),
+            states_owner: Owner::Cluster,
             raised_ms: None,
             since_unix_ms,
             used_unix_ms: since_unix_ms,
+            assigned_partitions: None,
+            parts: Charges::new(memory.pool()),
             memory,
         }
     }
@@ -81,6 +103,31 @@ impl ShareGroup {
         &self.states
     }
 
+    /// Whether the list of partitions that may have state contains all of these.
+    pub(crate) fn has_states_of(&self, topic: &SharedTopic) -> bool {
+        let index = self.states.binary_search_by_key(&topic.topic_id, |known| known.topic_id).ok();
+        let known = index.and_then(|index| self.states.get(index));
+        known
+            .is_some_and(|known| topic.partitions.iter().all(|id| known.partitions.binary_search(id).is_ok()))
+    }
+
+    /// The owner of the list of partitions, or else that of a member.
+    pub(in crate::group) fn owner_of_a_part(&self) -> Option<&Owner> {
+        let of_states = (!self.states.is_empty()).then_some(&self.states_owner);
+        of_states.or_else(|| self.members.values().next().map(|member| &member.metadata.owner))
+    }
+
+    /// The owner and the memory of a member with its target assignment, or of `states` for `None`.
+    pub(super) fn measure(&self, part: Option<&MemberId>) -> (Owner, usize) {
+        let Some(member_id) = part else {
+            return (self.states_owner.clone(), self.states.iter().map(memory::of_shared_topic).sum());
+        };
+        let target = self.targets.get(member_id).map_or(0, memory::of_assignment);
+        self.members.get(member_id).map_or((Owner::Cluster, target), |member| {
+            (member.metadata.owner.clone(), member.measure_memory(member_id, target) + target)
+        })
+    }
+
     /// Always fails: only the other group types have committed offsets.
     pub(crate) fn check_offsets(&self) -> Result<(), GroupError> {
         Err(GroupError::GroupIdNotFound)
@@ -88,8 +135,8 @@ impl ShareGroup {
 
     /// Computes the group's memory usage from its current state.
     pub(crate) fn measure_memory(&self) -> usize {
-        let members = self.members.values().map(|member| {
-            memory::of_share_member(&member.metadata) + memory::of_assignment(&member.assigned)
+        let members = self.members.iter().map(|(member_id, member)| {
+            member.measure_memory(member_id, self.targets.get(member_id).map_or(0, memory::of_assignment))
         });
         let targets = self.targets.values().map(memory::of_assignment);
         let states = self.states.iter().map(memory::of_shared_topic);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::TopicId;
+use common::{TopicId, pool::Owner};
 
 use super::{
     assignor::{ShareMemberSpec, assign},
@@ -13,7 +13,7 @@ use crate::{
     api::{MemberUpdate, ShareGroupHeartbeat, ShareGroupHeartbeatReply},
     context::Context,
     memory::of_share_member,
-    share_records::{ShareGroupChange, ShareMemberMetadata, SharedTopic},
+    share_records::{ShareGroupChange, ShareMemberMetadata, SharedTopic, SharedTopics},
     sizes,
     timers::Timer,
 };
@@ -66,6 +66,7 @@ fn describe(before: ShareMemberMetadata, request: &ShareGroupHeartbeat) -> Share
         client_id: request.client_id.clone(),
         client_host: request.client_host.clone(),
         subscribed_topic_names: names.unwrap_or(before.subscribed_topic_names),
+        owner: before.owner,
     }
 }
 
@@ -82,15 +83,18 @@ impl ShareGroup {
         }
         self.check_member(ctx, request)?;
         let known = self.members.get(member_id).map(|member| &member.metadata);
-        let metadata = describe(known.cloned().unwrap_or_default(), request);
+        let mut metadata = describe(known.cloned().unwrap_or_default(), request);
         if known != Some(&metadata) {
-            let before = known.map_or(0, of_share_member);
-            let growth = of_share_member(&metadata).saturating_sub(before);
-            if growth > 0 {
-                ctx.check_memory(growth)?;
-            }
+            let before = known.map(|known| (&known.owner, of_share_member(known)));
+            metadata.owner = ctx.claim(before, of_share_member(&metadata))?;
             let is_same_subscription =
                 known.is_some_and(|known| known.subscribed_topic_names == metadata.subscribed_topic_names);
+            if !is_same_subscription {
+                // Other topics can have more partitions.
+                ctx.check_memory(0)?;
+                metadata.owner = ctx.memory.owner();
+                self.assigned_partitions = None;
+            }
             self.write(ctx, ShareGroupChange::Member(member_id.clone(), Some(metadata)));
             if !is_same_subscription {
                 self.reassign(ctx);
@@ -170,6 +174,7 @@ impl ShareGroup {
     /// the time at which the last member left.
     pub(crate) fn activate(&mut self, ctx: &mut Context<'_>) {
         self.since_unix_ms = ctx.now.unix_ms;
+        self.assigned_partitions = Some(self.targets.values().map(|target| target.iter().count()).sum());
         let members: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in &members {
             self.restart_session(ctx, member_id);
@@ -214,10 +219,16 @@ impl ShareGroup {
 
     /// Increments the epoch and computes the assignments of all members.
     fn reassign(&mut self, ctx: &mut Context<'_>) {
+        let targets = self.compute(ctx.topics);
+        let partitions = targets.iter().map(|target| target.iter().count()).sum();
+        let owners = self.members.values().map(|member| &member.metadata.owner);
+        if self.assigned_partitions.is_some_and(|before| partitions > before) && ctx.defers_growth(owners) {
+            return;
+        }
+        self.assigned_partitions = Some(partitions);
         let epoch = self.epoch.saturating_add(1);
         self.write_epoch(ctx, epoch);
         self.raised_ms = Some(ctx.now.monotonic_ms);
-        let targets = self.compute(ctx.topics);
         let members: Vec<MemberId> = self.members.keys().cloned().collect();
         for (member_id, target) in members.into_iter().zip(targets) {
             if self.targets.get(&member_id) != Some(&target) {
@@ -250,6 +261,12 @@ impl ShareGroup {
         removed: &[TopicId],
     ) {
         self.used_unix_ms = ctx.now.unix_ms;
+        let owner = match ctx.memory.owner() {
+            _ if added.iter().all(|topic| self.has_states_of(topic)) => self.states_owner.clone(),
+            // A timer has found new partitions.
+            Owner::Cluster => self.owner_of_a_part().cloned().unwrap_or_default(),
+            requester => requester,
+        };
         let mut topics: BTreeMap<TopicId, SharedTopic> =
             self.states.iter().map(|topic| (topic.topic_id, topic.clone())).collect();
         for topic in added {
@@ -260,7 +277,7 @@ impl ShareGroup {
         topics.retain(|topic_id, _| !removed.contains(topic_id));
         let topics: Vec<SharedTopic> = topics.into_values().collect();
         if topics != self.states {
-            self.write(ctx, ShareGroupChange::States(Some(topics)));
+            self.write(ctx, ShareGroupChange::States(Some(SharedTopics { topics, owner })));
         }
     }
 

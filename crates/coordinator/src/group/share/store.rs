@@ -6,7 +6,7 @@ use crate::{
     MemberId, Record,
     assignment::Assignment,
     context::Context,
-    share_records::{ShareCurrentAssignment, ShareGroupChange, ShareGroupEpoch, ShareRecord},
+    share_records::{ShareCurrentAssignment, ShareGroupChange, ShareGroupEpoch, ShareRecord, SharedTopics},
 };
 
 impl ShareGroupChange {
@@ -34,6 +34,15 @@ impl ShareGroup {
     /// Applies a record of this group. After compaction, records with different keys can be in any
     /// order.
     pub(crate) fn apply(&mut self, change: ShareGroupChange) {
+        let member_id = match &change {
+            ShareGroupChange::Member(id, _)
+            | ShareGroupChange::Target(id, _)
+            | ShareGroupChange::Current(id, _) => Some(id.clone()),
+            ShareGroupChange::Group(_) | ShareGroupChange::TargetEpoch(_) | ShareGroupChange::States(_) => {
+                None
+            }
+        };
+        let before = self.measure(member_id.as_ref());
         match change {
             ShareGroupChange::Member(member_id, Some(metadata)) => {
                 self.members.entry(member_id).or_default().metadata = metadata;
@@ -60,10 +69,13 @@ impl ShareGroup {
                     member.assigned = Assignment::default();
                 }
             }
-            ShareGroupChange::States(topics) => self.states = topics.unwrap_or_default(),
+            ShareGroupChange::States(value) => {
+                let SharedTopics { topics, owner } = value.unwrap_or_default();
+                (self.states, self.states_owner) = (topics, owner);
+            }
         }
-        let bytes = self.measure_memory();
-        self.memory.resize(bytes);
+        let after = self.measure(member_id.as_ref());
+        self.parts.replace(Some(before), Some(after));
     }
 
     /// Moves a member to its target assignment.

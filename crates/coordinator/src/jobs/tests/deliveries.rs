@@ -22,7 +22,7 @@ fn a_changed_due_time_changes_the_order() {
         .call(ChangeJob { queue: queue(), id: "put".into(), priority: None, start, expires_ms: None })
         .unwrap();
     partition.wait(100);
-    let jobs = partition.call(TakeJobs { is_delivery: true, ..take_request(1, 3, false) }).unwrap();
+    let jobs = partition.call(TakeJobs { deliver_to: target_topic(), ..take_request(1, 3, false) }).unwrap();
     assert_eq!(jobs.iter().max_by_key(|job| job.due).unwrap().id, "put".into());
 }
 
@@ -33,7 +33,7 @@ fn a_retry_blocks_its_key_and_keeps_its_partitions_after_a_failover() {
         let partitions =
             Some(PartitionCounts { delay_topic: 1, target, target_id: TopicId(Uuid::from_u128(id)) });
         let mut jobs = partition
-            .call(TakeJobs { is_delivery: true, partitions, ..take_request(1, jobs_max, false) })
+            .call(TakeJobs { deliver_to: target_topic(), partitions, ..take_request(1, jobs_max, false) })
             .unwrap();
         jobs.sort_by_key(|job| job.due);
         partition.fail(1).unwrap();
@@ -57,7 +57,7 @@ fn a_cancellation_succeeds_only_if_the_record_is_not_delivered() {
     for _ in 0..2 {
         assert_eq!(partition.call(cancel("put")), Ok(()));
     }
-    partition.call(TakeJobs { is_delivery: true, ..take_request(1, 3, false) }).unwrap();
+    partition.call(TakeJobs { deliver_to: target_topic(), ..take_request(1, 3, false) }).unwrap();
     partition.ack(1).unwrap();
     assert!(matches!(partition.call(cancel("other")), Err(JobsError::HasEnded { .. })));
 

@@ -7,7 +7,7 @@ fn indexes(jobs: &Jobs) -> String {
     let queues = jobs.queues.values();
     let queues: Vec<_> =
         queues.map(|it| (&it.jobs, &it.order, &it.ready_since, &it.leases, it.counts)).collect();
-    format!("{queues:?} {:?} {}", jobs.context.timers, jobs.context.budget.used())
+    format!("{queues:?} {:?} {}", jobs.context.timers, jobs.context.memory.pool.used())
 }
 
 #[test]

@@ -146,7 +146,7 @@ impl Process {
             producer,
             // The coordinator's broker sets it for each request that it receives.
             spare_id: ProducerId(-1),
-            owner: "User:a".into(),
+            requester: common::pool::Requester::CLUSTER,
         })
     }
 

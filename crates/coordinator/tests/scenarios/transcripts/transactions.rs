@@ -114,9 +114,15 @@ impl TransactionTranscript {
         if command == "init" {
             let transaction_timeout_ms = words.get("timeout").map_or(60_000, |ms| ms.parse().unwrap());
             let spare_id = self.new_producer_id();
-            let owner = "User:a".into();
-            return InitProducerId { transactional_id, transaction_timeout_ms, producer, spare_id, owner }
-                .into();
+            let requester = common::pool::Requester::CLUSTER;
+            return InitProducerId {
+                transactional_id,
+                transaction_timeout_ms,
+                producer,
+                spare_id,
+                requester,
+            }
+            .into();
         }
         let producer = producer.unwrap();
         let partitions = words.rest().filter_map(words::partition);

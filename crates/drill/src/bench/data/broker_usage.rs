@@ -12,8 +12,9 @@ use runtime::metrics::ProcessMetrics;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use crate::attack::peak_memory_bytes;
+
 const BYTES_PER_MIB: f64 = 1024.0 * 1024.0;
-const KIB_PER_MIB: f64 = 1024.0;
 
 /// The resource usage of the brokers at the start of a measurement.
 pub(in crate::bench) struct UsageSampler {
@@ -67,18 +68,11 @@ impl UsageSampler {
                 cpu_seconds,
                 cpu_percent: 100.0 * cpu_seconds / seconds,
                 memory_mib,
-                peak_mib: peak_mib(*pid).unwrap_or(memory_mib),
+                peak_mib: peak_memory_bytes(*pid).map_or(memory_mib, |bytes| bytes as f64 / BYTES_PER_MIB),
             })
         });
         brokers.collect()
     }
-}
-
-/// The maximum resident memory of a process.
-fn peak_mib(pid: u32) -> Option<f64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    line.split_whitespace().next()?.parse::<f64>().ok().map(|kib| kib / KIB_PER_MIB)
 }
 
 /// The inodes of all listening TCP sockets, by port.

@@ -12,6 +12,7 @@ use std::{
 
 use hdrhistogram::Histogram;
 use http_api::{
+    broker_configs::AlterBrokerConfigsRequest,
     paths,
     queues::{AckJobsRequest, AckJobsResponse, TakeRequest},
 };
@@ -128,6 +129,12 @@ impl JobsBench {
     ) -> Result<Measurement, DrillError> {
         let count = self.delayed;
         progress!("measuring {count} delayed jobs");
+        if cluster.is_some() {
+            // A million jobs do not fit into the default share of one user.
+            let bytes = count.saturating_mul(2_048).max(1 << 30).to_string();
+            let configs = [("group.coordinator.memory.max.bytes".to_owned(), Some(bytes))].into();
+            client.call(&api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await?;
+        }
         let duration_ms = u64::try_from(self.duration.as_millis()).unwrap_or(u64::MAX);
         let first_ms = unix_ms() + 1_000 * (2 + count / ENQUEUED_PER_SECOND);
         let times = DueTimes { first_ms, duration_ms, count };

@@ -220,7 +220,7 @@ impl Server {
         match resource {
             ConfigResource::Topic(topic) => topic.configs.clone(),
             ConfigResource::Brokers(id) => self.image.read(|state| broker_configs(state, *id).clone()),
-            ConfigResource::Group(id) => self.image.read(|state| group_configs(state, id).clone()),
+            ConfigResource::Group(id) => self.image.read(|state| group_configs(state, id)),
         }
     }
 
@@ -359,16 +359,15 @@ impl RequestContext {
         let info =
             altered.map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))?;
         let known =
-            self.server.image.wait_for(|state| (group_configs(state, id) == &info.configs).then_some(()));
+            self.server.image.wait_for(|state| (group_configs(state, id) == info.configs).then_some(()));
         let _ = tokio::time::timeout(super::METADATA_WAIT, known).await;
         Ok(())
     }
 }
 
 /// Returns a group's settings from the cluster metadata.
-fn group_configs<'a>(state: &'a State, id: &str) -> &'a Configs {
-    static NONE: Configs = Configs::new();
-    state.group_configs().get(id).unwrap_or(&NONE)
+fn group_configs(state: &State, id: &str) -> Configs {
+    state.group_configs().get(id).map(settings::group_config::without_owner).unwrap_or_default()
 }
 
 /// The default of this setting depends on the topic's replication factor.

@@ -5,6 +5,7 @@
 //! coordinator of a group and delays each response until its records are committed.
 
 use bytes::Bytes;
+use common::pool::Requester;
 use coordinator::api::Call;
 use coordinator_runtime::CoordinatorError;
 
@@ -28,8 +29,13 @@ impl RequestContext {
         group_id: &str,
         request: C,
     ) -> Result<C::Reply, CoordinatorError> {
-        let reply = self.client.stop.or(self.server.groups.call(group_id, request)).await;
+        let reply = self.client.stop.or(self.server.groups.call(self.requester(), group_id, request)).await;
         reply.unwrap_or(Err(CoordinatorError::NotCoordinator))
+    }
+
+    /// Returns the client as the party that is charged for the state that its request creates.
+    pub(crate) fn requester(&self) -> Requester {
+        Requester { owner: self.client.session.owner(), class: self.client.permissions.budget_class() }
     }
 
     /// Returns the request's client id, truncated to the maximum length.

@@ -26,7 +26,8 @@ impl RequestContext {
         if transactional_id.is_empty() {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        let reply = self.client.stop.or(self.server.transactions.call(transactional_id, request)).await;
+        let call = self.server.transactions.call(self.client.session.owner(), transactional_id, request);
+        let reply = self.client.stop.or(call).await;
         let code = match reply {
             Some(Ok(Ok(reply))) => return Ok(reply),
             Some(Ok(Err(error))) => errors::from_transaction_error(&error),

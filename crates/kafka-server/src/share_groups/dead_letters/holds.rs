@@ -70,13 +70,15 @@ impl GroupPartition {
         self.store_soon();
     }
 
-    /// Stores the deliveries in progress if a lease of this duration can outlast a takeover.
+    /// Stores the key of the leases once, and the deliveries in progress if a lease of this
+    /// duration can outlast a takeover.
     pub(in crate::share_groups) fn store_lease(&self, duration_ms: i64) -> PendingAcknowledgement {
-        if duration_ms <= TAKEOVER_MS || !self.settings().holds_records() {
+        let is_long = duration_ms > TAKEOVER_MS && self.settings().holds_records();
+        let mut state = self.lock();
+        if !is_long && state.leader_data.is_stored {
             return PendingAcknowledgement::Complete(ErrorCode::NONE);
         }
-        let mut state = self.lock();
-        let write = state.records.store_deliveries();
+        let write = if is_long { state.records.store_deliveries() } else { state.records.request_write() };
         let stored = state.wait_for(write);
         drop(state);
         self.store_soon();

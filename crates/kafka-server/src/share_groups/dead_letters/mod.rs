@@ -2,6 +2,7 @@
 //! before they are archived.
 //!
 //! - [`topics`]: a group's dead letter topic, which the broker can create.
+//! - [`owners`]: the users whose permissions and quotas apply.
 //! - [`holds`]: keeps records in the log while they can become dead letters.
 //! - [`source`]: reads the record that a dead letter copies.
 //! - [`letter`]: the content of a dead letter.
@@ -11,6 +12,7 @@
 
 mod holds;
 mod letter;
+mod owners;
 mod pending;
 mod recovery;
 mod source;
@@ -18,5 +20,6 @@ mod topics;
 mod writer;
 
 pub use letter::DeadLetterOrigin;
+pub(crate) use owners::OwnerRules;
 pub use recovery::start_dead_letter_recovery;
 pub(crate) use topics::{DeadLetterTopics, dead_letter_configs, topic_name};

@@ -46,7 +46,11 @@ impl Server {
         let data =
             PartitionData { partition: key.partition, state_epoch: state.state_epoch, start_offset: start.0 };
         let topics = vec![InitializeStateData { topic_id: key.topic_id.0, partitions: vec![data] }];
-        let request = InitializeShareGroupStateRequest { group_id: key.group_id.to_string(), topics };
+        let request = InitializeShareGroupStateRequest {
+            group_id: key.group_id.to_string(),
+            topics,
+            ..Default::default()
+        };
         // If the request fails, the next search retries it.
         let _ = self.share_client.call(leader, &request).await;
     }

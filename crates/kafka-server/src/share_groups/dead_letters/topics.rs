@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use access::quota::QuotaKey;
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{BrokerProof, Topic, TopicName, topic_name::TOPIC_NAME_LENGTH_MAX};
 use coordinator_runtime::ShareStateClient;
@@ -19,6 +20,7 @@ use settings::{
 use sha2::{Digest as _, Sha256};
 use tokio::{sync::Mutex, time::timeout};
 
+use super::owners::LetterOwners;
 use crate::InheritedDenials;
 
 /// How long to wait for a new topic to appear in this broker's metadata.
@@ -131,12 +133,13 @@ impl DeadLetterTopics {
         &self,
         group_id: &str,
         source: &TopicName,
+        owners: &LetterOwners<'_>,
         brokers: &ShareStateClient,
     ) -> Result<Option<Arc<Topic>>, String> {
         let Some(name) = topic_name(group_id, &self.config, &self.image) else { return Ok(None) };
         let topic = match self.find(&name) {
             Some(topic) => topic,
-            None => self.create(&name, source).await?,
+            None => self.create(&name, source, owners).await?,
         };
         if self.config.of_topic(&topic).accepts_dead_letters {
             self.denials.add(source, &name).await?;
@@ -176,7 +179,12 @@ impl DeadLetterTopics {
         self.image.read(|state| state.topic(name).cloned())
     }
 
-    async fn create(&self, name: &str, source: &TopicName) -> Result<Arc<Topic>, String> {
+    async fn create(
+        &self,
+        name: &str,
+        source: &TopicName,
+        owners: &LetterOwners<'_>,
+    ) -> Result<Arc<Topic>, String> {
         let prefix = self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
         let Some(configs) = dead_letter_configs(name, &self.config) else {
             return Err(format!(
@@ -187,19 +195,26 @@ impl DeadLetterTopics {
         if let Some(topic) = self.find(name) {
             return Ok(topic);
         }
+        if let Some((_, reason)) = owners.throttle(QuotaKey::ControllerMutationRate) {
+            return Err(format!("cannot create topic `{name}`: {reason}"));
+        }
         // In this order, no broker knows the topic without its ACLs.
         self.denials.add(source, name).await?;
         let replicas = self.config.get(broker_config::DEFAULT_REPLICATION_FACTOR);
         let replicas_max = i32::from(self.image.replicas_max(self.configured_brokers));
+        let partitions = self.config.get(broker_config::NUM_PARTITIONS);
         let request = CreateTopicRequest {
             topic_name: name.to_owned(),
-            num_partitions: Some(self.config.get(broker_config::NUM_PARTITIONS).into()),
+            num_partitions: Some(partitions.into()),
             replication_factor: Some(replicas.min(replicas_max).into()),
             configs,
             assignments: None,
         };
         match self.metadata.call(&api::create_topic(&request).sent_by(self.proof)).await {
-            Ok(_) => tracing::info!(event = "share.dead_letter_topic", topic = name, "created `{name}`"),
+            Ok(_) => {
+                owners.charge(QuotaKey::ControllerMutationRate, partitions.into());
+                tracing::info!(event = "share.dead_letter_topic", topic = name, "created `{name}`");
+            }
             // Another broker has created it.
             Err(CallError::Problem(problem)) if problem.code == ErrorCode::TopicAlreadyExists => {}
             Err(error) => return Err(format!("cannot create topic `{name}`: {error}")),

@@ -3,6 +3,7 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
+use access::quota::QuotaKey;
 use bytes::Bytes;
 use common::{BackOff, Topic};
 use futures_util::future::join_all;
@@ -19,10 +20,12 @@ use settings::{
     topic_config::{BATCH_BYTES_MAX, is_read_only},
 };
 use share::{DeadRecord, OffsetRange};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     DeadLetterOrigin,
     letter::{self, BuiltLetter},
+    owners::LetterOwners,
 };
 use crate::share_groups::{GroupPartition, group_partition::REJECTED};
 
@@ -38,6 +41,9 @@ const LETTER_WAIT: Duration = Duration::from_secs(2);
 /// How long a new leader waits for readers to resend their rejections, which carry the reasons.
 const REASON_WAIT: Duration = Duration::from_secs(1);
 
+/// The longest wait for a quota. The quota can be raised, and the owner can change.
+const THROTTLE_MAX: Duration = Duration::from_secs(1);
+
 /// All in-sync replicas must acknowledge a dead letter.
 const ACKS_ALL: i16 = -1;
 
@@ -46,6 +52,23 @@ const REQUEST_FIELDS_BYTES: usize = 1 << 10;
 
 /// How long the leader may wait for its followers.
 const REPLICATION_TIMEOUT_MS: i32 = 5_000;
+
+/// The charge for one dead letter. Unless it is written, its owners get a refund.
+struct LetterCharge<'a> {
+    owners: &'a LetterOwners<'a>,
+    /// Held until the size is known and charged.
+    turn: Option<OwnedSemaphorePermit>,
+    bytes: f64,
+}
+
+impl LetterCharge<'_> {
+    /// Replaces the charged size.
+    fn set(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes as f64);
+        self.owners.charge(QuotaKey::ProducerByteRate, self.bytes - before);
+        self.turn = None;
+    }
+}
 
 impl GroupPartition {
     /// Writes dead letters until the state ends.
@@ -66,7 +89,17 @@ impl GroupPartition {
                 self.has_dead_records.notified().await;
                 continue;
             }
-            let written = self.write_some(dead).await;
+            let written = match self.letter_owners() {
+                Ok(owners) => {
+                    if let Some((wait, reason)) = owners.throttle(QuotaKey::ProducerByteRate) {
+                        self.lock().letter_error = Some(reason);
+                        tokio::time::sleep(wait.min(THROTTLE_MAX)).await;
+                        continue;
+                    }
+                    self.write_some(dead, &owners).await
+                }
+                Err(reason) => Err(reason),
+            };
             self.lock().letter_error = written.clone().err();
             match written {
                 Ok(()) => failures = 0,
@@ -86,17 +119,23 @@ impl GroupPartition {
         }
     }
 
-    /// Writes the dead letters of these records, and archives those that succeed. Returns the
-    /// reason for the first failure.
-    async fn write_some(&self, dead: Vec<DeadRecord>) -> Result<(), String> {
+    /// Writes the dead letters of these records, and archives those that succeed. Skips those
+    /// that exceed a quota. Returns the reason for the first failure.
+    async fn write_some(&self, dead: Vec<DeadRecord>, owners: &LetterOwners<'_>) -> Result<(), String> {
         let source = &self.partition.name().topic;
         let topics = &self.services.dead_letter_topics;
         // Boxed, because the future is large, and most partitions never have a dead letter.
         let topic =
-            Box::pin(topics.find_or_create(&self.key.group_id, source, &self.services.states)).await?;
+            Box::pin(topics.find_or_create(&self.key.group_id, source, owners, &self.services.states))
+                .await?;
         let letters = dead.into_iter().map(async |record| {
             if let Some(topic) = &topic {
-                self.write_letter(topic, record).await?;
+                let mut charge = LetterCharge { owners, turn: owners.take_turn().await, bytes: 0.0 };
+                if owners.throttle(QuotaKey::ProducerByteRate).is_some() {
+                    return Ok(());
+                }
+                let written = self.write_letter(topic, record, &mut charge).await;
+                written.inspect_err(|_| charge.set(0))?;
             }
             let mut state = self.lock();
             state.records.archive(record.offset);
@@ -141,7 +180,12 @@ impl GroupPartition {
         tokio::time::timeout(LETTER_WAIT, written).await.unwrap_or(Ok(()))
     }
 
-    async fn write_letter(&self, topic: &Arc<Topic>, record: DeadRecord) -> Result<(), String> {
+    async fn write_letter(
+        &self,
+        topic: &Arc<Topic>,
+        record: DeadRecord,
+        charge: &mut LetterCharge<'_>,
+    ) -> Result<(), String> {
         let mut origin = self.origin(record);
         let is_copied = self.settings().copies_dead_records;
         if !is_copied {
@@ -151,7 +195,7 @@ impl GroupPartition {
         let origin =
             if is_copied && batches.is_empty() { origin.without_copy(letter::REMOVED) } else { origin };
         let is_copied = !batches.is_empty();
-        match self.send(topic, batches, origin.clone()).await? {
+        match self.send(topic, batches, origin.clone(), charge).await? {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),
             code @ (ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE) if is_copied => {
                 let bytes_max = self.services.config.of_topic(topic).max_message_bytes;
@@ -162,7 +206,7 @@ impl GroupPartition {
                     ));
                 }
                 let origin = origin.without_copy(&code.to_string());
-                match self.send(topic, Vec::new(), origin).await? {
+                match self.send(topic, Vec::new(), origin, charge).await? {
                     ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),
                     code => Err(refused(topic, code)),
                 }
@@ -200,6 +244,7 @@ impl GroupPartition {
         topic: &Topic,
         batches: Vec<Bytes>,
         origin: DeadLetterOrigin,
+        charge: &mut LetterCharge<'_>,
     ) -> Result<ErrorCode, String> {
         let services = self.partition.services();
         let (producer, now_ms) =
@@ -223,6 +268,7 @@ impl GroupPartition {
                 BuiltLetter::NeedsMemory(size) => record_bytes = size,
             }
         };
+        charge.set(batch.len());
         let request_bytes_max = self.services.config.get(broker_config::SOCKET_REQUEST_MAX_BYTES);
         if batch.len().saturating_add(REQUEST_FIELDS_BYTES) > request_bytes_max {
             return Ok(ErrorCode::RECORD_LIST_TOO_LARGE);

@@ -26,7 +26,8 @@ use crate::http::{
 
 /// Get a snapshot of the key-value store
 ///
-/// Returns all keys at one revision, with every change that was acknowledged before the request.
+/// Returns all keys with their owners at one revision, with every change that was acknowledged
+/// before the request.
 #[utoipa::path(
     get, operation_id = "getKeySnapshot", path = paths::KEY_SNAPSHOT, tag = "key-value store",
     responses((status = 200, body = KeyList), ReadProblems)
@@ -35,7 +36,10 @@ pub(crate) async fn key_snapshot(State(api): State<Arc<Api>>) -> ApiResult<Respo
     api.wait_for_consistency(Consistency::Linearizable).await?;
     let store = api.consensus.read_keys(|store, _| store.clone());
     let json = blocking::run(move || {
-        let keys = store.with_prefix("").map(|(key, entry)| KeyInfo::new(key, entry)).collect();
+        let keys = store
+            .with_prefix("")
+            .map(|(key, entry)| KeyInfo { owner: Some(entry.owner.clone()), ..KeyInfo::new(key, entry) })
+            .collect();
         let list = KeyList { keys, next: None, revision: store.revision(), stale_ms: None };
         serde_json::to_vec(&list).expect("keys can be serialized as JSON")
     })

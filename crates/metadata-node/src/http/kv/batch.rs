@@ -1,18 +1,29 @@
 //! `POST /api/v1/kv/batch`.
 
 use access::Operation;
-use axum::Json;
+use axum::response::Response;
 use common::Revision;
 use http_api::{
-    kv::{BatchRequest, BatchResult, WriteResult, result_gone, revision_mismatch},
+    ErrorCode,
+    kv::{BatchQuery, BatchRequest, BatchResult, WriteResult, result_gone, revision_mismatch},
     paths,
 };
-use metadata_core::kv::{JsonText, KvBatch, KvCommand, KvOperation, KvOutcome, OperationResult};
+use metadata_core::{
+    Allowance, Sender,
+    kv::{
+        JsonText, KvBatch, KvCommand, KvOperation, KvOutcome, OperationResult,
+        limits::{BATCH_BYTES_MAX, VALUE_BYTES_MAX},
+    },
+};
 use runtime::http::JsonBody;
 
-use super::client::{KvClient, unexpected_outcome};
+use super::{
+    client::{KvClient, unexpected_outcome},
+    response_memory::ResponseMemory,
+};
 use crate::http::{
-    problem_response::ApiResult,
+    params::QueryParams,
+    problem_response::{ApiResult, ProblemResponse},
     responses::{KvWriteProblems, ReadProblems},
 };
 
@@ -22,13 +33,18 @@ use crate::http::{
 /// `else` operations run instead; if there are none, the response is 409.
 #[utoipa::path(
     post, operation_id = "changeKeys", path = paths::KV_BATCH, tag = "key-value store",
-    request_body = BatchRequest,
+    params(BatchQuery), request_body = BatchRequest,
     responses((status = 200, body = BatchResult), ReadProblems, KvWriteProblems)
 )]
 pub(crate) async fn batch(
     client: KvClient,
+    QueryParams(BatchQuery { owner }): QueryParams<BatchQuery>,
     JsonBody(request): JsonBody<BatchRequest>,
-) -> ApiResult<Json<BatchResult>> {
+) -> ApiResult<Response> {
+    if owner.is_some() && !client.permissions().may_change_access() {
+        let detail = "the parameter `owner` requires the permission for Alter on the cluster; omit it";
+        return Err(ProblemResponse::from_code(ErrorCode::PermissionDenied, detail));
+    }
     let batch = KvBatch::try_from(request)?;
     if batch.conditions.is_empty() && batch.operations.is_empty() && batch.otherwise.is_empty() {
         // Even a batch that names no key becomes an entry in the Raft log.
@@ -47,7 +63,18 @@ pub(crate) async fn batch(
         client.require(needed, operation.key().as_str())?;
     }
     let has_else = !batch.otherwise.is_empty();
-    let (outcome, revision) = client.change(KvCommand::Batch(batch)).await?;
+    // The response cannot be refused after the batch has taken effect.
+    let reads =
+        batch.operations.iter().chain(&batch.otherwise).filter(|it| matches!(it, KvOperation::Get { .. }));
+    let bytes = (reads.count() * VALUE_BYTES_MAX).min(BATCH_BYTES_MAX);
+    let memory = ResponseMemory::in_time(ResponseMemory::for_bytes(client.responses(), bytes)).await?;
+    let command = KvCommand::Batch(batch);
+    let (outcome, revision) = match owner {
+        Some(owner) => {
+            client.change_for(Some(Sender { owner, allowance: Allowance::Unlimited }), command).await?
+        }
+        None => client.change(command).await?,
+    };
     let (succeeded, results) = match outcome {
         KvOutcome::Done { results } => (true, results),
         KvOutcome::Otherwise { results, .. } if has_else => (false, results),
@@ -56,7 +83,7 @@ pub(crate) async fn batch(
         KvOutcome::SessionStarted { .. } | KvOutcome::Ended => return Err(unexpected_outcome()),
     };
     let results = results.iter().map(|result| write_result(result, revision)).collect();
-    Ok(Json(BatchResult { succeeded, results, revision }))
+    Ok(memory.respond(&BatchResult { succeeded, results, revision }))
 }
 
 /// Describes the result of an operation. `revision` is the revision of the batch.

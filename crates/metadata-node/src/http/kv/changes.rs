@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use axum::Json;
+use axum::{
+    Json,
+    response::{IntoResponse as _, Response},
+};
 use common::Revision;
 use http_api::{
     kv::{ChangeList, ChangesQuery, KeyChangeInfo, PAGE_MAX, WAIT_MS_MAX},
@@ -12,7 +15,10 @@ use http_api::{
 use metadata_core::kv::{KeyChange, RecentChanges};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::client::KvClient;
+use super::{
+    client::KvClient,
+    response_memory::{ITEM_BYTES, ResponseMemory},
+};
 use crate::{
     http::{params::QueryParams, problem_response::ApiResult, responses::ReadProblems},
     kv::{ReadRequirements, StateError},
@@ -21,10 +27,6 @@ use crate::{
 /// The pause after a change that is irrelevant to the client. It limits wake-ups when thousands of
 /// clients wait on a store that changes thousands of times per second.
 pub(super) const QUIET_PAUSE: Duration = Duration::from_millis(10);
-
-/// A page of keys or changes ends once its values reach this size, in bytes. Pages are kept small
-/// because each client gets its own copy, serialized on the threads that also run Raft.
-pub(super) const PAGE_BYTES: usize = 1024 * 1024;
 
 /// The state that a client needs to follow changes. A node that is cut off from the quorum receives
 /// none, and must not report that nothing has changed.
@@ -42,7 +44,7 @@ pub(super) const RECENT_STATE: ReadRequirements =
 pub(crate) async fn changes(
     client: KvClient,
     QueryParams(query): QueryParams<ChangesQuery>,
-) -> ApiResult<Json<ChangeList>> {
+) -> ApiResult<Response> {
     let ChangesQuery { prefix, mut since, max_wait_ms } = query;
     client.wait_for_state(RECENT_STATE).await?;
     let wait = Duration::from_millis(max_wait_ms.min(WAIT_MS_MAX));
@@ -53,21 +55,25 @@ pub(crate) async fn changes(
     match client.kv().wait_for_revision(since, catch_up).await {
         Err(StateError::UnknownRevision { newest, .. }) => {
             let revision = Revision(newest);
-            return Ok(Json(ChangeList { reset: true, changes: Vec::new(), revision }));
+            return Ok(Json(ChangeList { reset: true, changes: Vec::new(), revision }).into_response());
         }
         result => result?,
     }
     let mut revisions = client.kv().watch_revision();
     loop {
+        let memory = ResponseMemory::in_time(ResponseMemory::for_page(client.responses())).await?;
         let newest = *revisions.borrow_and_update();
-        let Some(recent) = next_page(&client, since, &prefix) else {
-            return Ok(Json(ChangeList { reset: true, changes: Vec::new(), revision: newest }));
+        let Some(recent) = next_page(&client, since, &prefix, memory.page_bytes) else {
+            return Ok(
+                Json(ChangeList { reset: true, changes: Vec::new(), revision: newest }).into_response()
+            );
         };
         let changes = visible_changes(&client, &recent.changes);
         if !changes.is_empty() || Instant::now() >= deadline {
-            return Ok(Json(ChangeList { reset: false, changes, revision: recent.revision }));
+            return Ok(memory.respond(&ChangeList { reset: false, changes, revision: recent.revision }));
         }
         since = recent.revision;
+        drop((memory, recent));
         sleep(QUIET_PAUSE).await;
         if since >= newest {
             // If nothing changes before the deadline, the list is empty.
@@ -78,12 +84,18 @@ pub(crate) async fn changes(
 
 /// Returns the first changes after `since`, without splitting a revision. Returns `None` if some of
 /// them have been evicted.
-pub(super) fn next_page(client: &KvClient, since: Revision, prefix: &str) -> Option<RecentChanges> {
+pub(super) fn next_page(
+    client: &KvClient,
+    since: Revision,
+    prefix: &str,
+    page_bytes: usize,
+) -> Option<RecentChanges> {
     let mut page = client.kv().read(|kv, history| history.since(since, kv.revision(), prefix, PAGE_MAX)).0?;
     let mut bytes = 0;
     let last = page.changes.iter().find(|change| {
+        bytes += ITEM_BYTES + change.key.as_str().len();
         bytes += change.entry.as_ref().map_or(0, |entry| entry.value.get().len());
-        bytes >= PAGE_BYTES
+        bytes >= page_bytes
     });
     if let Some(revision) = last.map(|change| change.revision) {
         page.changes.retain(|change| change.revision <= revision);

@@ -1,18 +1,24 @@
 //! [`KvClient`]: the sender of a request to the key-value store.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use access::Operation;
 use axum::{extract::FromRequestParts, http::request::Parts};
-use common::{PrincipalName, Revision, SessionId};
-use http_api::{ErrorCode, Problem, headers, kv::revision_mismatch, query::Consistency};
+use common::{
+    PrincipalName, Revision, SessionId,
+    pool::{Charge, Class, Owner},
+};
+use http_api::{
+    ErrorCode, Problem, headers,
+    kv::{MIRROR_KEYS, revision_mismatch},
+    query::Consistency,
+};
 use metadata_core::{
-    Rejection, RequestId,
+    Allowance, Rejection, RequestId, Sender,
     command::KEY_VALUE_LEVEL,
     kv::{KvBatch, KvCommand, KvCondition, KvOperation, KvOutcome, KvProposal, KvResult, OperationResult},
 };
-use runtime::Permissions;
-use tokio::sync::OwnedSemaphorePermit;
+use runtime::{Permissions, budget::Account};
 
 use super::audit::AuditedChanges;
 use crate::{
@@ -20,6 +26,7 @@ use crate::{
         api::Api,
         author::Author,
         params::idempotency_key,
+        pools::Pools,
         problem_response::{ApiResult, ProblemResponse},
     },
     kv::{KvService, ReadRequirements},
@@ -31,6 +38,8 @@ pub(crate) struct KvClient {
     author: Author,
     permissions: Permissions,
     request_id: Option<RequestId>,
+    /// Opened on first use.
+    responses: OnceLock<Account>,
 }
 
 impl FromRequestParts<Arc<Api>> for KvClient {
@@ -67,7 +76,7 @@ impl FromRequestParts<Arc<Api>> for KvClient {
         let permissions = permissions.ok_or_else(|| {
             ProblemResponse::from_code(ErrorCode::Internal, "no permissions are attached to the request")
         })?;
-        Ok(Self { api: Arc::clone(api), author, permissions, request_id })
+        Ok(Self { api: Arc::clone(api), author, permissions, request_id, responses: OnceLock::new() })
     }
 }
 
@@ -90,13 +99,25 @@ impl KvClient {
         self.permissions.require_key(operation, key)
     }
 
-    /// Reserves one of the limited slots for requests that wait for changes.
-    pub(super) fn reserve_watch(&self) -> ApiResult<OwnedSemaphorePermit> {
-        let overloaded = || {
-            let detail = "too many requests are waiting for changes on this node; retry on another node";
+    fn class(&self) -> Class {
+        self.author.class(&self.permissions)
+    }
+
+    /// Charges a request that waits for changes to the user's share.
+    pub(super) fn reserve_watch(&self) -> ApiResult<Charge> {
+        let owner = self.author.owner();
+        self.api.pools.reserve_watch(&owner, self.class()).ok_or_else(|| {
+            let detail = format!(
+                "the streams and waiting requests of {owner} fill its share of this node; close some, or \
+                 retry on another node"
+            );
             ProblemResponse::from_code(ErrorCode::Overloaded, detail)
-        };
-        self.kv().reserve_watch().ok_or_else(overloaded)
+        })
+    }
+
+    /// Returns the user's access to the memory for responses.
+    pub(super) fn responses(&self) -> &Account {
+        self.responses.get_or_init(|| self.api.pools.kv_responses.account(self.author.owner(), self.class()))
     }
 
     /// Waits until the applied state meets the requirements of a read.
@@ -105,19 +126,35 @@ impl KvClient {
         Ok(self.kv().wait_for_state(required).await?)
     }
 
-    /// Commits and applies a command.
+    /// Commits and applies a command within the user's share.
     pub(super) async fn change(&self, command: KvCommand) -> ApiResult<(KvOutcome, Revision)> {
+        let owner = self.author.owner();
+        let sender = (owner != Owner::Cluster && !changes_only_mirrors(&command)).then(|| {
+            let is_administrator = self.class() == Class::Administrator;
+            Sender { owner, allowance: if is_administrator { Allowance::Reserve } else { Allowance::Share } }
+        });
+        self.change_for(sender, command).await
+    }
+
+    /// Commits and applies a command, and charges it to `sender`.
+    pub(super) async fn change_for(
+        &self,
+        sender: Option<Sender>,
+        command: KvCommand,
+    ) -> ApiResult<(KvOutcome, Revision)> {
         command.check().map_err(Problem::from)?;
         let read = |key: &str| self.kv().consensus().read_keys(|kv, _| Some(kv.get(key)?.value.clone()));
         let mut audited = match &self.author {
             Author::User(session) => AuditedChanges::begin(&self.api.authorizer, session, &command, &read),
             Author::Broker(_) => None,
         };
+        let pool = Pools::kv_pool(&command);
         let proposal = KvProposal {
             // The controller fills in the time.
             time_ms: 0,
             author: self.author.to_string(),
             principal: self.principal(),
+            sender,
             request_id: self.request_id,
             kv: command,
         };
@@ -127,6 +164,7 @@ impl KvClient {
         if let Some(audited) = &mut audited {
             audited.confirm(result.as_ref().ok());
         }
+        let result = result.inspect_err(|rejection| self.api.pools.count_kv_rejection(pool, rejection));
         Ok((result.map_err(Problem::from)?, revision))
     }
 
@@ -165,6 +203,16 @@ impl KvClient {
             }
         }
     }
+}
+
+/// Whether a command only writes the state of mirrors, which belongs to the cluster. Such a command
+/// requires Alter on the cluster.
+fn changes_only_mirrors(command: &KvCommand) -> bool {
+    let KvCommand::Batch(batch) = command else { return false };
+    let changes_mirror = |it: &KvOperation| {
+        !matches!(it, KvOperation::Get { .. }) && it.key().as_str().starts_with(MIRROR_KEYS)
+    };
+    !batch.operations.is_empty() && batch.operations.iter().chain(&batch.otherwise).all(changes_mirror)
 }
 
 /// A command returned the outcome of a different command type. This is a bug.

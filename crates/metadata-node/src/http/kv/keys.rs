@@ -3,7 +3,7 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
-use axum::Json;
+use axum::{Json, response::Response};
 use common::Revision;
 use http_api::{
     ErrorCode, Problem,
@@ -21,8 +21,9 @@ use runtime::http::JsonBody;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
-    changes::{PAGE_BYTES, QUIET_PAUSE},
+    changes::QUIET_PAUSE,
     client::{KvClient, unexpected_outcome},
+    response_memory::{ITEM_BYTES, ResponseMemory},
 };
 use crate::{
     http::{
@@ -257,7 +258,7 @@ pub(crate) async fn delete(
 pub(crate) async fn list(
     client: KvClient,
     QueryParams(query): QueryParams<KeysQuery>,
-) -> ApiResult<Json<KeyList>> {
+) -> ApiResult<Response> {
     let limit = query.limit.unwrap_or(PAGE_MAX);
     if !(1..=PAGE_MAX).contains(&limit) {
         let detail = format!("query: limit is {limit}; it must be between 1 and {PAGE_MAX}");
@@ -272,16 +273,19 @@ pub(crate) async fn list(
     client.wait_for_state(required).await?;
     let (store, stale_ms) = client.kv().read(|kv, _| kv.clone());
     let page = visible_keys(&client, &store, query, limit).await;
+    let revision = store.revision();
+    drop(store);
+    let memory = ResponseMemory::in_time(ResponseMemory::for_page(client.responses())).await?;
     let (mut keys, mut bytes) = (Vec::new(), 0);
     for (key, entry) in page.iter().take(limit) {
         keys.push(KeyInfo::new(key, entry));
-        bytes += entry.value.get().len();
-        if bytes >= PAGE_BYTES {
+        bytes += ITEM_BYTES + key.as_str().len() + entry.value.get().len();
+        if bytes >= memory.page_bytes {
             break;
         }
     }
     let next = keys.last().filter(|_| page.len() > keys.len()).map(|last| last.key.clone());
-    Ok(Json(KeyList { keys, next, revision: store.revision(), stale_ms }))
+    Ok(memory.respond(&KeyList { keys, next, revision, stale_ms }))
 }
 
 /// Returns the keys that the user may see: at least `limit` + 1 of them, if that many exist. The

@@ -19,7 +19,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use bytes::Bytes;
-use common::Revision;
+use common::{Revision, pool::Charge};
 use futures_util::stream;
 use http_api::{
     ErrorCode, Problem, headers,
@@ -29,13 +29,14 @@ use http_api::{
 };
 use metadata_core::kv::KeyValueStore;
 use tokio::{
-    sync::{OwnedSemaphorePermit, watch},
+    sync::watch,
     time::{Instant, sleep, timeout_at},
 };
 
 use super::{
     changes::{QUIET_PAUSE, RECENT_STATE, next_page, visible_changes},
     client::KvClient,
+    response_memory::ResponseMemory,
 };
 use crate::{
     http::{params::QueryParams, problem_response::ApiResult, responses::ReadProblems},
@@ -113,7 +114,7 @@ struct KeyEvents {
     position: Option<Revision>,
     reset: Option<Reset>,
     revisions: watch::Receiver<Revision>,
-    _watch: OwnedSemaphorePermit,
+    _watch: Charge,
 }
 
 impl KeyEvents {
@@ -121,7 +122,7 @@ impl KeyEvents {
         client: KvClient,
         query: KvStreamQuery,
         last_event: Option<Revision>,
-        watch: OwnedSemaphorePermit,
+        watch: Charge,
     ) -> ApiResult<Self> {
         let mut position = last_event.or(query.since);
         if let Some(revision) = position {
@@ -149,19 +150,25 @@ impl KeyEvents {
         // position stale.
         let keep_alive_at = Instant::now() + KEEP_ALIVE;
         loop {
+            let memory = tokio::select! {
+                biased;
+                memory = ResponseMemory::for_page(self.client.responses()) => memory,
+                () = self.client.kv().shutdown() => return (LEAVING.into(), None),
+            };
             if !self.client.permissions().are_current() {
                 let problem = Problem::new(ErrorCode::NotAuthenticated, "the password or token was deleted");
                 return (problem_event(&problem), None);
             }
             let newest = *self.revisions.borrow_and_update();
             let events = match (self.reset.take(), self.position) {
-                (Some(reset), _) => self.continue_reset(reset),
-                (None, Some(position)) => self.send_changes(position),
+                (Some(reset), _) => self.continue_reset(reset, memory.page_bytes),
+                (None, Some(position)) => self.send_changes(position, memory.page_bytes),
                 (None, None) => self.start_reset(),
             };
             if !events.is_empty() {
-                return (events.into(), Some(self));
+                return (memory.hold(events.into_bytes()), Some(self));
             }
+            drop(memory);
             if self.position.is_none_or(|position| position < newest) {
                 tokio::task::yield_now().await;
                 continue;
@@ -206,10 +213,12 @@ impl KeyEvents {
 
     /// Returns the changes of the keys that were already sent. Once those are current, the next
     /// keys follow. If changes are missing, the transfer starts again.
-    fn continue_reset(&mut self, mut reset: Reset) -> String {
+    fn continue_reset(&mut self, mut reset: Reset, page_bytes: usize) -> String {
         let mut events = String::new();
         let store = self.client.kv().read(|kv, _| kv.clone()).0;
-        let Some(mut recent) = next_page(&self.client, reset.revision, &self.prefix) else { return events };
+        let Some(mut recent) = next_page(&self.client, reset.revision, &self.prefix, page_bytes) else {
+            return events;
+        };
         reset.revision = recent.revision.min(store.revision());
         recent.changes.retain(|change| {
             change.revision <= reset.revision && change.key.as_str() <= reset.after.as_str()
@@ -218,7 +227,7 @@ impl KeyEvents {
             push(&mut events, change);
         }
         if reset.revision == store.revision() {
-            self.send_keys(&store, &reset.after, &mut events);
+            self.send_keys(&store, &reset.after, page_bytes, &mut events);
         } else {
             self.reset = Some(reset);
         }
@@ -226,7 +235,7 @@ impl KeyEvents {
     }
 
     /// Appends the next keys, and the end of the transfer after the last one.
-    fn send_keys(&mut self, store: &KeyValueStore, after: &str, events: &mut String) {
+    fn send_keys(&mut self, store: &KeyValueStore, after: &str, page_bytes: usize, events: &mut String) {
         let revision = store.revision();
         for (count, (key, entry)) in (1_usize..).zip(store.after(after, &self.prefix)) {
             if self.client.permissions().sees_key(key.as_str()) {
@@ -240,7 +249,7 @@ impl KeyEvents {
                     },
                 );
             }
-            if count >= PAGE_MAX || events.len() >= EVENTS_BYTES {
+            if count >= PAGE_MAX || events.len() >= EVENTS_BYTES.min(page_bytes) {
                 self.reset = Some(Reset { revision, after: key.as_str().to_owned() });
                 return;
             }
@@ -251,8 +260,8 @@ impl KeyEvents {
     }
 
     /// Returns the changes after `position`. If some are missing, all keys must be sent again.
-    fn send_changes(&mut self, position: Revision) -> String {
-        let Some(recent) = next_page(&self.client, position, &self.prefix) else {
+    fn send_changes(&mut self, position: Revision, page_bytes: usize) -> String {
+        let Some(recent) = next_page(&self.client, position, &self.prefix, page_bytes) else {
             self.position = None;
             return String::new();
         };

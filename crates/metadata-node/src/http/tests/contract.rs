@@ -379,6 +379,26 @@ async fn retry_with_the_same_idempotency_key_has_the_same_result() {
 }
 
 #[tokio::test]
+async fn large_changes_enter_the_log_only_if_they_are_valid_and_new() {
+    let node = node_with_brokers().await;
+    let post = |key: u128, body: &Value| {
+        let request = Request::post(TOPICS).header("idempotency-key", uuid::Uuid::from_u128(key).to_string());
+        node.send(request.body(body.to_string().into()).unwrap())
+    };
+    let valid = json!({"topicName": "orders", "assignments": vec![[101]; 1_000]});
+    let mut invalid = json!({"topicName": "other", "numPartitions": 1, "replicationFactor": 1});
+    invalid["configs"] = (0..30_000).map(|number| (number.to_string(), "")).collect();
+
+    let created = post(1, &valid).await.expect_status(201);
+    assert_eq!(post(1, &valid).await.expect_status(201), created);
+    post(1, &invalid).await.expect_problem(ErrorCode::IdempotencyKeyReused);
+    post(2, &valid).await.expect_status(409);
+    post(3, &invalid).await.expect_problem(ErrorCode::InvalidConfig);
+    let log = node.get("/api/v1/raft/log").await.body;
+    assert_eq!(log.matches(r#""createTopic""#).count(), 1);
+}
+
+#[tokio::test]
 async fn isr_changes_are_compare_and_set() {
     let node = node_with_brokers().await;
     let created = node.post(TOPICS, &orders()).await.expect_status(201);

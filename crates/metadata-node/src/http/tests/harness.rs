@@ -11,7 +11,7 @@ use common::{ClusterId, ListenerName, NodeId};
 use http_api::{ErrorCode, Problem};
 use http_body_util::BodyExt;
 use metadata_core::{State, command::FEATURE_LEVEL_MAX};
-use runtime::{ClientSession, Tasks};
+use runtime::{ClientSession, Tasks, budget::PoolCollector};
 use serde_json::Value;
 use settings::services_json::SecurityConfig;
 use tower::ServiceExt;
@@ -148,7 +148,8 @@ impl TestNode {
         let controller = Controller::start(consensus.clone(), Arc::clone(&metrics), config, &tasks);
         let authorizer = authorizer(&SecurityConfig::default(), &consensus).unwrap();
         let kv = KvService::start(consensus.clone(), &tasks);
-        let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer);
+        let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer, &tasks);
+        api.report_pools(PoolCollector::default());
         let router = router(Arc::clone(&api));
         let url = founders[&NodeId(id)].clone();
         let (host, port) = url.trim_start_matches("http://").split_once(':').unwrap();

@@ -4,7 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{
     body::{Body, BodyDataStream},
-    http::{Method, Request},
+    http::{Method, Request, request},
+    response::Response,
 };
 use common::ListenerName;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -368,4 +369,74 @@ fn without_a_majority_plain_reads_report_their_age() {
         let refused = put(&alone, "a", json!({"value": 2})).await;
         assert!(matches!(refused.status.as_u16(), 503 | 504), "{refused:?}");
     });
+}
+
+/// Sends a request from another address than that of [`TestNode::send`].
+async fn send_from_other_client(node: &TestNode, request: request::Builder, body: Body) -> Response {
+    let mut request = request.body(body).unwrap();
+    let session = ClientSession::anonymous(ListenerName::REST, "10.0.0.8:5000".parse().unwrap());
+    request.extensions_mut().insert(Arc::new(session));
+    node.router.clone().oneshot(request).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_cannot_take_all_streams_or_the_memory_of_all_responses() {
+    let node = TestNode::leading().await;
+    for key in 0..20 {
+        put(&node, &key.to_string(), json!({"value": "x".repeat(60_000)})).await.expect_status(200);
+    }
+    for path in ["/api/v1/kv/stream", KEYS] {
+        let mut unread = Vec::new();
+        loop {
+            let response = send_from_other_client(&node, Request::get(path), Body::empty()).await;
+            if response.status() != 200 {
+                assert_eq!(response.status(), 503);
+                break;
+            }
+            unread.push(response);
+            assert!(unread.len() < 3_000, "{path} has no limit");
+        }
+        stream_until(&node, "prefix=1", "complete").await;
+        assert_eq!(node.get(KEYS).await.expect_status(200)["keys"].as_array().unwrap().len(), 18);
+    }
+    let metrics = node.get("/metrics").await.body;
+    assert!(metrics.contains("dmq_pool_refusals_total{pool=\"kv_watches\"} 1\n"), "{metrics}");
+}
+
+#[tokio::test]
+async fn a_snapshot_names_the_owners_and_a_restore_sets_them() {
+    let node = TestNode::leading().await;
+    put(&node, "a", json!({"value": 1})).await.expect_status(200);
+    put(&node, "_mirrors/a", json!({"value": 1})).await.expect_status(200);
+    let batch = json!({"do": [{"put": {"key": "b", "value": 1}}]});
+    node.post("/api/v1/kv/batch?owner=User%3Aalice", &batch).await.expect_status(200);
+    let snapshot = node.get("/api/v1/metadata/key-snapshot").await.expect_status(200);
+    let owners: Vec<_> = snapshot["keys"].as_array().unwrap().iter().map(|key| &key["owner"]).collect();
+    assert_eq!(owners, [&json!("Cluster"), &json!("Network:10.0.0.7"), &json!("User:alice")]);
+    assert_eq!(node.get(&format!("{KEYS}/b")).await.expect_status(200).get("owner"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn quotas_apply_to_keys_but_not_to_renewals_mirrors_and_restores() {
+    let node = TestNode::leading().await;
+    let session = node.post("/api/v1/kv/sessions", &json!({"ttlMs": 600_000})).await.expect_status(201);
+    let session = format!("/api/v1/kv/sessions/{}", session["session"].as_str().unwrap());
+    let limits = json!({"producer_byte_rate": 1_000, "consumer_byte_rate": 1_000});
+    let quota = json!({"entity": {"user": "<default>"}, "limits": limits});
+    node.call(Method::PATCH, "/api/v1/metadata/quotas", &quota).await.expect_status(200);
+    let large = json!({"value": "x".repeat(10_000)});
+    put(&node, "a", large.clone()).await.expect_status(200);
+    node.get(&format!("{KEYS}/a")).await.expect_status(200);
+    for refused in [put(&node, "a", large.clone()).await, node.get(KEYS).await] {
+        refused.expect_problem(ErrorCode::QuotaExceeded);
+        assert!(matches!(refused.header("retry-after"), Some("9" | "10")), "{refused:?}");
+    }
+    node.send_empty(Method::POST, &session).await.expect_status(200);
+    node.send_empty(Method::DELETE, &format!("{KEYS}/a")).await.expect_status(200);
+    put(&node, "_mirrors/a", large.clone()).await.expect_status(200);
+    node.get(&format!("{KEYS}?prefix=_mirrors%2F")).await.expect_status(200);
+    let batch = json!({"do": [{"put": {"key": "b", "value": 1}}]});
+    node.post("/api/v1/kv/batch?owner=Cluster", &batch).await.expect_status(200);
+    sleep(Duration::from_secs(10)).await;
+    put(&node, "a", large).await.expect_status(200);
 }

@@ -257,7 +257,12 @@ async fn only_administrators_write_the_keys_of_mirrors() {
     let request = Request::put("/api/v1/kv/keys/_mirrors/definitions/old");
     let (status, _) = send_request(&reported, request, Some(ALICE), r#"{"value": 1}"#.into()).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
+    // A restore writes keys beyond the share of their owner.
+    let batch = json!({"do": [{"put": {"key": "app", "value": 1}}]});
+    let restore = async || write(Request::post("/api/v1/kv/batch?owner=Cluster"), batch.clone()).await;
+    assert_eq!(restore().await, StatusCode::FORBIDDEN);
     allow("CLUSTER", "kafka-cluster", "ALTER").await;
+    assert_eq!(restore().await, StatusCode::OK);
     assert_eq!(put("_mirrors/definitions/old").await, StatusCode::OK);
 }
 

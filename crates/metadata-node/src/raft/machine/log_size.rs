@@ -72,6 +72,7 @@ mod tests {
             time_ms: 0,
             author: String::new(),
             principal: None,
+            sender: None,
             request_id: None,
             kv: KvCommand::Batch(batch),
         };

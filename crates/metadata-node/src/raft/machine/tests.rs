@@ -25,6 +25,7 @@ fn sample() -> AppliedState {
             time_ms: 5,
             author: "t".into(),
             principal: None,
+            sender: None,
             request_id: Some(Uuid::from_u128(u128::from(id))),
             command: Command::RegisterBroker {
                 broker_id: BrokerId(i32::try_from(id).unwrap()),
@@ -52,6 +53,7 @@ fn sample() -> AppliedState {
             time_ms: 5,
             author: "t".into(),
             principal: None,
+            sender: None,
             request_id: Some(Uuid::from_u128(u128::from(id))),
             kv: KvCommand::Batch(KvBatch { operations: vec![put], ..KvBatch::default() }),
         };

@@ -148,7 +148,8 @@ impl Quorum {
             public_key: None,
             max_feature_level: None,
         };
-        let mut app = raft_rpc::router(consensus.clone()).merge(runtime::http::livez(&tasks, livez));
+        let bodies = runtime::budget::Budget::new("raft_bodies", 64 << 20);
+        let mut app = raft_rpc::router(consensus.clone(), bodies).merge(runtime::http::livez(&tasks, livez));
         if self.with_fixed_timeouts.contains(&id) {
             app = app.layer(axum::middleware::from_fn(without_slowdown));
         }
@@ -255,6 +256,7 @@ pub(super) fn proposal(request_id: Uuid) -> Proposal {
         time_ms: 1,
         author: "test".into(),
         principal: None,
+        sender: None,
         request_id: Some(request_id),
         command: Command::RegisterBroker {
             broker_id: broker_id(request_id),

@@ -40,6 +40,7 @@ impl Cluster {
             time_ms: 1_700_000_000_000 + self.index,
             author: "rest:test".to_owned(),
             principal: None,
+            sender: None,
             request_id: Some(Uuid::from_u128(u128::from(self.index))),
             command,
         };

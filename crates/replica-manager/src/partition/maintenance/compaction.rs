@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 use commit_log::{CompactionJob, CompactionOptions, LogError};
 use common::Offset;
 use futures_util::future::join_all;
-use runtime::{StopSignal, TaskKind, Tasks, blocking};
+use runtime::{StopSignal, TaskKind, Tasks, blocking, budget::memory_limit};
 use settings::{broker_config, topic_config::TopicConfig};
 use tokio::time::{Instant, timeout};
 
@@ -81,6 +81,8 @@ impl Partition {
         let now = self.services.now();
         let mut state = self.lock();
         let buffer_bytes = self.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
+        // A smaller buffer only takes more rounds.
+        let buffer_bytes = buffer_bytes.min((memory_limit() / 64).max(1 << 20));
         let settings = compaction_options(&state.desired.config, buffer_bytes)?;
         // Without its tombstone, a key's older value in object storage would be the latest one.
         if TierRange::of(&state.desired).copied().is_some() {

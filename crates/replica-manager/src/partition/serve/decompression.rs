@@ -3,14 +3,20 @@
 //! A few kilobytes can decompress to many megabytes. This work therefore runs on a few dedicated
 //! threads, so that it does not delay connections or heartbeats, or hold a partition lock. Each job
 //! reserves its memory before it starts. Client batches and reads of stored records have separate
-//! threads and memory, so they cannot delay each other.
+//! threads and memory, so they cannot delay each other. A job counts against the share of the
+//! [client](current_client) for which its task works.
 
 use std::{num::NonZero, sync::Arc, time::Duration};
 
-use runtime::blocking;
+use common::pool::{Charge, Class, Owner, Pool};
+use runtime::{
+    blocking,
+    budget::{Budget, PoolCollector, Reservation, Turn, Turns, fit_to_memory_limit, memory_limit},
+    connections::current_client,
+};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 /// Memory that jobs of each kind may reserve, in bytes per core.
@@ -26,6 +32,12 @@ const SIMULATED_CORES: usize = 2;
 /// The memory limit for requests that are waiting for a job, in bytes. It is half of
 /// `queued.max.request.bytes`, so that a queue of such requests leaves room for the others.
 const WAITING_BYTES_MAX: usize = 64 << 20;
+
+/// The minimum memory for unsent results, in bytes. A share must hold a page of records.
+const RESULT_BYTES_MIN: usize = 16 << 20;
+
+/// How often a read checks whether its client has received enough of the earlier results.
+const RESULT_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a request may wait for a thread or for memory.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -57,30 +69,40 @@ pub struct DecompressionBusy;
 /// The threads and the memory that decompression may use.
 #[derive(Debug)]
 pub struct Decompression {
-    appends: Pool,
-    reads: Pool,
+    appends: Workers,
+    reads: Workers,
     threads_per_partition: usize,
-    /// The memory budget for waiting requests, in bytes.
-    waiting: Semaphore,
+    /// The requests that wait for an append job.
+    waiting: Pool,
+    waiting_bytes_max: usize,
+    /// The results that are not sent yet. They leave the memory of the workers, so that a client
+    /// that does not read them delays only its own jobs.
+    results: Pool,
+    result_bytes_max: usize,
 }
 
 #[derive(Debug)]
-struct Pool {
-    threads: Arc<Semaphore>,
-    /// In KiB.
-    memory: Arc<Semaphore>,
-    memory_max: u32,
+struct Workers {
+    threads: Turns,
+    memory: Budget,
 }
+
+/// The right of a job to run.
+type Threads = (Option<OwnedSemaphorePermit>, Turn);
 
 /// A memory reservation, released on drop.
 #[derive(Debug)]
-pub struct ReservedMemory(OwnedSemaphorePermit);
+pub struct ReservedMemory {
+    work: Reservation,
+    result: Charge,
+}
 
 impl ReservedMemory {
-    /// Shrinks the reservation to `bytes` and releases the rest.
+    /// Keeps `bytes` for the result of the job and releases the rest. Call this before you wait for
+    /// a client or for another job.
     pub fn shrink_to(&mut self, bytes: usize) {
-        let surplus = self.0.num_permits().saturating_sub(bytes.div_ceil(1024));
-        drop(self.0.split(surplus));
+        self.result.resize(bytes);
+        self.work.shrink_to(0);
     }
 }
 
@@ -96,17 +118,32 @@ impl Default for Decompression {
 impl Decompression {
     fn new(cores: usize) -> Self {
         let threads = cores.max(2);
-        let memory_max = cores.clamp(CORES_MIN, CORES_MAX) * (BYTES_PER_CORE >> 10);
-        let pool = || Pool {
-            threads: Arc::new(Semaphore::new(threads)),
-            memory: Arc::new(Semaphore::new(memory_max)),
-            memory_max: u32::try_from(memory_max).unwrap_or(u32::MAX),
+        let bytes_max = (cores.clamp(CORES_MIN, CORES_MAX) * BYTES_PER_CORE).min(memory_limit() / 32);
+        // One owner can use all cores, and the spare thread lets another one start at once.
+        let workers = |name| Workers {
+            threads: Turns::new(threads + 1, threads),
+            memory: Budget::new(name, bytes_max),
         };
         Self {
-            appends: pool(),
-            reads: pool(),
+            appends: workers("decompression_appends"),
+            reads: workers("decompression_reads"),
             threads_per_partition: threads - 1,
-            waiting: Semaphore::new(WAITING_BYTES_MAX),
+            waiting: Pool::default(),
+            waiting_bytes_max: fit_to_memory_limit(WAITING_BYTES_MAX),
+            results: Pool::default(),
+            result_bytes_max: (bytes_max / 2).max(RESULT_BYTES_MIN),
+        }
+    }
+
+    /// Adds the pools to the metrics.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        pools.add_budget(&self.appends.memory);
+        pools.add_budget(&self.reads.memory);
+        for (name, pool, bytes_max) in [
+            ("decompression_queue", self.waiting.clone(), self.waiting_bytes_max),
+            ("rest_pages", self.results.clone(), self.result_bytes_max),
+        ] {
+            pools.add(name, move || pool.usage(bytes_max));
         }
     }
 
@@ -127,7 +164,7 @@ impl Decompression {
         job: DecompressionJob<'_>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<(T, ReservedMemory), DecompressionBusy> {
-        let (threads, memory) = self.admit(job).await?;
+        let (threads, memory) = self.admit(job, current_client()).await?;
         let done = blocking::run(move || {
             let done = work();
             drop(threads);
@@ -139,25 +176,52 @@ impl Decompression {
     async fn admit(
         &self,
         job: DecompressionJob<'_>,
-    ) -> Result<(Vec<OwnedSemaphorePermit>, ReservedMemory), DecompressionBusy> {
-        let (pool, memory_bytes, request_bytes, partition) = match job {
-            DecompressionJob::Append { memory_bytes, request_bytes, partition } => {
-                (&self.appends, memory_bytes, request_bytes, Some(partition))
-            }
-            DecompressionJob::Read { memory_bytes } => (&self.reads, memory_bytes, 0, None),
-        };
-        let request_bytes = u32::try_from(request_bytes.min(WAITING_BYTES_MAX)).unwrap_or(u32::MAX);
-        let _waiting = self.waiting.try_acquire_many(request_bytes).map_err(|_| DecompressionBusy)?;
-        let memory_kib = u32::try_from(memory_bytes.div_ceil(1024)).unwrap_or(u32::MAX).min(pool.memory_max);
+        (owner, class): (Owner, Class),
+    ) -> Result<(Threads, ReservedMemory), DecompressionBusy> {
         let admitted = async {
-            let memory = Arc::clone(&pool.memory);
-            let mut threads = Vec::new();
-            for semaphore in partition.into_iter().chain([&pool.threads]) {
-                threads.push(Arc::clone(semaphore).acquire_owned().await.ok()?);
+            match job {
+                DecompressionJob::Append { memory_bytes, request_bytes, partition } => {
+                    // A request of any size must be able to wait.
+                    let bytes = request_bytes.min(self.waiting_bytes_max / 4);
+                    let _waiting = self.waiting.try_charge(&owner, class, bytes, self.waiting_bytes_max)?;
+                    let permit = Arc::clone(partition).acquire_owned().await.ok()?;
+                    let (turn, work) = self.appends.reserve(&owner, class, memory_bytes).await;
+                    Some(((Some(permit), turn), work))
+                }
+                DecompressionJob::Read { memory_bytes } => loop {
+                    // The second check covers the results of the jobs that ran during the wait.
+                    if self.has_room_for_results(&owner, class) {
+                        let (turn, work) = self.reads.reserve(&owner, class, memory_bytes).await;
+                        if self.has_room_for_results(&owner, class) {
+                            break Some(((None, turn), work));
+                        }
+                    }
+                    sleep(RESULT_CHECK_INTERVAL).await;
+                },
             }
-            Some((threads, ReservedMemory(memory.acquire_many_owned(memory_kib).await.ok()?)))
         };
-        timeout(WAIT_MAX, admitted).await.ok().flatten().ok_or(DecompressionBusy)
+        let (threads, work) = timeout(WAIT_MAX, admitted).await.ok().flatten().ok_or(DecompressionBusy)?;
+        Ok((threads, ReservedMemory { work, result: self.results.charge(&owner, 0) }))
+    }
+
+    /// Whether a read of the current client would wait until it has received earlier results.
+    pub fn waits_for_client(&self) -> bool {
+        let (owner, class) = current_client();
+        !self.has_room_for_results(&owner, class)
+    }
+
+    /// Whether an owner may start a read. The size of its result is not known in advance.
+    fn has_room_for_results(&self, owner: &Owner, class: Class) -> bool {
+        self.results
+            .read(|shares| shares.held(owner) == 0 || shares.room(owner, class, self.result_bytes_max) > 0)
+    }
+}
+
+impl Workers {
+    /// Reserves the memory first, so that no job keeps a thread while it waits.
+    async fn reserve(&self, owner: &Owner, class: Class, bytes: usize) -> (Turn, Reservation) {
+        let memory = self.memory.account(owner.clone(), class).reserve(bytes).await;
+        (self.threads.take(owner).await, memory)
     }
 }
 
@@ -170,48 +234,61 @@ mod tests {
     const ALL: DecompressionJob<'_> = DecompressionJob::Read { memory_bytes: 1 << 40 };
     const SMALL: DecompressionJob<'_> = DecompressionJob::Read { memory_bytes: 1 << 20 };
 
+    fn user(name: &str) -> (Owner, Class) {
+        (format!("User:{name}").parse().unwrap(), Class::Ordinary)
+    }
+
     #[tokio::test]
-    async fn memory_is_reserved_until_it_is_dropped() {
+    async fn memory_is_reserved_until_it_is_dropped_or_shrunk() {
         let decompression = Decompression::new(8);
         let (done, mut memory) = decompression.run(ALL, || 7).await.unwrap();
         assert_eq!(done, 7);
-        assert!(decompression.admit(SMALL).now_or_never().is_none());
+        assert!(decompression.admit(ALL, user("alice")).now_or_never().is_none());
         memory.shrink_to(10);
-        assert!(decompression.admit(SMALL).now_or_never().is_some());
-        assert!(decompression.admit(ALL).now_or_never().is_none());
+        assert!(decompression.admit(ALL, user("alice")).now_or_never().is_some());
+        assert_eq!(decompression.results.used(), 10);
         drop(memory);
-        assert!(decompression.admit(ALL).now_or_never().is_some());
+        assert_eq!(decompression.results.used(), 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_job_is_refused_if_it_waits_too_long() {
+    async fn unread_results_delay_only_their_owner_and_for_a_limited_time() {
         let decompression = Decompression::new(8);
-        let (_, memory) = decompression.run(ALL, || ()).await.unwrap();
+        let (_, mut memory) = decompression.admit(ALL, user("mallory")).await.unwrap();
+        memory.shrink_to(1 << 30);
+        assert!(decompression.admit(ALL, user("alice")).now_or_never().is_some());
         let start = tokio::time::Instant::now();
-        assert!(matches!(decompression.run(SMALL, || ()).await, Err(DecompressionBusy)));
+        assert!(matches!(decompression.admit(SMALL, user("mallory")).await, Err(DecompressionBusy)));
         assert!(start.elapsed() >= WAIT_MAX);
         drop(memory);
-        assert!(decompression.run(SMALL, || ()).await.is_ok());
+        assert!(decompression.admit(SMALL, user("mallory")).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn an_owner_cannot_take_all_threads() {
+        let decompression = Decompression::new(4);
+        let admit = |name| decompression.admit(SMALL, user(name)).now_or_never();
+        let busy: Vec<_> = std::iter::from_fn(|| admit("mallory")).collect();
+        assert_eq!(busy.len(), 4);
+        assert!(admit("alice").is_some());
     }
 
     #[tokio::test]
     async fn a_partition_cannot_take_all_threads() {
         let decompression = Decompression::new(4);
         let partitions = [0, 1].map(|_| Arc::new(Semaphore::new(decompression.threads_per_partition())));
-        let request_bytes = WAITING_BYTES_MAX / 4;
-        let job = |index: usize| DecompressionJob::Append {
-            memory_bytes: 0,
-            request_bytes,
-            partition: &partitions[index],
+        let request_bytes = decompression.waiting_bytes_max / 8;
+        let admit = |index: usize, name| {
+            let job =
+                DecompressionJob::Append { memory_bytes: 0, request_bytes, partition: &partitions[index] };
+            Box::pin(decompression.admit(job, user(name)))
         };
-        let mut busy = Vec::new();
-        while let Some(permits) = decompression.admit(job(0)).now_or_never() {
-            busy.push(permits.unwrap());
-        }
+        let busy: Vec<_> = std::iter::from_fn(|| admit(0, "mallory").now_or_never()).collect();
         assert_eq!(busy.len(), 3);
-        assert_eq!(decompression.run(job(1), || 7).await.unwrap().0, 7);
-        let mut waits: Vec<_> = (0..4).map(|_| Box::pin(decompression.admit(job(0)))).collect();
+        assert!(admit(1, "mallory").await.is_ok());
+        let mut waits: Vec<_> = (0..5).map(|_| admit(0, "mallory")).collect();
         assert!(waits.iter_mut().all(|wait| wait.as_mut().now_or_never().is_none()));
-        assert!(matches!(decompression.admit(job(1)).await, Err(DecompressionBusy)), "no room to wait");
+        assert!(matches!(admit(1, "mallory").await, Err(DecompressionBusy)), "no room to wait");
+        assert!(admit(1, "alice").await.is_ok());
     }
 }

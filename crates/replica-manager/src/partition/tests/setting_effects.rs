@@ -332,8 +332,14 @@ fn restorable_topics(settings: &Configs) -> String {
         Command::DeleteTopic { topic_name, time_ms: Some(1) },
     ];
     for (index, command) in (1..).zip(commands) {
-        let proposal =
-            Proposal { time_ms: 0, author: "test".into(), principal: None, request_id: None, command };
+        let proposal = Proposal {
+            time_ms: 0,
+            author: "test".into(),
+            principal: None,
+            sender: None,
+            request_id: None,
+            command,
+        };
         state.apply(MetadataVersion(index), &proposal).result.unwrap();
     }
     state.deleted_topics().len().to_string()
@@ -408,8 +414,14 @@ fn elected_leader(settings: &Configs) -> String {
     let mut index = 0;
     let mut apply = |command: Command| {
         index += 1;
-        let proposal =
-            Proposal { time_ms: 0, author: "test".into(), principal: None, request_id: None, command };
+        let proposal = Proposal {
+            time_ms: 0,
+            author: "test".into(),
+            principal: None,
+            sender: None,
+            request_id: None,
+            command,
+        };
         state.apply(MetadataVersion(index), &proposal).result.unwrap();
         state.clone()
     };

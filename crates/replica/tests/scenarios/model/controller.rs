@@ -143,8 +143,14 @@ impl Controller {
     fn apply(&mut self, command: Command, key: Option<u128>) -> Result<CommandOutcome, Rejection> {
         self.index += 1;
         let request_id = key.map(Uuid::from_u128);
-        let proposal =
-            Proposal { time_ms: 0, author: "model".to_owned(), principal: None, request_id, command };
+        let proposal = Proposal {
+            time_ms: 0,
+            author: "model".to_owned(),
+            principal: None,
+            sender: None,
+            request_id,
+            command,
+        };
         self.state.apply(MetadataVersion(self.index), &proposal).result
     }
 }

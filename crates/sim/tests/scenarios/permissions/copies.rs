@@ -16,20 +16,20 @@ use crate::support::{
 };
 
 /// Starts a broker whose clients have all permissions that wildcards can give.
-async fn start_with_wildcards(cluster: &SimCluster) -> BrokerFixture {
+pub(super) async fn start_with_wildcards(cluster: &SimCluster) -> BrokerFixture {
     let all =
         [(ResourceType::Topic, "*"), (ResourceType::Group, "*"), (ResourceType::Cluster, "kafka-cluster")];
     alter_acls(cluster, all.map(|(kind, name)| rule("*", Operation::All, kind, name)).into(), None).await;
     start(cluster).await
 }
 
-async fn deny_payroll(cluster: &SimCluster) {
+pub(super) async fn deny_payroll(cluster: &SimCluster) {
     let read = rule("*", Operation::Read, ResourceType::Topic, "payroll");
     alter_acls(cluster, vec![AclBinding { permission: Permission::Deny, ..read }], None).await;
 }
 
 /// The broker refuses pushes without a certificate, so changes arrive with its next heartbeat.
-async fn wait_for_metadata(cluster: &SimCluster, broker: &BrokerFixture) {
+pub(super) async fn wait_for_metadata(cluster: &SimCluster, broker: &BrokerFixture) {
     let version = cluster.call(api::acls(&AclFilter::default())).await.metadata_version;
     eventually("the broker has the metadata", async || broker.status().await.metadata_version >= version)
         .await;

@@ -2,6 +2,8 @@
 
 mod audit;
 mod copies;
+mod dead_letters;
+mod job_owners;
 mod transactions;
 
 use std::collections::BTreeMap;

@@ -53,6 +53,11 @@ pub(crate) async fn post_to_group(broker: &BrokerFixture, path: &str, request: V
 
 /// Changes a setting of group `g`.
 pub(crate) async fn set_group_config(broker: &BrokerFixture, name: &str, value: &str) {
+    set_group_config_with(&mut Client::new(broker).await, name, value).await;
+}
+
+/// Changes a setting of group `g` as the user of a connection.
+pub(crate) async fn set_group_config_with(client: &mut Client, name: &str, value: &str) {
     let config =
         AlterableConfig { name: name.into(), value: Some(value.into()), ..AlterableConfig::default() };
     let resource =
@@ -61,7 +66,7 @@ pub(crate) async fn set_group_config(broker: &BrokerFixture, name: &str, value: 
         resources: vec![resource],
         ..IncrementalAlterConfigsRequest::default()
     };
-    let response = broker.call(1, &request).await;
+    let response = client.call(1, &request).await;
     assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
 }
 

@@ -3,11 +3,14 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
+    sync::Arc,
 };
 
 use access::{AclBinding, PatternType, Permission, binding::WILDCARD};
 use common::{ClusterMember, NodeName};
+use drill::attack::{self, Attacker, Port};
 use http_api::paths;
+use kafka_client::Address;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -16,6 +19,7 @@ use kafka_wire::{
         offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
     },
 };
+use local_cluster::ClusterSpec;
 use serde_json::{Value, json};
 use settings::services_json::{AuthorizationMode, SecurityMode};
 use testkit::{Cluster, DEADLINE, Storage, eventually};
@@ -23,7 +27,7 @@ use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     time::timeout,
 };
-use transport::{Stream, Tls};
+use transport::{PasswordLogin, Stream, Tls};
 use uuid::Uuid;
 
 use super::{EXISTING, Grants, Names};
@@ -59,19 +63,19 @@ pub(super) type Tokens = BTreeMap<Grants, Token>;
 pub(super) struct SecureCluster {
     cluster: Cluster,
     administrator: Tls,
-    others: Tls,
+    others: Arc<Tls>,
 }
 
 impl SecureCluster {
     pub(super) async fn start() -> Self {
-        Self::start_with(&[]).await
+        Self::start_with(|_| ()).await
     }
 
-    /// Starts the cluster with these settings of the broker.
-    pub(super) async fn start_with(settings: &[String]) -> Self {
+    /// Starts the cluster with a changed specification.
+    pub(super) async fn start_with(configure: impl FnOnce(&mut ClusterSpec)) -> Self {
         let cluster = Cluster::launch(dmq(), Storage::Sqlite, |spec| {
             (spec.nodes, spec.brokers) = (1, 1);
-            spec.settings.extend_from_slice(settings);
+            configure(spec);
             (spec.security, spec.authorization) = (SecurityMode::Required, AuthorizationMode::Enforce);
         })
         .await;
@@ -80,7 +84,7 @@ impl SecureCluster {
         // A directory without the certificate of the administrator.
         let certificates = tempfile::tempdir().unwrap();
         std::fs::copy(directory.join("ca.crt"), certificates.path().join("ca.crt")).unwrap();
-        let others = Tls::load(SecurityMode::Required, certificates.path(), None).unwrap();
+        let others = Arc::new(Tls::load(SecurityMode::Required, certificates.path(), None).unwrap());
         let cluster = Self { cluster, administrator, others };
         for port in [cluster.metadata_port(), cluster.broker_port()] {
             eventually("the process is ready", 2 * DEADLINE, async || {
@@ -204,8 +208,8 @@ impl SecureCluster {
     ) -> String {
         let (tls, login) = match sender {
             Sender::Administrator => (&self.administrator, String::new()),
-            Sender::Anonymous => (&self.others, String::new()),
-            Sender::User(token) => (&self.others, format!("authorization: Bearer {}\r\n", token.token)),
+            Sender::Anonymous => (&*self.others, String::new()),
+            Sender::User(token) => (&*self.others, format!("authorization: Bearer {}\r\n", token.token)),
         };
         exchange(tls.connect(HOST, port).await.unwrap(), &login, method, path, body).await
     }
@@ -225,9 +229,22 @@ impl SecureCluster {
     /// Returns the most memory that the broker has used so far, in bytes.
     pub(super) fn peak_broker_bytes(&mut self) -> usize {
         let pid = self.cluster.local().process("broker-101").unwrap().pid().unwrap();
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
-        peak.split_whitespace().next().unwrap().parse::<usize>().unwrap() << 10
+        attack::peak_memory_bytes(pid).expect("the broker runs")
+    }
+
+    /// Returns a client for the worst requests.
+    pub(super) fn attacker(&self, token: Option<&Token>) -> Attacker {
+        let login = token.map(|it| PasswordLogin { user: it.user.clone(), password: it.token.clone() });
+        Attacker { tls: Some(Arc::clone(&self.others)), login }
+    }
+
+    pub(super) fn address(&self, port: Port) -> Address {
+        let number = match port {
+            Port::Kafka => self.cluster.config().brokers[0].kafka_port.unwrap(),
+            Port::Broker => self.broker_port(),
+            Port::MetadataNode => self.metadata_port(),
+        };
+        Address::new(HOST, number)
     }
 
     /// Opens a Kafka connection without a login.

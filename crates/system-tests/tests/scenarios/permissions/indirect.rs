@@ -22,6 +22,7 @@ use super::{
 const GROUP: &str = "mailer";
 const DEAD_LETTERS: &str = "dlq.mailer";
 const SETTING: &str = "errors.deadletterqueue.topic.name";
+const OWNER: &str = "errors.deadletterqueue.topic.owner";
 
 /// Kafka's number for the settings of a group.
 const GROUP_RESOURCE: i8 = 32;
@@ -76,6 +77,14 @@ async fn choose_a_dead_letter_topic(cluster: &SecureCluster, token: &Token) {
         let request = IncrementalAlterConfigsRequest { resources, validate_only: true };
         assert_eq!(client.call(1, &request).await.responses[0].error_code, code, "{topic}");
     }
+
+    // The owner of the topic is stored, but clients neither see nor change it as a setting.
+    let (port, path) = (cluster.metadata_port(), paths::group_configs(GROUP));
+    let (_, image) = cluster.send(port, Sender::Administrator, "GET", paths::CLUSTER, None).await;
+    let (_, configs) = cluster.send(port, Sender::Administrator, "GET", &path, None).await;
+    assert!(image.contains(OWNER) && !configs.contains(OWNER), "{image} {configs}");
+    let forged = json!({"configs": {OWNER: null}});
+    assert_eq!(cluster.send(port, Sender::User(token), "PATCH", &path, Some(&forged)).await.0, 400);
 }
 
 /// For a dead letter without a copy, the broker reads the record that its headers name.

@@ -15,7 +15,6 @@ mod kafka;
 mod rest;
 mod share_groups;
 mod twins;
-mod worst_cases;
 mod worst_requests;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -113,6 +113,7 @@ fn states(Names { group, .. }: Names) -> Vec<Case> {
     let initialize = InitializeShareGroupStateRequest {
         group_id: group_id.clone(),
         topics: vec![InitializeStateData { topic_id, partitions: initialized }],
+        ..InitializeShareGroupStateRequest::default()
     };
     let read = vec![read_share_group_state::PartitionData::default()];
     let read = ReadShareGroupStateRequest {

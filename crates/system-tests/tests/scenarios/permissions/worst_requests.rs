@@ -1,145 +1,173 @@
-//! The worst requests of each Kafka API stay within the broker's memory, for all kinds of users.
+//! The worst requests of each Kafka API and each REST route stay within the broker's memory, for
+//! all kinds of users, and another user is served in the meantime.
 
-use std::io;
+use std::{cell::RefCell, slice::Iter, time::Duration};
 
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
-use kafka_wire::{
-    ApiKey,
-    messages::{
-        OffsetCommitRequest,
-        offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-    },
-    registry,
+use drill::attack::{
+    self, Admission, Attacker, MEMORY_LIMIT_BYTES, MEMORY_LIMIT_VARIABLE, OwnResources, Port, WorstRequest,
 };
+use futures_util::{FutureExt as _, future::join_all};
+use http_api::paths;
+use kafka_wire::messages::{
+    OffsetCommitRequest,
+    offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+};
+use serde_json::json;
 use testkit::DEADLINE;
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    time::timeout,
+    sync::Semaphore,
+    time::{sleep, timeout},
 };
-use uuid::Uuid;
+use transport::Stream;
 
 use super::{
     EXISTING, Grants,
-    cluster::{SecureCluster, Token},
-    worst_cases::{Shape, request},
+    cluster::{SecureCluster, Sender, Token},
 };
-use crate::kafka_connection::KafkaConnection;
 
-/// The size of each of the broker's three budgets.
-const BUDGET_BYTES: usize = 20 << 20;
-
-/// Enough items for a request to leave the threads that serve connections.
-const MANY: usize = 2_100;
-
-/// More items than any request can have within [`BUDGET_BYTES`].
-const TOO_MANY: usize = 42_000;
+/// The number of requests of each user that are in progress at the same time.
+const CONNECTIONS: usize = 3;
 
 /// The largest request of a client without permissions, with its length.
 const GUEST_BYTES_MAX: usize = (64 << 10) + 4;
 
-/// A client that connects again after a refusal.
-struct Attacker<'a> {
-    token: Option<&'a Token>,
+/// The pause of the honest user between its requests.
+const BYSTANDER_PAUSE: Duration = Duration::from_millis(200);
+
+/// How long an attacker sends a request that the broker does not read.
+const ABANDON_TIME: Duration = Duration::from_secs(3);
+
+/// Sends requests until none are left. Returns those with a wrong result.
+async fn check(
+    cluster: &SecureCluster,
+    attacker: &Attacker,
     has_permissions: bool,
-    connection: Option<KafkaConnection>,
+    requests: &RefCell<Iter<'_, WorstRequest>>,
+) -> Vec<String> {
+    let (mut connection, mut deviations) = (None, Vec::new());
+    loop {
+        let Some(request) = requests.borrow_mut().next() else { return deviations };
+        let admission = match request.admission {
+            admission if has_permissions => admission,
+            _ if request.port == Port::Kafka && request.body.len() > GUEST_BYTES_MAX => Admission::Refused,
+            _ => Admission::Unspecified,
+        };
+        let address = cluster.address(request.port);
+        let deviation = match timeout(2 * DEADLINE, attacker.send(&address, &mut connection, request)).await {
+            Err(_) => "no response".to_owned(),
+            Ok(Err(error)) if admission == Admission::Admitted => format!("refused: {error}"),
+            Ok(Ok(_)) if admission == Admission::Refused => "accepted".to_owned(),
+            Ok(Ok(reply)) if reply.bytes > request.response_bytes_max || reply.status == Some(500) => {
+                format!("{reply:?}")
+            }
+            Ok(_) => continue,
+        };
+        deviations.push(format!("{}, permissions: {has_permissions}: {deviation}", request.name));
+    }
 }
 
-impl Attacker<'_> {
-    async fn take_connection(&mut self, cluster: &SecureCluster) -> KafkaConnection {
-        match (self.connection.take(), self.token) {
-            (Some(connection), _) => connection,
-            (None, Some(token)) => cluster.log_in(token).await,
-            (None, None) => cluster.connect().await,
+/// Leaves requests unfinished and responses unread. Returns their connections.
+async fn abandon_all(
+    cluster: &SecureCluster,
+    attackers: &[(Attacker, bool)],
+    requests: &[WorstRequest],
+) -> Vec<Stream> {
+    // The handshakes of one address are limited, and the honest user has the same address.
+    let handshakes = &Semaphore::new(8);
+    let mut connections = Vec::new();
+    for (attacker, _) in attackers {
+        for (request, how) in requests.iter().flat_map(|it| it.abandonments().map(move |how| (it, how))) {
+            let abandon = async move {
+                let permit = handshakes.acquire().await.unwrap();
+                let mut stream =
+                    attacker.connect(&cluster.address(request.port), request.port).await.unwrap();
+                drop(permit);
+                // The server may refuse the request, or wait for memory before it reads it.
+                let _ = timeout(ABANDON_TIME, attacker.abandon(&mut stream, request, how)).await;
+                stream
+            };
+            connections.push(abandon.boxed_local());
         }
     }
-
-    /// Sends a request, and checks that it is refused or has a response of a similar size.
-    async fn check(&mut self, cluster: &SecureCluster, key: ApiKey, shape: Shape, frame: &[u8]) {
-        let case = format!("{key:?}, {shape:?}, permissions: {}", self.has_permissions);
-        let mut connection = self.take_connection(cluster).await;
-        let response = timeout(DEADLINE, response_bytes(&mut connection, frame)).await.expect(&case);
-        let is_login = matches!(key, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
-        let is_excessive =
-            frame.len() > GUEST_BYTES_MAX && (shape.items == TOO_MANY || !self.has_permissions);
-        let Ok(bytes) = response else {
-            assert!(
-                is_excessive || is_login || shape.has_long_names || !self.has_permissions,
-                "refused: {case}"
-            );
-            return;
-        };
-        assert!(!is_excessive, "accepted: {case}");
-        let bytes_max = 3 * frame.len() + 256 * shape.items * shape.partitions + (64 << 10);
-        assert!(bytes <= bytes_max, "a response of {bytes} bytes: {case}");
-        self.connection = Some(connection).filter(|_| !is_login);
-    }
+    join_all(connections).await
 }
 
-async fn response_bytes(KafkaConnection(stream): &mut KafkaConnection, frame: &[u8]) -> io::Result<usize> {
-    stream.write_all(frame).await?;
-    stream.flush().await?;
-    let length = stream.read_u32().await?;
-    stream.read_exact(&mut vec![0; length as usize]).await
-}
-
-fn shapes(topic_id: Uuid) -> [Shape; 7] {
-    let one = Shape { items: 1, partitions: 1, repeats: false, has_long_names: false, topic_id };
-    [
-        Shape { items: MANY, ..one },
-        Shape { partitions: MANY, ..one },
-        Shape { items: MANY, repeats: true, ..one },
-        Shape { partitions: MANY, repeats: true, ..one },
-        Shape { items: 20, has_long_names: true, ..one },
-        Shape { partitions: MANY, has_long_names: true, ..one },
-        Shape { items: TOO_MANY, partitions: 0, repeats: true, ..one },
-    ]
-}
-
-/// Commits an offset with the largest metadata, which makes responses about it large.
-async fn commit(client: &mut KafkaConnection) {
-    let partition =
-        OffsetCommitRequestPartition { committed_metadata: Some("x".repeat(4_096)), ..Default::default() };
+/// Commits an offset and writes a record, as an honest user with new connections.
+async fn assert_served(cluster: &SecureCluster, token: &Token) {
     let topic = OffsetCommitRequestTopic {
         name: EXISTING.topic.into(),
-        partitions: vec![partition],
+        partitions: vec![OffsetCommitRequestPartition::default()],
         ..Default::default()
     };
-    let commit =
-        OffsetCommitRequest { group_id: EXISTING.group.into(), topics: vec![topic], ..Default::default() };
-    let error_code = client.call(8, &commit).await.topics[0].partitions[0].error_code;
+    let commit = OffsetCommitRequest { group_id: "honest".into(), topics: vec![topic], ..Default::default() };
+    let error_code = cluster.log_in(token).await.call(8, &commit).await.topics[0].partitions[0].error_code;
     assert!(error_code.is_none(), "{error_code}");
+    // A body of this size needs memory from the pool.
+    let (path, body) = (paths::records(EXISTING.topic), json!({"records": [{"value": "x".repeat(20_000)}]}));
+    let (status, response) =
+        cluster.send(cluster.broker_port(), Sender::User(token), "POST", &path, Some(&body)).await;
+    assert_eq!(status, 200, "{response}");
+}
+
+/// Runs an attack, and checks that the honest user is served during it and before its result is
+/// dropped.
+async fn with_bystander<T>(cluster: &SecureCluster, token: &Token, attack: impl Future<Output = T>) -> T {
+    let bystander = async {
+        loop {
+            sleep(BYSTANDER_PAUSE).await;
+            assert_served(cluster, token).await;
+        }
+    };
+    let result = tokio::select! {
+        result = attack => result,
+        never = bystander => never,
+    };
+    assert_served(cluster, token).await;
+    result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_worst_requests_of_each_api_stay_within_the_budgets() {
-    let mut cluster = SecureCluster::start_with(&[format!("queued.max.request.bytes={BUDGET_BYTES}")]).await;
-    let types = [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId];
-    let reader = Grants::from(types.map(|it| (Operation::All, it, "*")));
-    let mut all = reader.clone();
+async fn the_worst_requests_of_each_api_and_route_stay_within_the_memory_limit() {
+    runtime::open_files::raise_limit();
+    let limit = (MEMORY_LIMIT_VARIABLE.to_owned(), MEMORY_LIMIT_BYTES.to_string());
+    let mut cluster = SecureCluster::start_with(|spec| spec.variables.push(limit)).await;
+    let types = [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId, ResourceType::Key];
+    let honest = Grants::from(types.map(|it| (Operation::All, it, "*")));
+    let mut all = honest.clone();
     all.insert((Operation::All, ResourceType::Cluster, CLUSTER_NAME));
-    let tokens = cluster.add_users([Grants::new(), reader.clone(), all.clone()].into()).await;
-    let mut bystander = cluster.log_in(&tokens[&reader]).await;
-    let mut attackers = [(None, false), (Some(&tokens[&Grants::new()]), false), (Some(&tokens[&all]), true)]
-        .map(|(token, has_permissions)| Attacker { token, has_permissions, connection: None });
-    let shapes = shapes(cluster.topic_id().await);
-    let before = cluster.peak_broker_bytes();
-    for key in registry::all().iter().map(|api| api.key) {
-        let frames = shapes.map(|shape| request(key, shape));
-        let mut abandoned = Vec::new();
-        for attacker in &mut attackers {
-            for (shape, frame) in shapes.iter().zip(&frames) {
-                attacker.check(&cluster, key, *shape, frame).await;
-            }
-            // A response that is never read, and then a request that is never finished.
-            let KafkaConnection(mut stream) = attacker.take_connection(&cluster).await;
-            let twice = frames[3].repeat(2);
-            // The broker may have refused the first request.
-            let _ = stream.write_all(&twice[..twice.len() - 1]).await;
-            let _ = stream.flush().await;
-            abandoned.push(stream);
-        }
-        commit(&mut bystander).await;
-        let growth = cluster.peak_broker_bytes() - before;
-        assert!(growth < 3 * BUDGET_BYTES, "{growth} bytes more after {key:?}");
+    let tokens = cluster.add_users([Grants::new(), honest.clone(), all.clone()].into()).await;
+    let attackers = [(Some(&tokens[&all]), true), (Some(&tokens[&Grants::new()]), false), (None, false)]
+        .map(|(token, has_permissions)| (cluster.attacker(token), has_permissions));
+    let own = OwnResources {
+        topic: EXISTING.topic.to_owned(),
+        topic_id: cluster.topic_id().await,
+        group: EXISTING.group.to_owned(),
+        transactional_id: EXISTING.transactional_id.to_owned(),
+        key: EXISTING.key.to_owned(),
+    };
+    for request in attack::large_data(&own).unwrap() {
+        let reply = attackers[0].0.send(&cluster.address(request.port), &mut None, &request).await.unwrap();
+        assert!(reply.status.is_none_or(|status| status < 300), "{}: {reply:?}", request.name);
     }
+    let requests = attack::worst_requests(&own).unwrap();
+    let mut deviations = Vec::new();
+    for port in [Port::Kafka, Port::Broker, Port::MetadataNode] {
+        let of_port: Vec<WorstRequest> = requests.iter().filter(|it| it.port == port).cloned().collect();
+        let queues = attackers.each_ref().map(|_| RefCell::new(of_port.iter()));
+        let connections = attackers.iter().zip(&queues).cycle().take(CONNECTIONS * attackers.len());
+        let checks = connections.map(|((attacker, has_permissions), queue)| {
+            check(&cluster, attacker, *has_permissions, queue).boxed_local()
+        });
+        deviations
+            .extend(Box::pin(with_bystander(&cluster, &tokens[&honest], join_all(checks))).await.concat());
+        let peak = cluster.peak_broker_bytes();
+        assert!(peak < MEMORY_LIMIT_BYTES, "{peak} bytes after the requests for {port:?}");
+    }
+    assert!(deviations.is_empty(), "{} deviations:\n{}", deviations.len(), deviations.join("\n"));
+
+    let abandoned = abandon_all(&cluster, &attackers, &requests);
+    let _connections = Box::pin(with_bystander(&cluster, &tokens[&honest], abandoned)).await;
+    let peak = cluster.peak_broker_bytes();
+    assert!(peak < MEMORY_LIMIT_BYTES, "{peak} bytes with unfinished requests and unread responses");
 }

@@ -1,0 +1,102 @@
+//! The users to whom the dead letters of a partition belong.
+//!
+//! | topic | needs the permissions of | counts against the quotas of |
+//! |---|---|---|
+//! | default | the reader | the reader |
+//! | configured | the user who has configured it | this user and the reader |
+//!
+//! The reader always pays, because it can reset the group and reject the same records again.
+
+use std::{sync::Arc, time::Duration};
+
+use access::{Operation, ResourceType, WorkOwner, quota::QuotaKey};
+use common::PrincipalName;
+use runtime::{Authorizer, QuotaLimiter, budget::KeyedSemaphore, quotas::owner_throttled};
+use settings::group_config::{DEAD_LETTER_OWNER, ERRORS_DEADLETTERQUEUE_TOPIC_NAME};
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::topic_name;
+use crate::share_groups::GroupPartition;
+
+/// The current permissions and quotas of all users.
+#[derive(Debug)]
+pub(crate) struct OwnerRules {
+    authorizer: Arc<Authorizer>,
+    quotas: Arc<QuotaLimiter>,
+    turns: KeyedSemaphore<PrincipalName>,
+}
+
+impl OwnerRules {
+    pub(crate) fn new(authorizer: Arc<Authorizer>, quotas: Arc<QuotaLimiter>) -> Self {
+        Self { authorizer, quotas, turns: KeyedSemaphore::new(1) }
+    }
+}
+
+/// The users who pay for dead letters.
+#[derive(Debug)]
+pub(super) struct LetterOwners<'a> {
+    rules: &'a OwnerRules,
+    users: Vec<Arc<WorkOwner>>,
+}
+
+impl LetterOwners<'_> {
+    /// Returns how long the dead letters must wait for a quota, and the reason.
+    pub(super) fn throttle(&self, key: QuotaKey) -> Option<(Duration, String)> {
+        self.users.iter().find_map(|user| {
+            let wait = self.rules.quotas.owner_wait(key, user);
+            (!wait.is_zero()).then(|| (wait, owner_throttled(key, user)))
+        })
+    }
+
+    /// Charges all owners. Negative units are a refund.
+    pub(super) fn charge(&self, key: QuotaKey, units: f64) {
+        for user in &self.users {
+            self.rules.quotas.charge_owner(key, user, units);
+        }
+    }
+
+    /// Waits until no other dead letter of the user is between its check and its charge. Otherwise,
+    /// the dead letters of all groups would pass the check together.
+    pub(super) async fn take_turn(&self) -> Option<OwnedSemaphorePermit> {
+        let is_limited = self.rules.quotas.limited_keys().contains(QuotaKey::ProducerByteRate);
+        let user = self.users.first().filter(|_| is_limited)?;
+        Some(self.rules.turns.acquire(user.principal.clone(), 1).await)
+    }
+}
+
+impl GroupPartition {
+    /// Returns the users who pay for the pending dead letters.
+    ///
+    /// # Errors
+    /// Returns the reason if the owner is deleted or lacks a permission.
+    pub(super) fn letter_owners(&self) -> Result<LetterOwners<'_>, String> {
+        let (services, group_id) = (&*self.services, &*self.key.group_id);
+        let rules = &services.owner_rules;
+        let Some(topic) = topic_name(group_id, &services.config, &services.image) else {
+            return Ok(LetterOwners { rules, users: Vec::new() });
+        };
+        let configurer = services.image.read(|state| {
+            let stored = state.group_configs().get(group_id)?.get(DEAD_LETTER_OWNER)?;
+            serde_json::from_str::<WorkOwner>(stored).ok()
+        });
+        let reader = self.lock().leader_data.reader.clone();
+        let check = |user: &WorkOwner, on_group, on_topic, topic: &str| {
+            rules.authorizer.check_owner(user, on_group, ResourceType::Group, group_id)?;
+            rules.authorizer.check_owner(user, on_topic, ResourceType::Topic, topic)
+        };
+        if let Some(configurer) = &configurer {
+            let setting = ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name();
+            check(configurer, Operation::AlterConfigs, Operation::Write, &topic)
+                .map_err(|reason| format!("{reason}; to take them over, set `{setting}` again"))?;
+        } else if let Some(user) = &reader {
+            let checked = check(user, Operation::Read, Operation::Read, self.partition.name().topic.as_str());
+            let mut state = self.lock();
+            state.is_reader_refused = checked.is_err() && state.leader_data.reader == reader;
+            checked
+                .map_err(|reason| format!("{reason}; the next user who polls the group takes them over"))?;
+        }
+        let mut users: Vec<_> = reader.into_iter().chain(configurer.map(Arc::new)).collect();
+        users.dedup_by(|one, other| one.principal == other.principal);
+        Ok(LetterOwners { rules, users })
+    }
+}

@@ -1,0 +1,58 @@
+//! The quotas of clients that send their requests directly to a metadata node. Brokers charge the
+//! requests that they forward.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{FromRequestParts as _, MatchedPath, Request, State},
+    http::request::Parts,
+    middleware::Next,
+    response::Response,
+};
+use common::pool::Class;
+use http_api::{kv::MIRROR_KEYS, paths};
+use metadata_core::kv::limits::RESTORE_KEYS;
+use runtime::{
+    Permissions,
+    http::{kv_quota_keys, run_within_quotas},
+};
+use serde::Deserialize;
+
+use crate::http::{api::Api, author::Author, params::parse_query};
+
+/// A middleware that limits the requests to the key-value store to the quotas of their user.
+pub(crate) async fn limit_to_quotas(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
+    let path = request.extensions().get::<MatchedPath>().cloned();
+    let path = path.as_ref().map_or("", MatchedPath::as_str);
+    let keys = kv_quota_keys(path, request.method());
+    if keys.is_empty() || api.quotas().limited_keys().is_empty() {
+        return next.run(request).await;
+    }
+    let (mut parts, body) = request.into_parts();
+    // The handler reports an invalid author.
+    let author = Author::from_request_parts(&mut parts, &api).await.ok();
+    let author = author.filter(|_| !is_mirror_or_restore(&parts));
+    let request = Request::from_parts(parts, body);
+    let Some(Author::User(session)) = author else { return next.run(request).await };
+    let charge = move |key, units| api.quotas().charge(key, &session, "", units);
+    run_within_quotas(path, keys, charge, request, next).await
+}
+
+/// The parameters that show which keys a request is about.
+#[derive(Default, Deserialize)]
+struct KeyScope {
+    prefix: Option<String>,
+    owner: Option<String>,
+}
+
+/// Whether an administrator reads or writes the state of mirrors or restores, or restores keys. A
+/// restore begins with the quotas of its backup, and brokers without certificates run their mirrors
+/// as anonymous clients.
+fn is_mirror_or_restore(parts: &Parts) -> bool {
+    let KeyScope { prefix, owner } = parse_query(parts).unwrap_or_default();
+    let key = parts.uri.path().strip_prefix(paths::KV_KEYS).and_then(|rest| rest.strip_prefix('/'));
+    let is_internal = |key: &str| key.starts_with(MIRROR_KEYS) || key.starts_with(RESTORE_KEYS);
+    let is_administrator = |it: &Permissions| it.is_unlimited() || it.budget_class() == Class::Administrator;
+    (owner.is_some() || key.or(prefix.as_deref()).is_some_and(is_internal))
+        && parts.extensions.get::<Permissions>().is_some_and(is_administrator)
+}
