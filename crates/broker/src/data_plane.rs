@@ -129,6 +129,7 @@ impl DataPlane {
         self.transactions.report_pools(pools);
         self.jobs.report_pools(pools);
         self.partitions.services().decompression().report_pools(pools);
+        self.partitions.services().producers().report_pools(pools);
     }
 
     /// The ports of the Kafka listeners.

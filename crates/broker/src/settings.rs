@@ -22,7 +22,7 @@ use replica_manager::{
     directories::DirectoryOptions, partition::PartitionSettings, replication::ReplicationOptions,
 };
 use runtime::{
-    budget::memory_limit,
+    budget::{memory_headroom, memory_limit},
     http::KnownHosts,
     open_files::{self, FileShares},
     services_json::{self, LoadError},
@@ -279,7 +279,12 @@ impl Settings {
 
     /// The options of replication.
     pub fn replication(&self) -> ReplicationOptions {
-        ReplicationOptions::new(self.broker_id, self.session_timeout)
+        let options = ReplicationOptions::new(self.broker_id, self.session_timeout);
+        // A response of each other broker can be in memory.
+        let leaders = self.brokers.saturating_sub(1).max(1);
+        let fitting_bytes = i32::try_from(memory_headroom() / 32 / leaders).unwrap_or(i32::MAX);
+        let response_bytes_max = fitting_bytes.clamp(options.partition_bytes_max, options.response_bytes_max);
+        ReplicationOptions { response_bytes_max, ..options }
     }
 
     /// The settings of the Kafka server.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use common::{BrokerId, Topic};
 use metadata_core::State;
+use runtime::budget::memory_headroom;
 use settings::{
     Configs, SettingKey, SettingValue, TopicConfig,
     broker_config::{self, BrokerSetting, UpdateMode},
@@ -57,6 +58,12 @@ impl BrokerConfig {
     /// Returns a size. If it was not set, the result is at most `default_max`.
     pub fn get_within(&self, key: SettingKey<usize>, default_max: usize) -> usize {
         if self.is_set(key) { self.get(key) } else { self.get(key).min(default_max) }
+    }
+
+    /// Returns `socket.request.max.bytes`. A request is in memory as a whole, so the default
+    /// follows the memory limit.
+    pub fn request_bytes_max(&self) -> usize {
+        self.get_within(broker_config::SOCKET_REQUEST_MAX_BYTES, memory_headroom() / 16)
     }
 }
 
@@ -134,6 +141,11 @@ impl LiveConfig {
                 || stored.cluster_wide().contains_key(name)
                 || self.startup.values.contains_key(name)
         })
+    }
+
+    /// The settings that this broker was started with.
+    pub fn startup(&self) -> &BrokerConfig {
+        &self.startup
     }
 
     /// The id of this broker.

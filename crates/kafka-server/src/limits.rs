@@ -61,7 +61,7 @@ impl KafkaLimits {
             idle_timeout: config.get(broker_config::CONNECTIONS_MAX_IDLE_MS),
             session_max: Some(config.get(broker_config::CONNECTIONS_MAX_REAUTH_MS))
                 .filter(|time| !time.is_zero()),
-            request_bytes_max: config.get(broker_config::SOCKET_REQUEST_MAX_BYTES),
+            request_bytes_max: config.request_bytes_max(),
             queued_bytes_max,
             processing_bytes_max: queued_bytes_max.max(BUDGET_BYTES_MIN),
             sending_bytes_max: queued_bytes_max.max(BUDGET_BYTES_MIN),

@@ -45,10 +45,16 @@ impl CompactedBatchBuilder {
         let written = if self.has_new_horizon {
             let offset_delta = i32::try_from(record.offset - self.header.base_offset).unwrap_or(i32::MAX);
             let timestamp_delta = record.timestamp_ms.saturating_sub(self.header.base_timestamp_ms);
-            let headers: Vec<_> = record.headers.iter().collect();
             let (key, value) = (record.key, record.value);
             self.buffer.clear();
-            record::encode(&mut self.buffer, offset_delta, timestamp_delta, key, value, headers.into_iter());
+            record::encode(
+                &mut self.buffer,
+                offset_delta,
+                timestamp_delta,
+                key,
+                value,
+                record.headers.iter(),
+            );
             self.records.write_all(&self.buffer)
         } else {
             self.records.write_all(bytes)

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use crate::{Compression, snappy::SnappyWriter};
+use crate::{Compression, memory_limit::zstd_level_max, snappy::SnappyWriter};
 
 /// Compresses all bytes that are written to it.
 pub(super) enum Compressor {
@@ -36,7 +36,7 @@ impl Compressor {
             Compression::Snappy => Self::Snappy(SnappyWriter::new(out)?),
             Compression::Lz4 => Self::Lz4(Box::new(lz4_flex::frame::FrameEncoder::new(out))),
             Compression::Zstd => {
-                let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
+                let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL).min(zstd_level_max());
                 Self::Zstd(zstd::stream::write::Encoder::new(out, level)?)
             }
         })

@@ -6,7 +6,9 @@ use std::{
     io::{self, Read, Write},
 };
 
-use crate::{BatchError, Compression, binary::Reader, compressor::Compressor, snappy::SnappyReader};
+use crate::{
+    BatchError, Compression, binary::Reader, buffer_bytes_max, compressor::Compressor, snappy::SnappyReader,
+};
 
 /// Size of the window. It grows only for a record that does not fit.
 const WINDOW_BYTES: usize = 64 * 1024;
@@ -61,9 +63,15 @@ impl Window<'_> {
 impl<'a> Decompressor<'a> {
     /// Decompresses at most `limit` bytes. The limit does not apply to uncompressed batches,
     /// because they are already in memory.
+    ///
+    /// zstd touches only as much of its window as it has decompressed. A frame that requests more
+    /// than [`buffer_bytes_max`] is therefore readable up to that size.
     pub(super) fn new(codec: Compression, compressed: &'a [u8], limit: usize) -> Result<Self, BatchError> {
         let failed = |error: io::Error| BatchError::Decompress { codec, reason: error.to_string() };
         let size = compressed.len();
+        let exceeds_buffer =
+            codec == Compression::Zstd && 1 << zstd_window_log(compressed) > buffer_bytes_max();
+        let limit = if exceeds_buffer { limit.min(buffer_bytes_max()) } else { limit };
         let decoder: Box<dyn Read + Send + Sync + 'a> = match codec {
             Compression::None => {
                 let window = Window::Whole(compressed);
@@ -84,7 +92,7 @@ impl<'a> Decompressor<'a> {
                 });
             }
             Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(compressed)),
-            Compression::Snappy => Box::new(SnappyReader::new(compressed, limit)),
+            Compression::Snappy => Box::new(SnappyReader::new(compressed, limit.min(buffer_bytes_max()))),
             Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(compressed)),
             Compression::Zstd => {
                 let window_log = zstd_window_log(compressed);
@@ -193,7 +201,7 @@ impl<'a> Decompressor<'a> {
 
     fn failed(&self, error: &io::Error) -> BatchError {
         if error.kind() == io::ErrorKind::FileTooLarge {
-            BatchError::DecompressedTooLarge { codec: self.codec, limit: self.limit }
+            BatchError::DecompressedTooLarge { codec: self.codec, limit: self.limit.min(buffer_bytes_max()) }
         } else {
             BatchError::Decompress { codec: self.codec, reason: error.to_string() }
         }
@@ -260,11 +268,13 @@ pub(super) fn decompression_memory_bytes(codec: Compression, compressed: &[u8]) 
     let codec_bytes = match codec {
         Compression::None => return 0,
         Compression::Gzip => 64 * 1024,
-        // The whole batch can be a single block.
-        Compression::Snappy => compressed.len().saturating_mul(super::snappy::RATIO_MAX),
         // Two decompressed blocks of the maximum size and one compressed block.
         Compression::Lz4 => (16 << 20) + compressed.len(),
-        Compression::Zstd => 1 << zstd_window_log(compressed),
+        // The whole batch can be a single block.
+        Compression::Snappy => {
+            compressed.len().saturating_mul(super::snappy::RATIO_MAX).min(buffer_bytes_max())
+        }
+        Compression::Zstd => buffer_bytes_max().min(1 << zstd_window_log(compressed)),
     };
     codec_bytes + WINDOW_BYTES
 }

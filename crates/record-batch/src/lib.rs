@@ -10,6 +10,8 @@
 //! - `validate`, `recompress`, `timestamps`: check and convert client batches.
 //! - `producer`, `control`, `aborted`: idempotent producers and transactions.
 //! - `compacted`: copy a batch without some of its records, for compaction.
+//! - `record_copy`: copy one record of any size, for dead letters.
+//! - `memory_limit`: bounds the buffers of all of them.
 //!
 //! All input is untrusted. Every length is checked against the remaining bytes before it is used,
 //! and decompression stops at a limit. Format:
@@ -27,9 +29,11 @@ mod control;
 mod decompressor;
 mod error;
 mod header;
+mod memory_limit;
 mod producer;
 mod recompress;
 mod record;
+mod record_copy;
 mod snappy;
 mod stream;
 mod timestamps;
@@ -43,9 +47,11 @@ pub use compression::Compression;
 pub use control::{ControlRecord, TransactionResult};
 pub use error::BatchError;
 pub use header::{Attributes, BatchHeader, HEADER_BYTES, TimestampType};
+pub use memory_limit::{buffer_bytes_max, limit_buffers};
 pub use producer::{ProducerId, ProducerStamp};
 pub use recompress::{TargetCodec, recompress};
 pub use record::{Headers, NewRecord, Payload, Record, RecordHeader, Records};
+pub use record_copy::RecordCopy;
 pub use stream::{RecordPosition, RecordStream};
 pub use timestamps::{compute_max_timestamp, correct_max_timestamp};
 pub use validate::{BatchRules, InvalidBatch, LeaderTime, RecordCheck, validate, validate_header};

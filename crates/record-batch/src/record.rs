@@ -214,9 +214,9 @@ impl<'a> Headers<'a> {
     }
 
     /// Iterates over the headers in their original order.
-    pub fn iter(&self) -> impl Iterator<Item = RecordHeader<'a>> + use<'a> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = RecordHeader<'a>> + use<'a> {
         let mut rest = Reader::new(self.bytes);
-        std::iter::from_fn(move || header(&mut rest))
+        (0..self.count).map(move |_| header(&mut rest).unwrap_or(RecordHeader { key: &[], value: None }))
     }
 }
 
@@ -244,13 +244,18 @@ pub(super) fn encode<'a>(
     put_nullable(&mut body, key);
     put_nullable(&mut body, value);
     put_len(&mut body, headers.len());
-    for header in headers {
-        put_len(&mut body, header.key.len());
-        body.extend_from_slice(header.key);
-        put_nullable(&mut body, header.value);
-    }
+    put_headers(&mut body, headers);
     put_len(out, body.len());
     out.extend_from_slice(&body);
+}
+
+/// Appends headers without their number.
+pub(super) fn put_headers<'a>(out: &mut Vec<u8>, headers: impl Iterator<Item = RecordHeader<'a>>) {
+    for header in headers {
+        put_len(out, header.key.len());
+        out.extend_from_slice(header.key);
+        put_nullable(out, header.value);
+    }
 }
 
 fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
@@ -263,6 +268,6 @@ fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     }
 }
 
-fn put_len(out: &mut Vec<u8>, len: usize) {
+pub(super) fn put_len(out: &mut Vec<u8>, len: usize) {
     put_varlong(out, i64::try_from(len).unwrap_or(i64::MAX));
 }

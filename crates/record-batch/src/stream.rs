@@ -3,8 +3,9 @@
 use common::Offset;
 
 use crate::{
-    BatchError, BatchHeader, Record,
+    BatchError, BatchHeader, Compression, Record,
     binary::{Reader, length},
+    buffer_bytes_max,
     decompressor::Decompressor,
     record::{Head, INVALID_LENGTH, TOO_LONG, TRAILING_BYTES},
 };
@@ -54,9 +55,23 @@ pub(super) struct Outline {
     pub(super) has_key: bool,
 }
 
+/// The sizes of the consecutive parts of an encoded record.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Layout {
+    /// The length, the attributes, the timestamp and the offset.
+    pub(super) head_bytes: usize,
+    /// The key and the value.
+    pub(super) data_bytes: usize,
+    /// The field that contains `header_count`.
+    pub(super) count_bytes: usize,
+    pub(super) headers_bytes: usize,
+    pub(super) header_count: usize,
+}
+
 impl<'a> RecordStream<'a> {
     pub(super) fn new(header: &BatchHeader, compressed: &'a [u8], limit: usize) -> Result<Self, BatchError> {
-        let decompressor = Decompressor::new(header.attributes.compression()?, compressed, limit)?;
+        let codec = header.attributes.compression()?;
+        let decompressor = Decompressor::new(codec, compressed, limit)?;
         let count = usize::try_from(header.record_count).unwrap_or(0);
         Ok(Self {
             header: *header,
@@ -64,7 +79,8 @@ impl<'a> RecordStream<'a> {
             index: 0,
             count,
             next_delta: 0,
-            record_bytes_max: usize::MAX,
+            // An uncompressed record is already in memory.
+            record_bytes_max: if codec == Compression::None { usize::MAX } else { buffer_bytes_max() },
         })
     }
 
@@ -73,10 +89,10 @@ impl<'a> RecordStream<'a> {
     }
 
     /// Limits the size of records. A larger record ends the stream with an error before it is read
-    /// into memory.
+    /// into memory. For compressed records, [`buffer_bytes_max`] also applies.
     #[must_use]
     pub fn with_record_bytes_max(self, record_bytes_max: usize) -> Self {
-        Self { record_bytes_max, ..self }
+        Self { record_bytes_max: record_bytes_max.min(self.record_bytes_max), ..self }
     }
 
     /// Returns the header of the batch.
@@ -187,10 +203,15 @@ impl<'a> RecordStream<'a> {
         }
         let outline = self.outline(prefix, len);
         self.index += 1;
-        Some(outline.map_err(|error| self.end(error)))
+        Some(outline.map(|(outline, _)| outline).map_err(|error| self.end(error)))
     }
 
-    fn outline(&mut self, prefix: usize, len: usize) -> Result<Outline, BatchError> {
+    /// Validates and measures the next record, without keeping it in memory.
+    pub(super) fn next_layout(mut self) -> Option<Result<Layout, BatchError>> {
+        Some(self.next_length()?.and_then(|(prefix, len)| Ok(self.outline(prefix, len)?.1)))
+    }
+
+    fn outline(&mut self, prefix: usize, len: usize) -> Result<(Outline, Layout), BatchError> {
         let index = self.index;
         let (head, head_bytes) = self.head(prefix, len, self.next_delta)?;
         self.next_delta = head.offset_delta.saturating_add(1);
@@ -198,9 +219,16 @@ impl<'a> RecordStream<'a> {
         let mut body = Body { decompressor: &mut self.decompressor, left: len - head_bytes, index };
         let has_key = body.skip_nullable("its key is longer than the record")?;
         body.skip_nullable("its value is longer than the record")?;
-        let headers = "its headers are invalid";
+        let (headers, after_data) = ("its headers are invalid", body.left);
         let count =
             length(body.varint(headers)?).ok_or(BatchError::InvalidRecord { index, reason: headers })?;
+        let layout = Layout {
+            head_bytes: prefix + head_bytes,
+            data_bytes: len - head_bytes - after_data,
+            count_bytes: after_data - body.left,
+            headers_bytes: body.left,
+            header_count: count,
+        };
         for _ in 0..count {
             let key_len = body.varint(headers)?;
             body.skip(key_len, headers)?;
@@ -213,7 +241,7 @@ impl<'a> RecordStream<'a> {
             });
         }
         let Head { offset_delta, timestamp_ms } = head;
-        Ok(Outline { offset_delta, timestamp_ms, has_key })
+        Ok((Outline { offset_delta, timestamp_ms, has_key }, layout))
     }
 
     /// Parses the first fields of the next record without consuming them. Also returns their size.

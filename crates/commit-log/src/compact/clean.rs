@@ -4,14 +4,31 @@ use std::collections::BTreeMap;
 
 use common::Offset;
 use record_batch::{
-    Batch, BatchError, BuildError, CompactedBatchBuilder, ProducerId, Record, encode_without_records,
+    Batch, BatchError, BuildError, CompactedBatchBuilder, ProducerId, Record, RecordStream, buffer_bytes_max,
+    encode_without_records,
 };
 
 use super::{OffsetMap, TransactionCleaner};
 use crate::derived::{BatchSummary, LastProducerBatch};
 
 /// Maximum size of a batch after decompression, in bytes. Larger batches are not changed.
-pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
+const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
+
+/// Iterates over the records of a batch. Its copy is built in memory, so the limit of buffers
+/// applies to the whole batch.
+pub(crate) fn stream<'a>(batch: &Batch<'a>) -> Result<RecordStream<'a>, BatchError> {
+    batch.stream(DECOMPRESSED_BYTES_MAX.min(buffer_bytes_max()))
+}
+
+/// Whether a broker with more memory could read the batch. A compaction must not pass such a batch,
+/// because it could remove the tombstones of its records.
+pub(crate) fn lacks_memory(error: &BatchError) -> bool {
+    matches!(
+        error,
+        BatchError::DecompressedTooLarge { limit, .. } | BatchError::RecordTooLarge { limit, .. }
+            if *limit < DECOMPRESSED_BYTES_MAX
+    )
+}
 
 /// A batch could not be cleaned.
 #[derive(Debug, thiserror::Error)]
@@ -54,10 +71,10 @@ impl Cleaner {
     ///
     /// A batch whose records are too large or cannot be read is left unchanged, so that it does not
     /// block log compaction. Its CRC has already been verified, so this is exactly what the
-    /// producer sent.
+    /// producer sent. [`CleanError::Read`] therefore means that the broker [`lacks_memory`].
     pub(crate) fn clean(&mut self, batch: &Batch<'_>) -> Result<CleanedBatch, CleanError> {
         match self.clean_records(batch) {
-            Err(CleanError::Read(_)) => Ok(CleanedBatch::Unchanged),
+            Err(CleanError::Read(error)) if !lacks_memory(&error) => Ok(CleanedBatch::Unchanged),
             outcome => outcome,
         }
     }
@@ -78,7 +95,7 @@ impl Cleaner {
         let is_obsolete = is_unneeded && (!is_control || horizon_passed);
         let (mut kept, mut has_tombstones) = (0, false);
         if !is_obsolete {
-            let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?;
+            let mut records = stream(batch)?;
             while let Some(record) = records.next() {
                 let record = record?;
                 if is_control || self.is_needed(&record, horizon_passed) {
@@ -106,7 +123,7 @@ impl Cleaner {
             return Ok(CleanedBatch::Unchanged);
         }
         let mut builder = CompactedBatchBuilder::new(header, horizon_ms)?;
-        let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?;
+        let mut records = stream(batch)?;
         while let Some(record) = records.next_with_bytes() {
             let (record, bytes) = record?;
             if is_control || self.is_needed(&record, horizon_passed) {

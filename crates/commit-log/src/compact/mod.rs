@@ -27,7 +27,7 @@ mod clean;
 mod map;
 mod transactions;
 
-pub(crate) use clean::{CleanedBatch, Cleaner, DECOMPRESSED_BYTES_MAX};
+pub(crate) use clean::{CleanError, CleanedBatch, Cleaner, lacks_memory, stream};
 pub(crate) use map::OffsetMap;
 pub(crate) use transactions::TransactionCleaner;
 

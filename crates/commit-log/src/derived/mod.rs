@@ -3,7 +3,7 @@
 //! [`DerivedState::apply`] is the only way to change it, for leaders, followers and recovery. The
 //! state is stored as of one offset. When the log is truncated, an older stored state is loaded and
 //! the remaining batches are applied again. The result is the same as if only these batches had
-//! ever been applied, except for entries that have expired.
+//! ever been applied, except for entries that have expired or were evicted.
 
 mod aborted;
 mod epochs;
@@ -12,7 +12,10 @@ mod transactions;
 
 pub use aborted::{AbortedTransaction, AbortedTransactions};
 pub use epochs::EpochEnd;
-pub use producers::{OpenTransaction, ProducerBatch, ProducerError, ProducerState, TransactionVersion};
+pub use producers::{
+    EvictionScope, OpenTransaction, PRODUCERS_KEPT, ProducerBatch, ProducerError, ProducerState,
+    TransactionVersion,
+};
 
 pub(crate) use producers::{Admission, LastProducerBatch, MarkerAdmission};
 

@@ -24,6 +24,24 @@ const PRODUCERS_MAX: usize = 65_536;
 /// Number of producers to evict at a time when there are more than [`PRODUCERS_MAX`].
 const REMOVED_TOGETHER: usize = PRODUCERS_MAX / 8;
 
+/// The number of other producers that can write after a producer before a partition evicts it.
+pub const PRODUCERS_KEPT: usize = PRODUCERS_MAX - REMOVED_TOGETHER - REQUESTS_MAX;
+
+/// The producers that may be evicted, by the offset of their last batch. It includes those without
+/// a batch in their epoch, and never those with an open transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EvictionScope {
+    /// The bound for [single-request producers](ProducerId::is_of_request), exclusive.
+    pub requests_below: Offset,
+    /// The bound for all others, exclusive.
+    pub others_below: Offset,
+}
+
+impl EvictionScope {
+    /// All producers without an open transaction.
+    pub const ALL: Self = Self { requests_below: Offset(i64::MAX), others_below: Offset(i64::MAX) };
+}
+
 /// The reason why a producer may not write a batch. Each variant maps to a Kafka error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
@@ -316,6 +334,12 @@ impl Producers {
 
     /// Adds a batch. Returns whether it begins a transaction.
     pub(super) fn append(&mut self, header: &BatchHeader, stamp: ProducerStamp) -> bool {
+        // A client can write any number of batches with such an id.
+        if stamp.id.is_of_request()
+            && let Some(last) = self.entries.get(&stamp.id).and_then(|entry| entry.batches.back())
+        {
+            self.requests.remove(&last.base_offset);
+        }
         let entry = self.entry(stamp);
         entry.last_timestamp_ms = header.max_timestamp_ms;
         entry.idle_ms = None;
@@ -338,22 +362,34 @@ impl Producers {
         begins
     }
 
-    /// If there are too many producers, evicts those with the oldest last batch, sparing any with
-    /// an open transaction. Producers with no batch in their epoch go first, in id order, because
-    /// the coordinator verifies their next transaction.
     fn limit_number(&mut self) {
-        if self.entries.len() <= PRODUCERS_MAX {
-            return;
+        if self.entries.len() > PRODUCERS_MAX && self.evictable(EvictionScope::ALL).count() > REMOVED_TOGETHER
+        {
+            self.evict(EvictionScope::ALL, REMOVED_TOGETHER);
         }
-        let mut order: Vec<_> =
-            self.entries.iter().filter_map(|(id, entry)| entry.removal_order(*id)).collect();
-        if order.len() <= REMOVED_TOGETHER {
-            return;
+    }
+
+    /// Returns the eviction keys of the producers in a scope.
+    pub(crate) fn evictable(&self, scope: EvictionScope) -> impl Iterator<Item = (Offset, ProducerId)> {
+        self.entries.iter().filter_map(|(id, entry)| entry.removal_order(*id)).filter(move |(last, id)| {
+            *last < if id.is_of_request() { scope.requests_below } else { scope.others_below }
+        })
+    }
+
+    /// Evicts up to `count` producers with the oldest last batch, and returns their number.
+    /// Producers with no batch in their epoch go first, in id order, because the coordinator
+    /// verifies their next transaction.
+    pub(crate) fn evict(&mut self, scope: EvictionScope, count: usize) -> usize {
+        let mut order: Vec<_> = self.evictable(scope).collect();
+        if count < order.len() {
+            order.select_nth_unstable(count);
+            order.truncate(count);
         }
-        let (_, oldest_kept, _) = order.select_nth_unstable(REMOVED_TOGETHER);
-        let oldest_kept = *oldest_kept;
-        self.entries.retain(|id, entry| entry.removal_order(*id).is_none_or(|it| it >= oldest_kept));
+        for (_, id) in &order {
+            self.entries.remove(id);
+        }
         self.requests.retain(|_, id| self.entries.contains_key(id));
+        order.len()
     }
 
     /// Adds a single-request producer, and evicts the oldest one if there are too many.
@@ -500,7 +536,7 @@ impl Entry {
             coordinator_epoch: -1,
             last_timestamp_ms: -1,
             open: None,
-            batches: VecDeque::new(),
+            batches: VecDeque::with_capacity(BATCHES_MAX),
             idle_ms: None,
         }
     }

@@ -22,6 +22,10 @@ use crate::{
 /// from their original buffer.
 const COPY_BYTES_MAX: usize = 32 * 1024;
 
+/// A new segment gets no snapshot while the unwritten ones have this size. Producers can begin a
+/// segment with each batch, and a truncation can also start at an earlier snapshot.
+const PENDING_SNAPSHOT_BYTES_MAX: usize = 64 * 1024;
+
 /// The origin of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
@@ -412,7 +416,10 @@ impl Log {
         self.active = self.files.hold(&file);
         self.active_since_ms = None;
         self.segments.push(segment);
-        self.snapshots.pending.push(Snapshot { base, derived: encode_derived(&self.derived).into() });
+        let pending_bytes: usize = self.snapshots.pending.iter().map(|snapshot| snapshot.derived.len()).sum();
+        if pending_bytes < PENDING_SNAPSHOT_BYTES_MAX {
+            self.snapshots.pending.push(Snapshot { base, derived: encode_derived(&self.derived).into() });
+        }
         self.flush.dir_changed();
         Ok(())
     }

@@ -16,7 +16,7 @@ use std::{
 };
 
 use common::Offset;
-use record_batch::{Batch, BatchHeader, ProducerId, binary::Reader, encode_placeholder};
+use record_batch::{Batch, BatchError, BatchHeader, ProducerId, binary::Reader, encode_placeholder};
 
 use super::{
     Log, SwapJob,
@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     checkpoint::{read_small, seal, unseal},
-    compact::{CleanedBatch, Cleaner, DECOMPRESSED_BYTES_MAX, OffsetMap, TransactionCleaner},
+    compact::{CleanError, CleanedBatch, Cleaner, OffsetMap, TransactionCleaner, lacks_memory, stream},
     derived::{AbortedTransaction, BatchSummary, DerivedState, LastProducerBatch},
     error::{DiskError, IndexError, LogError},
     open_files::OpenFiles,
@@ -206,7 +206,9 @@ impl CompactionJob {
             while let Some((bytes, end)) = self.read(segment, next)? {
                 for batch in Batch::all(&bytes) {
                     let batch = batch.map_err(|error| segment.unreadable(&error))?;
-                    if !add_keys(&mut map, &mut transactions, &batch) {
+                    if !add_keys(&mut map, &mut transactions, &batch)
+                        .map_err(|error| paused(segment, &error))?
+                    {
                         break 'segments;
                     }
                 }
@@ -262,7 +264,11 @@ impl CompactionJob {
                 for batch in Batch::all(&bytes) {
                     let batch = batch.map_err(|error| segment.unreadable(&error))?;
                     changed |= last_gone.take().is_some();
-                    match cleaner.clean(&batch).map_err(|error| segment.unreadable(&error))? {
+                    let cleaned = cleaner.clean(&batch).map_err(|error| match error {
+                        CleanError::Read(error) => paused(segment, &error),
+                        CleanError::Build(error) => segment.unreadable(&error).into(),
+                    });
+                    match cleaned? {
                         CleanedBatch::Unchanged => writer.push(&batch)?,
                         CleanedBatch::Replaced(bytes) => {
                             changed = true;
@@ -297,6 +303,12 @@ impl CompactionJob {
     }
 }
 
+/// Returns the error for a batch that the broker [lacks the memory](lacks_memory) to compact.
+fn paused(segment: &Segment, error: &BatchError) -> LogError {
+    let reason = format!("{error}; compaction continues when the broker has a higher memory limit");
+    LogError::Format { path: segment.log_path(), reason }
+}
+
 /// Adds the keys of a batch to the map, unless its transaction was aborted. Returns `false` if the
 /// map is full.
 ///
@@ -304,29 +316,33 @@ impl CompactionJob {
 /// keys than the whole map can hold: the map then ends within the batch, and the next compaction
 /// resumes there. If a batch cannot be read completely, the keys before the error are added, and
 /// [`Cleaner::clean`] leaves the batch unchanged.
-fn add_keys(map: &mut OffsetMap, transactions: &mut TransactionCleaner, batch: &Batch<'_>) -> bool {
+fn add_keys(
+    map: &mut OffsetMap,
+    transactions: &mut TransactionCleaner,
+    batch: &Batch<'_>,
+) -> Result<bool, BatchError> {
     let header = batch.header();
     let is_unneeded = BatchSummary::of(batch).is_ok_and(|applied| transactions.is_unneeded(&applied));
     if !map.is_empty() && !map.has_room(usize::try_from(header.record_count).unwrap_or(usize::MAX)) {
-        return false;
+        return Ok(false);
     }
     if !is_unneeded && !header.attributes.is_control() {
-        let full_at = add_record_keys(map, batch);
-        if let Ok(Some(offset)) = full_at {
-            map.set_end(offset);
-            return false;
+        match add_record_keys(map, batch) {
+            Ok(Some(full_at)) => {
+                map.set_end(full_at);
+                return Ok(false);
+            }
+            Err(error) if lacks_memory(&error) => return Err(error),
+            Ok(None) | Err(_) => {}
         }
     }
     map.set_end(header.next_offset());
-    true
+    Ok(true)
 }
 
 /// Returns the offset of the first record whose key does not fit into the map.
-fn add_record_keys(
-    map: &mut OffsetMap,
-    batch: &Batch<'_>,
-) -> Result<Option<Offset>, record_batch::BatchError> {
-    let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?;
+fn add_record_keys(map: &mut OffsetMap, batch: &Batch<'_>) -> Result<Option<Offset>, BatchError> {
+    let mut records = stream(batch)?;
     records.skip_to(map.end())?;
     while let Some(record) = records.next() {
         let record = record?;

@@ -6,6 +6,7 @@
 //! - `state`, `positions`, `tail`: the log in memory.
 //! - `append`, `read`, `truncate`: the basic operations.
 //! - `transactional`, `transaction_guards`: transactional batches and markers on the leader.
+//! - `eviction`: frees the memory of producers.
 //! - `flush`, `recovery_point`, `clean_mark`: durability.
 //! - `open`, `salvage`, `read_only`: recovery after a crash.
 //! - `retention`, `log_start`, `deleted_files`: delete old records.
@@ -16,6 +17,7 @@ mod append;
 mod clean_mark;
 mod compaction;
 mod deleted_files;
+mod eviction;
 mod flush;
 mod index_rebuild;
 mod log_start;

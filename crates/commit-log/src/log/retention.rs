@@ -124,9 +124,10 @@ fn has_expired(batch: &Batch<'_>, since_ms: i64) -> bool {
     if header.attributes.is_control() {
         return header.max_timestamp_ms < since_ms;
     }
-    let Ok(payload) = batch.payload(DECOMPRESSED_BYTES_MAX) else { return false };
+    let Ok(mut records) = batch.stream(DECOMPRESSED_BYTES_MAX) else { return false };
     let plausible = FIRST_PLAUSIBLE_MS..since_ms;
-    payload.records().all(|record| record.is_ok_and(|record| plausible.contains(&record.timestamp_ms)))
+    std::iter::from_fn(|| records.next_position())
+        .all(|record| record.is_ok_and(|record| plausible.contains(&record.timestamp_ms)))
 }
 
 impl Log {

@@ -52,7 +52,7 @@ impl TransactionGuards {
     /// coordinator share it.
     pub(super) fn get(&mut self, producer: ProducerStamp, version: TransactionVersion) -> TransactionGuard {
         if self.entries.len() >= ENTRIES_MAX {
-            self.entries.retain(|_, entry| Arc::strong_count(&entry.guard.0) > 1);
+            self.remove_unused();
         }
         let entry = self.entries.entry((producer.id, producer.epoch)).or_insert_with(|| Entry {
             guard: TransactionGuard(Arc::new(())),
@@ -65,6 +65,19 @@ impl TransactionGuards {
         }
         entry.begins_at_zero |= version == TransactionVersion::V2;
         entry.guard.clone()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the number of entries that no request uses.
+    pub(super) fn unused(&self) -> usize {
+        self.entries.values().filter(|entry| Arc::strong_count(&entry.guard.0) == 1).count()
+    }
+
+    pub(super) fn remove_unused(&mut self) {
+        self.entries.retain(|_, entry| Arc::strong_count(&entry.guard.0) > 1);
     }
 
     /// Checks whether a producer can begin a transaction with this guard.

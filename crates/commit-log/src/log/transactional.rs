@@ -55,8 +55,13 @@ impl Log {
     pub fn note_refused(&mut self, batch: &[u8]) {
         let Ok(header) = BatchHeader::parse(batch) else { return };
         if let Some(producer) = header.producer().filter(|_| header.attributes.is_transactional()) {
-            self.guards.get(producer, TransactionVersion::V1);
+            self.note_refused_producer(producer);
         }
+    }
+
+    /// Like [`note_refused`](Self::note_refused), for any batch with a sequence number.
+    pub fn note_refused_producer(&mut self, producer: ProducerStamp) {
+        self.guards.get(producer, TransactionVersion::V1);
     }
 
     /// Checks whether a coordinator can append a transactional batch for this producer now.
@@ -120,6 +125,13 @@ impl Log {
                 self.guards.check_first_sequence(producer)?;
             }
             self.guards.check(producer, guard)?;
+        } else if !header.attributes.is_transactional()
+            && admission == Admission::Append
+            && let Err(overtakes) = self.guards.check_turn(producer)
+            // An unknown producer can begin with any sequence number.
+            && !producers.knows_sequence(producer)
+        {
+            return Err(overtakes);
         }
         Ok(admission)
     }

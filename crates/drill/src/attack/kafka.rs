@@ -5,18 +5,20 @@ use kafka_wire::{
     ApiKey, Request,
     codec::CostLimit,
     encode_request,
-    messages::ProduceRequest,
     registry::{self, SupportedApi},
 };
 
-use super::{Admission, OwnResources, WorstRequest, kafka_apis, shape::Shape, state::RECORD_BYTES};
+use super::{Admission, OwnResources, WorstRequest, batches, kafka_apis, shape::Shape, state::RECORD_BYTES};
 use crate::error::DrillError;
 
 /// The number of items from which the cost of an item is calculated.
 const SAMPLE_ITEMS: usize = 32;
 
-/// The size of a request that exceeds the pool for requests.
-const HUGE_BYTES: usize = 48 << 20;
+/// The default of `socket.request.max.bytes` under the memory limit. It exceeds a user's share.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+
+/// The producer ids of one request. They exceed a user's share, too.
+const INVENTED_PRODUCERS: usize = 10_000;
 
 /// The unread responses with records exceed the pool for responses.
 const UNREAD_FETCHES: usize = 16;
@@ -111,7 +113,11 @@ pub(super) fn encode<R: Request>(version: i16, request: &R) -> Result<Bytes, Dri
 
 /// Returns the requests of all APIs, for a broker that admits a cost of `cost_max` bytes.
 pub(super) fn requests(own: &OwnResources, cost_max: usize) -> Result<Vec<WorstRequest>, DrillError> {
-    let mut requests = vec![huge_produce(own)?];
+    let mut requests = vec![
+        huge_produce(own, REQUEST_BYTES_MAX - 1_024, Admission::Admitted)?,
+        huge_produce(own, REQUEST_BYTES_MAX, Admission::Refused)?,
+        batches::invented_producers(own, 0..INVENTED_PRODUCERS)?,
+    ];
     for api in registry::all() {
         requests.extend(requests_of(api, own, cost_max)?);
     }
@@ -164,12 +170,7 @@ fn requests_of(
 }
 
 /// Returns a request that is expensive only because of its bytes.
-fn huge_produce(own: &OwnResources) -> Result<WorstRequest, DrillError> {
-    let (shape, mut request) = (Shape::single(own), ProduceRequest { acks: 1, ..ProduceRequest::default() });
-    shape.fill(&mut request.topic_data, |topic, _| {
-        topic.name = shape.topic(0);
-        shape.fill(&mut topic.partition_data, |it, _| it.records = Bytes::from(vec![0; HUGE_BYTES]).into());
-    });
-    let request = WorstRequest::kafka("Produce with a huge batch".to_owned(), encode(9, &request)?);
-    Ok(WorstRequest { admission: Admission::Admitted, is_unfinished: true, ..request })
+fn huge_produce(own: &OwnResources, bytes: usize, admission: Admission) -> Result<WorstRequest, DrillError> {
+    let request = batches::produce(own, &format!("a batch of {bytes} bytes"), [vec![0; bytes]])?;
+    Ok(WorstRequest { admission, is_unfinished: true, ..request })
 }

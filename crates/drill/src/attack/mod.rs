@@ -6,12 +6,14 @@
 //! | `kafka`, `kafka_apis` | the requests for the registry of Kafka APIs |
 //! | `rest`, `rest_routes` | the requests for the table of routes |
 //! | `state` | requests that store data: to make responses large, and to fill pools |
+//! | `batches` | record batches that cost far more than their size |
 //! | `attacker` | sends a request, or abandons it |
 //! | `load` | sends all of them at once, for the drill `noisy-neighbor` |
 //!
 //! The requests destroy no data and stop no process, even if their sender has all permissions.
 
 mod attacker;
+mod batches;
 mod kafka;
 mod kafka_apis;
 pub(crate) mod load;
@@ -133,6 +135,7 @@ impl WorstRequest {
 pub fn worst_requests(own: &OwnResources) -> Result<Vec<WorstRequest>, DrillError> {
     let mut requests = kafka::requests(own, COST_MAX)?;
     requests.extend(rest::requests(own)?);
+    requests.extend(batches::read_bombs(own, state::RECORDS));
     Ok(requests)
 }
 

@@ -10,12 +10,12 @@ use kafka_wire::{
 };
 use serde_json::{Value, json};
 
-use super::{Admission, OwnResources, Port, WorstRequest, kafka::encode, shape::Shape};
+use super::{Admission, OwnResources, Port, WorstRequest, batches, kafka::encode, shape::Shape};
 use crate::error::DrillError;
 
 /// The size of the records in the attacker's topic. It exceeds the buffers of a socket.
 pub(super) const RECORD_BYTES: usize = RECORDS * VALUE_BYTES;
-const RECORDS: usize = 16;
+pub(super) const RECORDS: usize = 16;
 const VALUE_BYTES: usize = 500_000;
 
 /// Ids of groups and transactions have at most 1,024 bytes.
@@ -29,13 +29,15 @@ pub(super) enum FilledPool {
     Offsets,
     Members,
     TransactionalIds,
+    ProducerIds,
     Jobs,
     Keys,
     KeySessions,
 }
 
-/// Returns the requests that store large records, a large job, a large key and a large offset. Send
-/// them before the worst requests. Only the coordinator of the group accepts the offset.
+/// Returns the requests that store large records, huge compressed ones, a large job, a large key
+/// and a large offset. Send them before the worst requests. Only the leader accepts the batches,
+/// and only the coordinator of the group accepts the offset.
 ///
 /// # Errors
 /// Returns an error if a request cannot be encoded.
@@ -45,6 +47,7 @@ pub fn large_data(own: &OwnResources) -> Result<Vec<WorstRequest>, DrillError> {
     let job = format!("{}?create=true", paths::job(&own.topic, &own.key));
     Ok(vec![
         rest("POST", &paths::records(&own.topic), &json!({"records": records})),
+        batches::store_bombs(own)?,
         rest("PUT", &job, &json!(value)),
         rest("PUT", &paths::kv_key(&own.key), &json!({"value": "x".repeat(60_000)})),
         commit(own, own.group.clone())?,
@@ -60,12 +63,13 @@ pub(super) fn greeting(port: Port) -> Result<WorstRequest, DrillError> {
 }
 
 impl FilledPool {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::FetchSessions,
         Self::ShareSessions,
         Self::Offsets,
         Self::Members,
         Self::TransactionalIds,
+        Self::ProducerIds,
         Self::Jobs,
         Self::Keys,
         Self::KeySessions,
@@ -119,6 +123,7 @@ impl FilledPool {
                     },
                 )
             }
+            Self::ProducerIds => batches::invented_producers(own, number * 100..(number + 1) * 100),
             Self::Jobs => {
                 Ok(rest("POST", &paths::jobs(&own.topic), &json!({"jobs": vec![json!({"body": 0}); 500]})))
             }

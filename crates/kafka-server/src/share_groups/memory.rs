@@ -5,7 +5,7 @@ use std::sync::Arc;
 use access::WorkOwner;
 use common::pool::{Charge, Class, Owner, Pool};
 use kafka_wire::ErrorCode;
-use runtime::budget::{PoolCollector, fit_to_memory_limit};
+use runtime::budget::{PoolCollector, memory_headroom};
 
 use crate::Server;
 
@@ -57,11 +57,11 @@ impl SharePool {
     }
 
     pub(super) fn for_partitions() -> Self {
-        Self::new(fit_to_memory_limit(PARTITIONS_BYTES_MAX))
+        Self::new(PARTITIONS_BYTES_MAX.min(memory_headroom() / 16))
     }
 
     pub(super) fn for_sessions() -> Self {
-        Self::new(fit_to_memory_limit(SESSIONS_BYTES_MAX))
+        Self::new(SESSIONS_BYTES_MAX.min(memory_headroom() / 32))
     }
 
     /// Returns how many more bytes a reader can get.

@@ -74,6 +74,7 @@ pub use serve::{
     offsets::{FoundOffset, LogStats, OffsetLookup, OffsetSpec},
     prepare::PreparedBatch,
     produce::ProducedBatch,
+    producer_memory::ProducerPools,
     throttle::{Quota, Throttles},
     watchers::Watch,
 };

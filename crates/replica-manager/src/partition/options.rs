@@ -1,7 +1,7 @@
 //! Derives the options of a log from the settings of its topic.
 
 use commit_log::{FlushPolicy, LogOptions, RetentionOptions};
-use record_batch::{self, BatchRules, RecordCheck};
+use record_batch::{self, BatchRules, RecordCheck, buffer_bytes_max};
 use settings::topic_config::{self, TimestampType, TopicConfig};
 
 /// The maximum number of segments deleted per lock acquisition. Appends are blocked during the
@@ -22,9 +22,11 @@ pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions
         TimestampType::LogAppendTime => record_batch::TimestampType::LogAppendTime,
     };
     let max_bytes = usize::try_from(config.max_message_bytes).unwrap_or(usize::MAX);
+    let decompressed_bytes = max_bytes.saturating_mul(DECOMPRESSED_RATIO).max(DECOMPRESSED_BYTES_MIN);
     let rules = BatchRules {
         max_bytes,
-        max_decompressed_bytes: max_bytes.saturating_mul(DECOMPRESSED_RATIO).max(DECOMPRESSED_BYTES_MIN),
+        // A compaction must be able to read the batch, even after a delete horizon has enlarged it.
+        max_decompressed_bytes: decompressed_bytes.min(buffer_bytes_max() / 2),
         timestamp_type,
         timestamp_before_max_ms: config.message_timestamp_before_max_ms,
         timestamp_after_max_ms: config.message_timestamp_after_max_ms,

@@ -23,6 +23,7 @@ use super::{
     serve::{
         acks::{AckCondition, AckQueue},
         prepare::RequiredWork,
+        producer_memory::ProducerMemory,
         watchers::{Watch, Watchers},
     },
     state::{DesiredState, LogView, PartitionState, Running, Stage},
@@ -193,6 +194,7 @@ impl Partition {
             may_be_restored: log.log_start() < log.log_end(),
             log,
             replica,
+            producers: ProducerMemory::new(&self.services.producers),
             retention,
             unsynced_records_max,
             disk_error: None,
@@ -354,6 +356,7 @@ impl Partition {
         let queued = state.flush_queued;
         let Ok(running) = state.running() else { return };
         self.clean_mark.update(&running.log);
+        running.producers.update(&self.services.producers, &running.log);
         if !queued && running.is_sync_due(now_ms) {
             state.flush_queued = true;
             self.services.flush.push(Arc::clone(self));

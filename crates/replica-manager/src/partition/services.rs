@@ -30,8 +30,8 @@ use crate::{
 };
 
 use super::{
-    CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, Throttles,
-    durability::sync_threads::SyncThreads, serve::confirmations::Confirmations,
+    CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
+    Throttles, durability::sync_threads::SyncThreads, serve::confirmations::Confirmations,
 };
 
 /// Settings that apply to all partitions on a broker.
@@ -82,6 +82,7 @@ pub struct Services {
     pub(super) config: LiveConfig,
     pub(super) throttles: Throttles,
     pub(super) decompression: Decompression,
+    pub(super) producers: ProducerPools,
     pub(super) files: Arc<OpenFiles>,
     pub(super) flush: SyncThreads,
     pub(super) checkpoints: SyncThreads,
@@ -135,6 +136,7 @@ impl Services {
             settings,
             throttles: Throttles::new(&config),
             decompression: Decompression::default(),
+            producers: ProducerPools::new(config.startup()),
             config,
             files: Arc::new(files),
             flush: SyncThreads::default(),
@@ -193,6 +195,11 @@ impl Services {
     /// Returns the limits for decompression.
     pub fn decompression(&self) -> &Decompression {
         &self.decompression
+    }
+
+    /// Returns the memory of producers.
+    pub fn producers(&self) -> &ProducerPools {
+        &self.producers
     }
 
     /// Returns the bandwidth limits of throttled replicas.

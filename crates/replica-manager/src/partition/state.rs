@@ -15,7 +15,7 @@ use super::{
         full_or_failed_disk::{OpenFailure, ReopenSchedule},
         open_transactions::OldestTransaction,
     },
-    serve::acks::AckQueue,
+    serve::{acks::AckQueue, producer_memory::ProducerMemory},
     services::Now,
     tier::guard::DeletionGuard,
 };
@@ -72,6 +72,7 @@ pub(super) enum Stage {
 pub(super) struct Running {
     pub(super) log: Log,
     pub(super) replica: Replica,
+    pub(super) producers: ProducerMemory,
     pub(super) retention: Option<RetentionOptions>,
     /// The maximum number of unsynced records (`flush.messages`).
     pub(super) unsynced_records_max: Option<i64>,

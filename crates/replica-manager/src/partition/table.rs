@@ -10,7 +10,7 @@ use std::{
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use commit_log::disk::Disk;
 use common::{PartitionId, Topic, TopicId, TopicName};
-use runtime::lock::abort_if_poisoned;
+use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use tokio::sync::Notify;
 
 use super::{Partition, PartitionName, PartitionSettings, Services, reconciler};
@@ -42,8 +42,9 @@ struct Table {
 pub(super) type LogsToOpen = Vec<(Arc<Partition>, Option<PathBuf>)>;
 
 impl Partitions {
-    /// Creates an empty table.
+    /// Creates an empty table, and fits the decompression of this process to its memory limit.
     pub fn new(settings: PartitionSettings, config: LiveConfig, disk: Arc<dyn Disk>) -> Self {
+        record_batch::limit_buffers(memory_headroom() / 32);
         let services = Arc::new(Services::new(settings, config, disk));
         let shared =
             Shared { services, table: RwLock::default(), to_open: Mutex::default(), wake: Notify::new() };

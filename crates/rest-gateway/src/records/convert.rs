@@ -4,7 +4,7 @@ use bytes::Bytes;
 use commit_log::AbortedTransaction;
 use common::{Offset, PartitionId};
 use http_api::records::{JsonBytes, ReadRecord, RecordHeader, RequestedFormat};
-use record_batch::{AbortedFilter, Batch, BatchError, Record};
+use record_batch::{AbortedFilter, Batch, BatchError, Record, buffer_bytes_max};
 
 use super::condition::Condition;
 
@@ -128,7 +128,7 @@ fn add(
     let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?.with_record_bytes_max(RECORD_BYTES_MAX);
     records.skip_to(request.from)?;
     while records.peek().is_some() {
-        if page.records.len() == request.records_max || *bytes > PAGE_BYTES {
+        if page.records.len() == request.records_max || *bytes > PAGE_BYTES.min(buffer_bytes_max() / 4) {
             return Ok(false);
         }
         let Some(record) = records.next() else { break };
@@ -163,11 +163,12 @@ pub(super) fn convert_large(
 
 /// Returns a format in which the record's JSON fits in `limit` bytes. Text with many escapes is
 /// smaller in base64.
-fn format_within(
+pub(super) fn format_within(
     record: &Record<'_>,
     requested: RequestedFormat,
     limit: usize,
 ) -> Result<RequestedFormat, BatchError> {
+    let limit = fit_json_limit(record, limit);
     if json_size(record, text_size) <= limit {
         return Ok(requested);
     }
@@ -181,12 +182,19 @@ fn format_within(
 
 /// Returns an upper bound for the size of a record in JSON, or an error if it is too large.
 pub(super) fn check_size(record: &Record<'_>) -> Result<usize, BatchError> {
-    let size = json_size(record, text_size);
-    if size <= RECORD_JSON_BYTES_MAX {
+    let (size, limit) = (json_size(record, text_size), fit_json_limit(record, RECORD_JSON_BYTES_MAX));
+    if size <= limit {
         Ok(size)
     } else {
-        Err(BatchError::RecordTooLarge { offset: record.offset, size, limit: RECORD_JSON_BYTES_MAX })
+        Err(BatchError::RecordTooLarge { offset: record.offset, size, limit })
     }
+}
+
+/// Lowers a limit for the JSON of a record if the broker has little memory. A key and a value that
+/// are already in memory still fit in base64.
+fn fit_json_limit(record: &Record<'_>, limit: usize) -> usize {
+    let data_bytes = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+    limit.min(data_bytes.max(buffer_bytes_max()).saturating_mul(2))
 }
 
 /// Returns the size of a record in JSON. `data_size` returns the size of a key or a value.

@@ -27,7 +27,6 @@ use kafka_wire::messages::{
     produce::{PartitionProduceData, TopicProduceData},
 };
 use record_batch::{BatchBuilder, Compression, ProducerId, ProducerStamp};
-use settings::broker_config::SOCKET_REQUEST_MAX_BYTES;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -214,7 +213,7 @@ impl<'a> Delivery<'a> {
             Problem::new(ErrorCode::RecordTooLarge, format!("cannot build a record batch: {error}"))
         })?;
         // The leader would close the connection, so the outcome would stay unknown forever.
-        let bytes_max = self.gateway.partitions.services().config().get(SOCKET_REQUEST_MAX_BYTES);
+        let bytes_max = self.gateway.partitions.services().config().startup().request_bytes_max();
         if batch.len() + REQUEST_OVERHEAD_BYTES > bytes_max {
             let detail =
                 format!("the batch has {} bytes; `socket.request.max.bytes` is {bytes_max}", batch.len());

@@ -8,13 +8,17 @@ use http_api::{
     records::{ReadRecord, RequestedFormat},
 };
 use kafka_client::{Consumer, ConsumerOptions, Record, StartAt, TopicPartition};
-use runtime::{blocking, budget::Turn};
+use replica_manager::partition::DecompressionJob;
+use runtime::budget::Turn;
 use tokio::time::timeout;
 
 use super::{convert, gateway::RecordGateway, stream::from_consume_error};
 
 /// The timeout for reading from the leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The maximum size of a record in JSON, in bytes. Tiny headers grow the most.
+const JSON_BYTES_MAX: usize = 2 * convert::DECOMPRESSED_BYTES_MAX;
 
 /// A record that is too large for a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,19 +77,23 @@ impl LargeRecord {
             Problem::new(ErrorCode::LeaderUnreachable, detail)
         })?;
         let fetched = fetched.map_err(|error| from_consume_error(&error))?;
-        let converted = blocking::run(move || {
+        let job = DecompressionJob::Read { memory_bytes: convert::PAGE_MEMORY_BYTES };
+        let converted = gateway.partitions.services().decompression().run(job, move || {
             let mut first = None;
             let read = fetched.for_each_record(|record| {
                 let record = match part {
                     RecordPart::Headers => Record { key: None, value: None, ..record },
                     RecordPart::All => record,
                 };
-                first = Some(convert::to_json(&record, partition, format));
+                let format = convert::format_within(&record, format, JSON_BYTES_MAX);
+                first = Some(format.map(|format| convert::to_json(&record, partition, format)));
                 false
             });
-            read.map(|()| first)
+            read.and_then(|()| first.transpose())
         });
-        let record = converted.await.map_err(|error| {
+        let (record, _) =
+            converted.await.map_err(|busy| Problem::new(ErrorCode::Overloaded, busy.to_string()))?;
+        let record = record.map_err(|error| {
             Problem::new(
                 ErrorCode::StorageUnavailable,
                 format!("cannot read the record from {topic}-{partition}: {error}"),

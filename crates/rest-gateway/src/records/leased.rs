@@ -7,8 +7,8 @@ use http_api::{
     records::{ReadRecord, RequestedFormat},
 };
 use record_batch::BatchError;
-use replica_manager::partition::{DecompressionBusy, Partition, ReservedMemory};
-use runtime::{blocking, budget::Turn};
+use replica_manager::partition::{DecompressionBusy, DecompressionJob, Partition, ReservedMemory};
+use runtime::budget::Turn;
 
 use super::{convert, gateway::RecordGateway, problems, read::convert_on_thread};
 
@@ -97,7 +97,10 @@ pub(crate) async fn convert_leased(
     // The blocking thread holds the turn even if the request is cancelled.
     let turn = gateway.large_record_turn().await;
     let convert = move || (convert::convert_large(&batches, offset, partition, format), turn);
-    let (record, _turn) = blocking::run(convert).await;
+    let job = DecompressionJob::Read { memory_bytes: convert::PAGE_MEMORY_BYTES };
+    let converted = log.services().decompression().run(job, convert).await;
+    let ((record, _turn), _) =
+        converted.map_err(|busy| ConversionError::Busy(problems::decompression_busy(&busy)))?;
     let records = record.map_err(|error| unreadable(log, error, next))?.into_iter().collect();
     Ok(ConvertedRecords { records, next, memory: Some(RecordMemory::Large { _turn }) })
 }

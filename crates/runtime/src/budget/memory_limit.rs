@@ -7,6 +7,9 @@ use transport::simulation;
 
 const VARIABLE: &str = "DMQ_MEMORY_LIMIT_BYTES";
 
+/// The part of a memory limit that does not count as [`memory_headroom`].
+const BASE_BYTES: usize = 256 << 20;
+
 /// Read once, so that all pools follow the same limit.
 static LIMIT_BYTES: LazyLock<Option<usize>> = LazyLock::new(|| {
     configured_limit().ok().flatten().or_else(|| {
@@ -18,6 +21,12 @@ static LIMIT_BYTES: LazyLock<Option<usize>> = LazyLock::new(|| {
 /// Returns `bytes`, or a sixteenth of the memory limit if that is less.
 pub fn fit_to_memory_limit(bytes: usize) -> usize {
     bytes.min(memory_limit() / 16)
+}
+
+/// Returns the memory limit without its first 256 MiB, but at least as much. Sizes that follow it
+/// are small under the lowest supported limit, and reach their defaults early.
+pub fn memory_headroom() -> usize {
+    memory_limit().saturating_sub(BASE_BYTES).max(BASE_BYTES)
 }
 
 /// Returns the memory limit in bytes, or `usize::MAX` if there is none. A simulation has none, so

@@ -203,6 +203,9 @@ settings! {
         "Segment size of `__consumer_offsets`, in bytes.";
     PerBroker "producer.id.expiration.ms" PRODUCER_ID_EXPIRATION_MS: i32 = int(1), "86400000",
         "Forget an idempotent producer that has not written for longer than this.";
+    ReadOnly "producer.state.memory.max.bytes" PRODUCER_STATE_MEMORY_MAX_BYTES: usize = long(1_048_576), "1073741824",
+        "Memory for the state of idempotent producers in all replicas, in bytes (not in Kafka). Aborted \
+         transactions get half as much again. The default follows the cgroup's limit.";
     ReadOnly "queued.max.request.bytes" QUEUED_MAX_REQUEST_BYTES: usize = int(1_048_576), "134217728",
         "Size of each memory pool for Kafka clients, in bytes. The default follows the cgroup's limit.";
     ReadOnly "remote.storage.cache.bytes" REMOTE_STORAGE_CACHE_BYTES: usize = long(16_777_216), "67108864",
@@ -228,7 +231,7 @@ settings! {
         SHARE_COORDINATOR_STATE_TOPIC_SEGMENT_BYTES: i32 = int(14), "104857600",
         "Segment size of `__share_group_state`, in bytes.";
     ReadOnly "socket.request.max.bytes" SOCKET_REQUEST_MAX_BYTES: usize = int(1_024), "104857600",
-        "Maximum size of a request, in bytes.";
+        "Maximum size of a request, in bytes. The default follows the cgroup's limit.";
     PerBroker "transaction.max.timeout.ms" TRANSACTION_MAX_TIMEOUT_MS: i32 = int(1), "900000",
         "Maximum transaction timeout that a producer can request.";
     ReadOnly "transaction.state.log.min.isr" TRANSACTION_STATE_LOG_MIN_ISR: i32 = int(1), "2",

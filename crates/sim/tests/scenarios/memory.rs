@@ -1,6 +1,7 @@
 //! Clients that together need more memory than the broker has for them.
 
 use bytes::Bytes;
+use common::Offset;
 use futures_util::future::{join, join_all};
 use kafka_wire::{
     ErrorCode, encode_request,
@@ -9,8 +10,9 @@ use kafka_wire::{
         list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
     },
 };
+use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::json;
-use sim::{Stopwatch, scenario, sleep_ms};
+use sim::{Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::kafka::{
     Client, batch, fetch_partition, fetch_request, produce_batch, produce_request, record_values, start,
@@ -129,5 +131,50 @@ fn fetch_merges_repeated_partitions_and_list_offsets_refuses_them() {
             broker.call(6, &ListOffsetsRequest { topics: topics.into(), ..Default::default() }).await;
         let codes = Vec::from_iter(listed.topics[0].partitions.iter().map(|it| it.error_code));
         assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
+    });
+}
+
+fn batch_of(id: ProducerId, base_sequence: i32) -> Bytes {
+    let mut builder = BatchBuilder::default().producer(ProducerStamp { id, epoch: 0, base_sequence });
+    builder.record(1_000, None, None).build(Offset(0)).unwrap().into()
+}
+
+#[test]
+fn new_producers_wait_for_their_share_and_floods_evict_no_active_one() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &["producer.state.memory.max.bytes=1048576"]).await;
+        let mut client = Client::new(&broker).await;
+        let mut id = ProducerId(0);
+        let refusal = loop {
+            let response = produce_batch(&mut client, batch_of(id, 0)).await;
+            if !response.error_code.is_none() {
+                break response;
+            }
+            id.0 += 1;
+            assert!(id.0 < 500, "the share has room for about 430 producers");
+        };
+        assert_eq!(refusal.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+        assert!(refusal.error_message.unwrap().contains("`producer.state.memory.max.bytes`"));
+        assert_eq!(produce_batch(&mut client, batch_of(ProducerId(0), 0)).await.base_offset, 0, "a retry");
+
+        sleep_ms(130_000).await;
+        let overtaking = produce_batch(&mut client, batch_of(id, 1)).await;
+        assert_eq!(overtaking.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
+        assert_eq!(produce_batch(&mut client, batch_of(id, 0)).await.base_offset, id.0);
+
+        // These ids need no admission.
+        let mut flood = produce_request(1, 0, Bytes::new());
+        let data = |number: u64| produce_request(1, 0, batch_of(ProducerId::of_request(number << 2), 0));
+        flood.topic_data = (0..3_000).flat_map(|number| data(number).topic_data).collect();
+        let flooded = client.call(9, &flood).await;
+        assert!(flooded.responses.iter().all(|topic| topic.partition_responses[0].error_code.is_none()));
+        eventually("the producers fit into their pool", async || {
+            let metrics = String::from_utf8_lossy(&broker.get("/metrics").await.body).into_owned();
+            let name = r#"dmq_pool_bytes{pool="producer_states"} "#;
+            let bytes = metrics.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+            bytes.parse::<usize>().unwrap() <= 1 << 20
+        })
+        .await;
+        assert_eq!(produce_batch(&mut client, batch_of(id, 0)).await.base_offset, id.0, "a retry");
     });
 }

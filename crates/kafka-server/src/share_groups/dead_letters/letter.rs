@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use common::{Fnv1a, Offset, TopicId};
 use record_batch::{
-    Batch, BatchBuilder, BatchError, BuildError, Compression, NewRecord, ProducerId, ProducerStamp, Record,
-    RecordHeader,
+    Batch, BatchBuilder, BatchError, BuildError, NewRecord, ProducerId, ProducerStamp, Record, RecordCopy,
+    RecordHeader, RecordStream,
 };
 use sha2::{Digest as _, Sha256};
 
@@ -148,55 +148,70 @@ pub(super) fn build(
     producer: ProducerStamp,
     now_ms: i64,
 ) -> Result<BuiltLetter, BuildError> {
-    let copied = with_record(batches, record_bytes, origin.offset, |record, codec| {
-        origin.encode(Some(record), codec, producer, now_ms)
-    });
-    let batch = match copied {
-        Ok(Some(batch)) => batch,
-        Ok(None) if batches.is_empty() => origin.encode(None, Compression::None, producer, now_ms),
-        Ok(None) => origin.without_copy(REMOVED).encode(None, Compression::None, producer, now_ms),
-        Err(BatchError::RecordTooLarge { size, .. }) => return Ok(BuiltLetter::NeedsMemory(size)),
-        Err(error) => {
-            origin.without_copy(&error.to_string()).encode(None, Compression::None, producer, now_ms)
+    let copied = match find(batches, origin.offset) {
+        Ok(Some(FoundRecord { size_bytes, .. })) if size_bytes > record_bytes => {
+            return Ok(BuiltLetter::NeedsMemory(size_bytes));
         }
+        Ok(Some(FoundRecord { batch, records, .. })) => {
+            // Its window would stay in memory during the copy.
+            drop(records);
+            let values = origin.headers();
+            // The original's headers come first, because clients use the last one with a name.
+            let added_headers = &record_headers(&values);
+            let copy = RecordCopy { offset: origin.offset, timestamp_ms: now_ms, added_headers, producer };
+            copy.build(&batch, DECOMPRESSED_BYTES_MAX).map(Some)
+        }
+        other => other.map(|_| None),
+    };
+    let batch = match copied {
+        Ok(Some(batch)) => Ok(batch),
+        Ok(None) if batches.is_empty() => origin.encode(producer, now_ms),
+        Ok(None) => origin.without_copy(REMOVED).encode(producer, now_ms),
+        Err(error) => origin.without_copy(&error.to_string()).encode(producer, now_ms),
     };
     batch.map(BuiltLetter::Batch)
 }
 
 /// Whether the batches have no record at an offset. A record that cannot be read is not missing.
 pub(super) fn is_missing(batches: &[Bytes], offset: Offset) -> bool {
-    matches!(with_record(batches, RECORD_BYTES, offset, |_, _| ()), Ok(None))
+    matches!(find(batches, offset), Ok(None))
 }
 
 /// Returns the fingerprint of the record at an offset, unless it is unreadable or too large.
 pub(super) fn fingerprint(batches: &[Bytes], offset: Offset) -> Option<u32> {
-    let found = with_record(batches, RECORD_BYTES, offset, |record, _| {
-        DeadLetterOrigin::fingerprint_of(record.timestamp_ms, record.key, record.value)
-    });
-    found.ok().flatten()
+    let mut records = find(batches, offset).ok()??.records.with_record_bytes_max(RECORD_BYTES);
+    let Record { timestamp_ms, key, value, .. } = records.next()?.ok()?;
+    Some(DeadLetterOrigin::fingerprint_of(timestamp_ms, key, value))
 }
 
-/// Calls a function with the record at an offset and the codec of its batch. Returns `None` if the
-/// batches do not contain it.
-fn with_record<T>(
-    batches: &[Bytes],
-    record_bytes_max: usize,
-    offset: Offset,
-    use_record: impl FnOnce(&Record<'_>, Compression) -> T,
-) -> Result<Option<T>, BatchError> {
+/// A record that was not read yet.
+struct FoundRecord<'a> {
+    batch: Batch<'a>,
+    /// Continues with the record.
+    records: RecordStream<'a>,
+    size_bytes: usize,
+}
+
+/// Finds the record at an offset. Returns `None` if the batches do not contain it.
+fn find(batches: &[Bytes], offset: Offset) -> Result<Option<FoundRecord<'_>>, BatchError> {
     for batch in batches.iter().flat_map(|piece| Batch::all(piece)) {
         let batch = batch?;
         if batch.header().last_offset() < offset {
             continue;
         }
-        let codec = batch.header().attributes.compression()?;
-        let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?.with_record_bytes_max(record_bytes_max);
+        let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?;
         records.skip_to(offset)?;
-        let record = records.next().transpose()?.filter(|record| record.offset == offset);
-        let result = record.map(|record| use_record(&record, codec));
-        return Ok(result);
+        let position = records.peek().transpose()?.filter(|position| position.offset == offset);
+        return Ok(position.map(|position| FoundRecord { batch, records, size_bytes: position.size_bytes }));
     }
     Ok(None)
+}
+
+fn record_headers<'a>(values: &'a [(&'static str, String)]) -> Vec<RecordHeader<'a>> {
+    values
+        .iter()
+        .map(|(name, value)| RecordHeader { key: name.as_bytes(), value: Some(value.as_bytes()) })
+        .collect()
 }
 
 impl DeadLetterOrigin {
@@ -206,30 +221,23 @@ impl DeadLetterOrigin {
         Self { message, ..self.clone() }
     }
 
-    /// The original record's headers come first, because clients use the last header with a given
-    /// name.
-    fn encode(
-        &self,
-        record: Option<&Record<'_>>,
-        codec: Compression,
-        producer: ProducerStamp,
-        now_ms: i64,
-    ) -> Result<Vec<u8>, BuildError> {
+    /// Encodes a dead letter that has only these headers.
+    fn encode(&self, producer: ProducerStamp, now_ms: i64) -> Result<Vec<u8>, BuildError> {
         let values = self.headers();
-        let own = values
-            .iter()
-            .map(|(name, value)| RecordHeader { key: name.as_bytes(), value: Some(value.as_bytes()) });
-        let original = record.into_iter().flat_map(|record| record.headers.iter());
-        let headers: Vec<RecordHeader<'_>> = original.chain(own).collect();
-        let (key, value) = (record.and_then(|record| record.key), record.and_then(|record| record.value));
-        let mut batch = BatchBuilder::new(codec).producer(producer);
-        batch.push(&NewRecord { timestamp_ms: now_ms, key, value, headers: &headers });
+        let mut batch = BatchBuilder::default().producer(producer);
+        batch.push(&NewRecord {
+            timestamp_ms: now_ms,
+            headers: &record_headers(&values),
+            ..NewRecord::default()
+        });
         batch.build(Offset(0))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use record_batch::Compression;
+
     use super::*;
 
     fn origin(offset: i64) -> DeadLetterOrigin {

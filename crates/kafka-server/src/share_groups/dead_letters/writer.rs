@@ -269,8 +269,18 @@ impl GroupPartition {
             }
         };
         charge.set(batch.len());
-        let request_bytes_max = self.services.config.get(broker_config::SOCKET_REQUEST_MAX_BYTES);
+        let request_bytes_max = self.services.config.startup().request_bytes_max();
         if batch.len().saturating_add(REQUEST_FIELDS_BYTES) > request_bytes_max {
+            // The record was stored under a higher memory limit, which can return.
+            let is_stored_larger = batches.iter().map(Bytes::len).sum::<usize>() > request_bytes_max;
+            if is_stored_larger
+                && request_bytes_max < self.services.config.get(broker_config::SOCKET_REQUEST_MAX_BYTES)
+            {
+                return Err(format!(
+                    "a dead letter is larger than {request_bytes_max} bytes; raise the brokers' memory limit or \
+                     `socket.request.max.bytes`"
+                ));
+            }
             return Ok(ErrorCode::RECORD_LIST_TOO_LARGE);
         }
         let name = topic.topic_name.as_str();

@@ -3,6 +3,7 @@
 //! - [`task`] visits every partition each second. It starts most of the work below.
 //! - [`retention`] deletes old records. [`segment_age`] finds the age of segments whose header
 //!   timestamps are wrong.
+//! - [`eviction`] frees the memory of producers.
 //! - [`compaction`] keeps the newest record of each key.
 //! - [`compaction_pauses`] delays it during backups.
 //! - [`holds`] delays both for records that share groups and delay topics still need.
@@ -18,6 +19,7 @@
 mod after_panic;
 pub(super) mod compaction;
 pub(super) mod compaction_pauses;
+pub(super) mod eviction;
 pub(super) mod full_or_failed_disk;
 pub(super) mod holds;
 pub(super) mod metrics;

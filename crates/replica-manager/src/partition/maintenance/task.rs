@@ -11,11 +11,15 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::partition::{
     Partition, PartitionError, Partitions, Services,
     durability::high_watermarks::HighWatermarks,
+    maintenance::eviction::evict_producers,
     state::{LogView, PartitionState, Running},
 };
 
 /// The interval between rounds.
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pause after an eviction of producers, which visits all of them.
+const EVICTION_PAUSE: Duration = Duration::from_millis(20);
 
 /// High watermarks are stored every few rounds, or in each round if there are few partitions. After
 /// a power failure they show whether a leader has all committed records, so they should be recent.
@@ -69,7 +73,21 @@ impl MaintenanceTask {
     async fn run(mut self, stop: StopSignal) {
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while stop.or(ticks.tick()).await.is_some() {
+        loop {
+            let is_round = stop.or(async {
+                tokio::select! {
+                    biased;
+                    _ = ticks.tick() => true,
+                    () = self.services.producers.exceeded.notified() => false,
+                }
+            });
+            let Some(is_round) = is_round.await else { return };
+            if !is_round {
+                let partitions = self.partitions.clone();
+                blocking::run(move || evict_producers(&partitions)).await;
+                tokio::time::sleep(EVICTION_PAUSE).await;
+                continue;
+            }
             let retain = self.retention_at <= Instant::now();
             if retain {
                 self.retention_at = Instant::now() + self.services.settings.retention_check_interval;
@@ -100,6 +118,8 @@ impl MaintenanceTask {
                 partition.run_retention_passes();
             }
         }
+        // Slow rounds leave no time between them.
+        evict_producers(&self.partitions);
         self.rounds = self.rounds.wrapping_add(1);
         if few || self.rounds.is_multiple_of(ROUNDS_PER_WRITE) {
             let current = self.high_watermarks.current(&self.partitions);
@@ -126,6 +146,7 @@ impl Partition {
         let replicas = state.desired.metadata.partition.replicas.len();
         let Ok(running) = state.running() else { return };
         running.watch_transactions(self.name(), now.monotonic_ms);
+        running.producers.sweep(&self.services.producers, &running.log, now.monotonic_ms);
         if running.accept_final_loss(self.name(), replicas, now.monotonic_ms) {
             self.wake_readers();
         }

@@ -8,7 +8,7 @@
 //! - [`follow`] appends the records that a fetcher received from the leader.
 //! - [`coordinator_log`] gives coordinators access to the log that holds their state.
 //! - [`leadership`] confirms that this leader has not been replaced.
-//! - [`decompression`] and [`throttle`] limit memory, threads and bandwidth.
+//! - [`decompression`], [`producer_memory`] and [`throttle`] limit memory, threads and bandwidth.
 
 pub(super) mod acks;
 pub(super) mod confirmations;
@@ -21,6 +21,7 @@ pub(super) mod leadership;
 pub(super) mod offsets;
 pub(super) mod prepare;
 pub(super) mod produce;
+pub(super) mod producer_memory;
 pub(super) mod throttle;
 mod timestamps;
 mod transactions;

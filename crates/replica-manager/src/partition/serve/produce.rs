@@ -5,8 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commit_log::{AppendedBatch, Log, Origin, TransactionGuard};
 use common::{LeaderEpoch, Offset};
-use record_batch::Batch;
+use record_batch::{BatchHeader, ProducerStamp};
 use replica::{AckStatus, Acks, Leader, Replica};
+use runtime::connections::current_client;
 
 use crate::partition::{
     Partition, PartitionError, PreparedBatch,
@@ -79,6 +80,13 @@ impl Partition {
         // instead.
         let will_be_restored = !is_compacted || running.rebuilding;
         let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
+        let producer = producer_of(&batch).filter(|_| is_client);
+        if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request())
+            && running.serving_leader(&self.services, now).is_ok()
+        {
+            let Running { log, producers, .. } = &mut *running;
+            producers.admit(&self.services.producers, log, producer, &current_client(), now.monotonic_ms)?;
+        }
         let (log, leader) = running.serving_leader(&self.services, now)?;
         if epoch.is_some_and(|epoch| epoch != leader.leader_epoch()) {
             return Err(PartitionError::NotLeader);
@@ -92,7 +100,7 @@ impl Partition {
         }
         let is_restoring =
             will_be_restored && may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
-        if is_restoring && is_client && has_sequence(&batch) {
+        if is_restoring && producer.is_some() {
             log.note_refused(&batch);
             let why = "lost records are being restored, and this batch may be one of them; retry";
             return Err(PartitionError::Storage(why.to_owned()).before_append());
@@ -143,9 +151,9 @@ pub(in crate::partition) fn ack_condition(
     }
 }
 
-/// Whether the batch has a sequence number, so that its producer may send it again.
-fn has_sequence(batch: &Bytes) -> bool {
-    Batch::split_first(batch).is_ok_and(|(batch, _)| batch.header().producer().is_some())
+/// Returns the producer of a batch that has a sequence number, and may therefore be sent again.
+fn producer_of(batch: &Bytes) -> Option<ProducerStamp> {
+    BatchHeader::parse(batch).ok()?.producer()
 }
 
 #[cfg(test)]
@@ -153,7 +161,7 @@ mod tests {
     use std::path::Path;
 
     use commit_log::{ProducerError, disk::sim::SimDisk};
-    use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
+    use record_batch::{BatchBuilder, ProducerId};
 
     use super::*;
     use crate::partition::testing::leader_with;

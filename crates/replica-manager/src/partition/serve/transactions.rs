@@ -18,13 +18,14 @@ use commit_log::{ProducerError, TransactionGuard, TransactionMarker, Transaction
 use common::LeaderEpoch;
 use record_batch::{ProducerId, ProducerStamp};
 use replica::Acks;
+use runtime::connections::current_client;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout_at},
 };
 
 use super::{acks::PendingAck, produce::ack_condition};
-use crate::partition::{Partition, PartitionError, PartitionEvent};
+use crate::partition::{Partition, PartitionError, PartitionEvent, state::Running};
 
 impl Partition {
     /// Returns a guard for the transaction of this producer. Verify the transaction with its
@@ -33,7 +34,8 @@ impl Partition {
     ///
     /// # Errors
     /// Returns [`PartitionError::Refused`] if the producer is fenced or its last transaction is
-    /// still ending, and [`PartitionError::NotLeader`].
+    /// still ending, [`PartitionError::NothingAppended`] if the client exceeds its
+    /// [share](super::producer_memory), and [`PartitionError::NotLeader`].
     pub fn transaction_guard(
         &self,
         producer: ProducerStamp,
@@ -43,7 +45,8 @@ impl Partition {
         let mut state = self.lock();
         let running = state.running()?;
         let serving = running.serving_leader(&self.services, now).map(drop);
-        let log = &mut running.log;
+        let (Running { log, producers, .. }, pools) = (running, &self.services.producers);
+        producers.update(pools, log);
         if let Err(refused) = serving {
             // This broker may have become the leader by the time the connection's next batch
             // arrives.
@@ -52,7 +55,13 @@ impl Partition {
         }
         match log.check_transaction(producer, None) {
             Ok(()) => Ok(None),
-            Err(ProducerError::Unverified { .. }) => Ok(Some(log.transaction_guard(producer, version))),
+            Err(ProducerError::Unverified { .. }) => {
+                // After a refusal, the unused guard keeps the order of the producer's batches.
+                let (guard, client) = (log.transaction_guard(producer, version), current_client());
+                pools.admit_transaction(&client)?;
+                producers.admit(pools, log, producer, &client, now.monotonic_ms)?;
+                Ok(Some(guard))
+            }
             Err(error) => {
                 if let ProducerError::TransactionEnding { .. } = error {
                     // Later batches must not overtake this one once the marker arrives.
@@ -103,6 +112,10 @@ impl Partition {
         let end = appended.map_or(log_end, |appended| appended.last_offset + 1);
         let condition = ack_condition(log, leader, Acks::All, end);
         let ack = condition.map(|condition| state.acks.add(condition, end));
+        if marker.result == record_batch::TransactionResult::Abort {
+            let Running { log, producers, .. } = state.running()?;
+            producers.update_aborted(&self.services.producers, log, Some(marker.producer));
+        }
         self.handle_append(&mut state);
         Ok(ack)
     }

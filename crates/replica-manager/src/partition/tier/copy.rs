@@ -9,15 +9,18 @@ use http_api::tiers::PublishTierRequest;
 use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::command::TierChange;
 use object_storage::{ObjectStorage, StorageError};
-use runtime::{TaskKind, Tasks, blocking};
+use runtime::{TaskKind, Tasks, blocking, budget::memory_headroom};
 use tiered_storage::{PointerStore, PublishError, TierError, TierReader, TierWriter};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::source::{LeaderLog, TierPlan};
 use crate::partition::{Partition, Partitions};
 
-/// The number of partitions whose records are copied at the same time. Each one uses about 30 MiB.
+/// The number of partitions whose records are copied at the same time.
 const COPIES_MAX: usize = 4;
+
+/// The memory that one copy uses: a part of its object, and the records that are read for it.
+const COPY_BYTES: usize = 24 << 20;
 
 /// The maximum number of objects that are written for one partition before others get their turn.
 const ROUNDS_MAX: usize = 16;
@@ -122,7 +125,7 @@ impl TieredStorage {
     async fn check(&self, partitions: Vec<Arc<Partition>>, rounds_max: usize) {
         let checks = stream::iter(partitions);
         let check = |partition| self.check_partition(partition, rounds_max);
-        checks.for_each_concurrent(COPIES_MAX, check).await;
+        checks.for_each_concurrent((memory_headroom() / 16 / COPY_BYTES).clamp(1, COPIES_MAX), check).await;
     }
 
     async fn check_partition(&self, partition: Arc<Partition>, rounds_max: usize) {

@@ -4,6 +4,7 @@
 use std::{cell::RefCell, slice::Iter, time::Duration};
 
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
+use common::PartitionId;
 use drill::attack::{
     self, Admission, Attacker, MEMORY_LIMIT_BYTES, MEMORY_LIMIT_VARIABLE, OwnResources, Port, WorstRequest,
 };
@@ -110,6 +111,21 @@ async fn assert_served(cluster: &SecureCluster, token: &Token) {
     assert_eq!(status, 200, "{response}");
 }
 
+/// Checks that the huge records at the end of the topic are refused, with the limit and the offset
+/// at which to continue.
+async fn assert_huge_records_are_refused(cluster: &SecureCluster, token: &Token) {
+    let read = async |offset: String| {
+        let path = format!("{}?offset={offset}", paths::partition_records(EXISTING.topic, PartitionId(0)));
+        cluster.send(cluster.broker_port(), Sender::User(token), "GET", &path, None).await.1
+    };
+    let latest: serde_json::Value = serde_json::from_str(&read("latest".to_owned()).await).unwrap();
+    let end = latest["nextOffset"].as_i64().unwrap();
+    for offset in end - 4..end {
+        let problem = read(offset.to_string()).await;
+        assert!(problem.contains("8388608") && problem.contains("continue at offset"), "{offset}: {problem}");
+    }
+}
+
 /// Runs an attack, and checks that the honest user is served during it and before its result is
 /// dropped.
 async fn with_bystander<T>(cluster: &SecureCluster, token: &Token, attack: impl Future<Output = T>) -> T {
@@ -150,6 +166,7 @@ async fn the_worst_requests_of_each_api_and_route_stay_within_the_memory_limit()
         let reply = attackers[0].0.send(&cluster.address(request.port), &mut None, &request).await.unwrap();
         assert!(reply.status.is_none_or(|status| status < 300), "{}: {reply:?}", request.name);
     }
+    assert_huge_records_are_refused(&cluster, &tokens[&honest]).await;
     let requests = attack::worst_requests(&own).unwrap();
     let mut deviations = Vec::new();
     for port in [Port::Kafka, Port::Broker, Port::MetadataNode] {
