@@ -34,8 +34,8 @@ struct SyncedCopy {
     batch: (LeaderEpoch, u32),
     synced_ms: u64,
     truncated_ms: Option<u64>,
-    /// Whether the rest of its flush failed, see [`SyncedRecords::interrupt_flushes`].
-    is_interrupted: bool,
+    /// Whether the rest of its flush failed, or its disk was replaced. It may then be truncated.
+    is_exempt: bool,
 }
 
 fn offsets(header: &BatchHeader) -> impl Iterator<Item = Offset> + use<> {
@@ -61,7 +61,7 @@ impl SyncedRecords {
         let mut copies = self.lock();
         let (batch, synced_ms) = ((header.leader_epoch, header.crc), copies.now_ms);
         for offset in offsets(header) {
-            let copy = SyncedCopy { broker, batch, synced_ms, truncated_ms: None, is_interrupted: false };
+            let copy = SyncedCopy { broker, batch, synced_ms, truncated_ms: None, is_exempt: false };
             copies.by_offset.entry((partition, offset)).or_default().push(copy);
         }
     }
@@ -84,7 +84,14 @@ impl SyncedRecords {
         let mut copies = self.lock();
         let now_ms = copies.now_ms;
         for copy in copies.by_offset.values_mut().flatten() {
-            copy.is_interrupted |= copy.broker == broker && copy.synced_ms == now_ms;
+            copy.is_exempt |= copy.broker == broker && copy.synced_ms == now_ms;
+        }
+    }
+
+    /// Records that a broker has another disk. Its truncations affect only later copies.
+    pub(crate) fn replace_disk(&self, broker: u16) {
+        for copy in self.lock().by_offset.values_mut().flatten() {
+            copy.is_exempt |= copy.broker == broker;
         }
     }
 
@@ -119,8 +126,7 @@ impl SyncedRecords {
         let Some(committed) = replicated.max_by_key(|copy| (copy.synced_ms, copy.batch)) else {
             return Err(format!("{}, but too few brokers had synced it: {all:?}", record()));
         };
-        let intact =
-            kept().filter(|copy| !copy.is_interrupted && !copies.damaged_brokers.contains(&copy.broker));
+        let intact = kept().filter(|copy| !copy.is_exempt && !copies.damaged_brokers.contains(&copy.broker));
         let mut same = intact.filter(|copy| copy.batch == committed.batch);
         match same.find_map(|copy| Some((copy.broker, copy.truncated_ms?))) {
             Some((broker, ms)) => Err(format!("{}, but broker {broker} truncated it at {ms} ms", record())),
@@ -184,6 +190,23 @@ mod tests {
             synced.interrupt_flushes(103);
             synced.truncate(103, PARTITION, &batch(1));
             assert_eq!(synced.check(PARTITION, Offset(5), 10).is_ok(), is_allowed);
+        }
+    }
+
+    #[test]
+    fn a_truncation_does_not_count_for_the_copy_on_a_lost_disk() {
+        for is_interrupted in [true, false] {
+            let synced = SyncedRecords::default();
+            synced.add(101, PARTITION, &batch(1));
+            synced.add(102, PARTITION, &batch(1));
+            synced.replace_disk(102);
+            synced.set_time(20);
+            synced.add(102, PARTITION, &batch(1));
+            if is_interrupted {
+                synced.interrupt_flushes(102);
+            }
+            synced.truncate(102, PARTITION, &batch(1));
+            assert_eq!(synced.check(PARTITION, Offset(5), 10).is_ok(), is_interrupted);
         }
     }
 

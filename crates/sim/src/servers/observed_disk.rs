@@ -71,6 +71,7 @@ impl DiskObserver {
     /// Forgets all segments, after the disk has been replaced.
     pub(super) fn forget_files(&self) {
         self.segments().clear();
+        self.synced.replace_disk(self.broker);
     }
 
     /// Allows the broker to truncate acknowledged records, because its disk has damaged some.
