@@ -18,6 +18,7 @@ use std::{
 
 use common::{
     Offset, PartitionId, TopicName,
+    pool::BACKUP_CLIENT_ID,
     topic_name::{INTERNAL_TOPICS, JOBS_TOPIC},
 };
 use futures_util::{
@@ -238,8 +239,10 @@ impl Source {
     pub async fn find(controllers: Controllers) -> Result<Self, CallError> {
         let brokers = controllers.metadata.call(&api::brokers()).await?;
         let bootstrap = brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(Address::from);
-        let cluster = Cluster::new(bootstrap, ClusterOptions::default());
-        Ok(Self { cluster, controllers: Some(controllers) })
+        let mut options = ClusterOptions::default();
+        // With this id, restored groups count against no user's share of the memory.
+        BACKUP_CLIENT_ID.clone_into(&mut options.connection.client_id);
+        Ok(Self { cluster: Cluster::new(bootstrap, options), controllers: Some(controllers) })
     }
 
     /// Takes a cut of the topics in `only`, or of all topics if `only` is empty.

@@ -29,8 +29,8 @@ pub mod inspect;
 pub mod tier;
 
 pub use derived::{
-    AbortedTransaction, AbortedTransactions, EpochEnd, EvictionScope, OpenTransaction, PRODUCERS_KEPT,
-    ProducerBatch, ProducerError, ProducerState, TransactionVersion,
+    AbortedTransaction, AbortedTransactions, EpochEnd, OpenTransaction, PRODUCERS_KEPT, ProducerBatch,
+    ProducerError, ProducerState, RequestProducer, TransactionVersion,
 };
 pub use error::{Damage, DiskError, Fence, LogError};
 pub use log::{

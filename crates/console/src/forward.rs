@@ -12,12 +12,13 @@ use http_api::{
     ErrorCode, Problem, headers,
     rights::{self, Right},
 };
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt as _, Full};
 use metadata_client::{ForwardBody, ForwardRequest, HttpError};
 use runtime::{
     budget::{Budget, Reservation},
     clock,
     connections::current_client,
+    http::read_body,
     spans::TRACEPARENT,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -196,20 +197,11 @@ impl RequestBody {
 }
 
 async fn read(body: Body) -> Result<Bytes, Problem> {
-    let Ok(read) = timeout(BODY_TIMEOUT, Limited::new(body, METADATA_BYTES_MAX).collect()).await else {
+    let Ok(read) = timeout(BODY_TIMEOUT, read_body(body, METADATA_BYTES_MAX)).await else {
         let detail = format!("the body did not arrive within {} s", BODY_TIMEOUT.as_secs());
         return Err(Problem::new(ErrorCode::InvalidRequest, detail));
     };
-    match read {
-        Ok(collected) => Ok(collected.to_bytes()),
-        Err(error) if error.is::<LengthLimitError>() => {
-            let detail = format!("the body is larger than {METADATA_BYTES_MAX} bytes");
-            Err(Problem::new(ErrorCode::PayloadTooLarge, detail).with("bound", METADATA_BYTES_MAX))
-        }
-        Err(error) => {
-            Err(Problem::new(ErrorCode::InvalidRequest, format!("the body could not be read: {error}")))
-        }
-    }
+    read
 }
 
 /// Sends a request to each broker in turn until one responds.

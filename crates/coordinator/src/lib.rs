@@ -64,6 +64,6 @@ pub use ids::{GroupId, InstanceId, JobId, MemberId, ProducerId, Token, Transacti
 pub use memory::refuses_groups;
 pub use now::Now;
 pub use records::Record;
-pub use regular_expression::InvalidRegularExpression;
+pub use regular_expression::{InvalidRegularExpression, compile as compile_regular_expression};
 pub use routing::partition_of;
 pub use topics::{TopicInfo, Topics};

@@ -283,6 +283,12 @@ pub struct FinishedRecords {
     pub unfinished: Vec<UnfinishedRange>,
 }
 
+impl FinishedRecords {
+    /// The member of a problem that counts the records that consumers hold. It is present if the
+    /// state of the group, not a lack of memory, prevents the change.
+    pub const HELD_RECORDS: &str = "heldRecords";
+}
+
 /// Consecutive records that a share group has received, but not finished. Backups store this type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

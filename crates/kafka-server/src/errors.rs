@@ -75,7 +75,6 @@ pub(super) fn from_transaction_error(error: &TransactionError) -> ErrorCode {
         TransactionError::TransactionalIdNotFound => ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
         TransactionError::RecordTooLarge { .. } => ErrorCode::UNKNOWN_SERVER_ERROR,
         TransactionError::MemoryExhausted { .. } => ErrorCode::POLICY_VIOLATION,
-        TransactionError::InvalidRegularExpression(_) => ErrorCode::INVALID_REGULAR_EXPRESSION,
     }
 }
 

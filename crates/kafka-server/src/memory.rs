@@ -17,7 +17,7 @@ use std::{
 use common::BrokerId;
 use runtime::{
     ClientSession,
-    budget::{Account, Budget, Class, LongWork, Owner, PoolCollector},
+    budget::{Account, Budget, Class, KeyedSemaphore, LongWork, Owner, PoolCollector},
     lock::abort_if_poisoned,
 };
 use tokio::time::{Instant, sleep, sleep_until};
@@ -31,6 +31,10 @@ pub(crate) const UNRESERVED_BYTES: usize = 4 << 10;
 /// The minimum reservation for the first read from disk, which returns a batch of unknown size.
 pub(crate) const FIRST_BATCH_BYTES: usize = 1 << 20;
 
+/// The responses of unknown size that are built for one owner at a time. With two, one request that
+/// waits for a slow coordinator delays no other.
+const DESCRIPTIONS_PER_OWNER: u16 = 2;
+
 /// How often a client that makes no progress is checked for causing a shortage.
 const SHORTAGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -42,6 +46,8 @@ pub(crate) struct ServerMemory {
     pub(crate) responses: Budget,
     pub(crate) rest_bodies: Budget,
     pub(crate) long_work: LongWork,
+    /// The turns to build a response of unknown size. Their holders wait for no budget.
+    pub(crate) descriptions: KeyedSemaphore<Owner>,
 }
 
 impl ServerMemory {
@@ -52,6 +58,7 @@ impl ServerMemory {
             responses: Budget::new("kafka_responses", limits.sending_bytes_max),
             rest_bodies: Budget::new("rest_bodies", limits.rest_body_bytes_max()),
             long_work: LongWork::default(),
+            descriptions: KeyedSemaphore::new(DESCRIPTIONS_PER_OWNER),
         }
     }
 

@@ -62,6 +62,10 @@ impl Default for HttpOptions {
     }
 }
 
+/// Maximum size of the read buffer of a connection, in bytes. A broker keeps it while it relays a
+/// response to a client that does not read.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
+
 /// How long an idle connection stays open. This is shorter than the servers' idle timeout, so the
 /// client closes first and never sends a request on a connection that is being closed.
 pub(crate) const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -240,6 +244,7 @@ impl HttpClient {
         let inner = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
+            .http1_max_buf_size(BUFFER_BYTES_MAX)
             .build(connector);
         Self {
             inner,

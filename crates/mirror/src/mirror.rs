@@ -64,8 +64,8 @@ impl Mirror {
         let addresses = definition.source.iter().map(|address| address.parse::<Address>());
         let addresses = addresses.collect::<Result<Vec<_>, _>>();
         let addresses = addresses.map_err(|error| MirrorError::Request(error.to_string()))?;
-        let connection =
-            ConnectionOptions { client_id: format!("dmq-mirror-{name}"), ..ConnectionOptions::default() };
+        let client_id = format!("{}{name}", common::pool::MIRROR_CLIENT_IDS);
+        let connection = ConnectionOptions { client_id, ..ConnectionOptions::default() };
         let options = ClusterOptions { connection, max_block: SOURCE_TIMEOUT, ..ClusterOptions::default() };
         let source_access =
             ForeignCluster::new(addresses, source_config.or_else(|| definition.source_config.clone()));

@@ -266,6 +266,9 @@ impl<'a> CoordinatorRequest<'a> {
     }
 
     fn no_response(&self, coordinator: BrokerId, error: &HttpError) -> Problem {
+        if let HttpError::InvalidUrl { detail, .. } = error {
+            return invalid_url(coordinator, detail);
+        }
         let detail = unreachable(coordinator, error);
         match self.resource {
             Resource::Group(id) if self.is_non_idempotent && !error.was_not_received() => {
@@ -401,6 +404,13 @@ pub(crate) fn add_load_error(context: &Context, partition: Option<PartitionId>, 
         }
         _ => problem,
     }
+}
+
+/// Returns the problem for a request whose URL is too long with the address of another broker.
+pub(crate) fn invalid_url(broker: BrokerId, reason: &str) -> Problem {
+    let detail =
+        format!("the URL cannot be forwarded to broker {broker}: {reason}; shorten its path or query");
+    Problem::new(ErrorCode::InvalidParameter, detail)
 }
 
 fn unreachable(coordinator: BrokerId, error: &HttpError) -> String {

@@ -23,12 +23,16 @@ use bytes::Bytes;
 use cluster_link::controller_link::ControllerLink;
 use http_api::{ErrorCode, Problem, headers, kv::WAIT_MS_MAX, paths};
 use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse};
-use runtime::{ClientSession, Permissions, http::ProblemResponse};
+use runtime::{
+    ClientSession, Permissions,
+    connections::current_client,
+    http::{BodyReader, ProblemResponse},
+};
 use serde::Deserialize;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::{body_reader::BodyReader, breaker::CircuitBreakers, context::Context, forward::relay_until};
+use crate::{breaker::CircuitBreakers, context::Context, forward::relay_until};
 
 /// Maximum size of a request body in bytes: enough for a full batch, including whitespace.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -102,8 +106,8 @@ impl KvGateway {
         let known = if is_read { None } else { self.controller() };
         let start = known.unwrap_or_else(|| self.next.fetch_add(1, Ordering::Relaxed) % count);
         let mut order: Vec<usize> = (start..self.nodes.len()).chain(0..start).collect();
-        let now = Instant::now();
-        order.sort_by_cached_key(|node| !self.breakers.would_admit(*node, now));
+        let ((client, _), now) = (current_client(), Instant::now());
+        order.sort_by_cached_key(|node| !self.breakers.would_admit(*node, &client, now));
         order
     }
 
@@ -113,13 +117,14 @@ impl KvGateway {
         let path = request.url.clone();
         let deadline = Instant::now() + RESPONSE_TIMEOUT + wait;
         let is_read = matches!(request.method, Method::GET | Method::HEAD);
+        let (client, _) = current_client();
         let mut may_have_effect = false;
         let mut failure = None;
         loop {
             let mut refusal = None;
             for node in self.candidates(is_read) {
                 let Some(base_url) = self.nodes.get(node) else { continue };
-                if self.breakers.admit(node, Instant::now()).is_err() {
+                if self.breakers.admit(node, &client, Instant::now()).is_err() {
                     continue;
                 }
                 let mut attempt = request.clone().timeout(ATTEMPT_TIMEOUT + wait);
@@ -145,7 +150,7 @@ impl KvGateway {
                         return Err(Problem::new(ErrorCode::InvalidParameter, error.to_string()));
                     }
                     Err(error) => {
-                        self.breakers.record_failure(node, Instant::now());
+                        self.breakers.record_failure(node, &client, Instant::now());
                         may_have_effect |= !is_read && !error.was_not_received();
                         failure = Some(error);
                     }
@@ -181,7 +186,8 @@ pub(crate) async fn forward(
     request: Request,
 ) -> Result<Response, ProblemResponse> {
     let (parts, body) = request.into_parts();
-    let (body, _memory) = BodyReader::new(&context, &parts).read(body, BODY_BYTES_MAX).await?;
+    let (body, _memory) =
+        BodyReader::new(context.kafka.body_memory(), &parts).read(body, BODY_BYTES_MAX).await?;
     let wait = Duration::from_millis(wait_ms(&parts, &body).min(WAIT_MS_MAX));
     let request = prepare(&context, &parts, body)?;
     let response = context.kv.send(request, wait).await?;

@@ -23,7 +23,6 @@
 //! other brokers return 5xx statuses.
 
 mod audit;
-mod body_reader;
 mod breaker;
 mod compaction_pause;
 mod connections;

@@ -14,7 +14,7 @@ use http_api::{ErrorCode, Problem, ProcessRole, headers, paths, unknown_path_hin
 use runtime::{
     http::{
         JsonBytesMax, LongReads, ProblemResponse, RouteTable, authorize, limit_reads, method_not_allowed,
-        path_not_found,
+        path_not_found, reserve_json_bodies,
     },
     routes,
 };
@@ -92,7 +92,8 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
     routes
         .with_state(Arc::clone(&context))
         .merge(livez)
-        // These two run after the third layer, which identifies the user.
+        // These three run after the fourth layer, which identifies the user.
+        .layer(middleware::from_fn_with_state(context.kafka.body_memory().clone(), reserve_json_bodies))
         .layer(middleware::from_fn_with_state(Arc::new(LongReads::default()), limit_reads))
         .layer(middleware::from_fn_with_state(Arc::clone(&context), quotas::limit))
         .layer(middleware::from_fn_with_state(authorizer, authorize))

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use common::Offset;
-use http_api::group_reading::{FinishedRecords, UnfinishedRange};
+use http_api::{
+    ErrorCode, Problem,
+    group_reading::{FinishedRecords, UnfinishedRange},
+};
 use kafka_client::{Cluster, ClusterError, CommittedOffset, CommittedOffsets, TopicPartition};
 use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
@@ -43,7 +46,8 @@ pub(super) async fn restore(
         match written {
             Ok(()) => restored.groups.push(group),
             Err(error) if error.is_group_in_use() => restored.skipped_groups.push(group),
-            Err(error) if error.is_retriable() => return Err(error.into()),
+            // The topics are still read-only, so `resume` sets these offsets.
+            Err(error) if error.is_retriable() || error.is_lack_of_memory() => return Err(error.into()),
             // Skip the group: a retry would be refused too, so failing would leave the topics
             // read-only.
             Err(error) => restored.failures.push(format!("committed offsets of group `{group}`: {error}")),
@@ -54,14 +58,23 @@ pub(super) async fn restore(
         let group = &line.group;
         match finish(controllers, group, records).await {
             Ok(()) => {}
-            Err(CallError::Problem(problem)) => restored.skipped_metadata.push(format!(
-                "group `{group}` can receive finished records of topic `{}` again: {problem}",
-                line.topic
-            )),
+            Err(CallError::Problem(problem)) if !is_resumable(&problem) => {
+                restored.skipped_metadata.push(format!(
+                    "group `{group}` can receive finished records of topic `{}` again: {problem}",
+                    line.topic
+                ))
+            }
             Err(error) => return Err(error.into()),
         }
     }
     Ok(())
+}
+
+/// Whether finished records were refused for lack of memory or of a leader. A resumed restore can
+/// then mark them. It cannot if consumers already use the group.
+fn is_resumable(problem: &Problem) -> bool {
+    let is_unavailable = problem.status >= 500 || problem.code == ErrorCode::LeaderNotAvailable;
+    is_unavailable && !problem.fields.contains_key(FinishedRecords::HELD_RECORDS)
 }
 
 /// Sets the start offsets of a share group. An interrupted restore can have left pending dead
@@ -186,6 +199,14 @@ mod tests {
 
     use super::*;
     use crate::{manifest::PartitionBackup, restore::plan::PlannedTopic};
+
+    #[test]
+    fn a_lack_of_memory_for_finished_records_stops_the_restore() {
+        let overloaded = Problem::new(ErrorCode::Overloaded, "no memory");
+        assert!(is_resumable(&overloaded));
+        assert!(!is_resumable(&overloaded.with(FinishedRecords::HELD_RECORDS, 1)));
+        assert!(!is_resumable(&Problem::new(ErrorCode::PermissionDenied, "denied")));
+    }
 
     #[test]
     fn positions_get_the_new_topic_name_and_stay_within_the_records() {

@@ -13,7 +13,7 @@ mod transactions;
 pub use aborted::{AbortedTransaction, AbortedTransactions};
 pub use epochs::EpochEnd;
 pub use producers::{
-    EvictionScope, OpenTransaction, PRODUCERS_KEPT, ProducerBatch, ProducerError, ProducerState,
+    OpenTransaction, PRODUCERS_KEPT, ProducerBatch, ProducerError, ProducerState, RequestProducer,
     TransactionVersion,
 };
 

@@ -14,8 +14,11 @@ use super::{put_count, read_all};
 const BATCHES_MAX: usize = 5;
 
 /// The maximum number of [single-request producers](ProducerId::is_of_request) to remember. Each
-/// such request creates one, so their number must be bounded. All replicas evict the oldest first.
+/// such request creates one, so their number must be bounded. All replicas evict the same ones.
 const REQUESTS_MAX: usize = 16_384;
+
+/// A [source](RequestProducer::source) with more requests than this makes room for new ones itself.
+const SOURCE_REQUESTS_MAX: usize = REQUESTS_MAX / 4;
 
 /// The maximum number of producers remembered per partition, including single-request producers.
 /// Clients can invent any number of ids.
@@ -27,19 +30,14 @@ const REMOVED_TOGETHER: usize = PRODUCERS_MAX / 8;
 /// The number of other producers that can write after a producer before a partition evicts it.
 pub const PRODUCERS_KEPT: usize = PRODUCERS_MAX - REMOVED_TOGETHER - REQUESTS_MAX;
 
-/// The producers that may be evicted, by the offset of their last batch. It includes those without
-/// a batch in their epoch, and never those with an open transaction.
+/// A remembered [single-request producer](ProducerId::is_of_request).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EvictionScope {
-    /// The bound for [single-request producers](ProducerId::is_of_request), exclusive.
-    pub requests_below: Offset,
-    /// The bound for all others, exclusive.
-    pub others_below: Offset,
-}
-
-impl EvictionScope {
-    /// All producers without an open transaction.
-    pub const ALL: Self = Self { requests_below: Offset(i64::MAX), others_below: Offset(i64::MAX) };
+pub struct RequestProducer {
+    /// The party that has caused the request. These producers have no use for an epoch, so that
+    /// field of the batch contains the source. A retry can have another one.
+    pub source: i16,
+    /// The first offset of the batch.
+    pub offset: Offset,
 }
 
 /// The reason why a producer may not write a batch. Each variant maps to a Kafka error code.
@@ -209,8 +207,8 @@ pub(crate) enum MarkerAdmission {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Producers {
     entries: BTreeMap<ProducerId, Entry>,
-    /// Single-request producers, keyed by the offset of their last batch.
-    requests: BTreeMap<Offset, ProducerId>,
+    /// Single-request producers, keyed by their source and the offset of their last batch.
+    requests: BTreeMap<i16, BTreeMap<Offset, ProducerId>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -336,9 +334,9 @@ impl Producers {
     pub(super) fn append(&mut self, header: &BatchHeader, stamp: ProducerStamp) -> bool {
         // A client can write any number of batches with such an id.
         if stamp.id.is_of_request()
-            && let Some(last) = self.entries.get(&stamp.id).and_then(|entry| entry.batches.back())
+            && let Some(known) = self.entries.get(&stamp.id).and_then(Entry::as_request)
         {
-            self.requests.remove(&last.base_offset);
+            self.unlist_request(known);
         }
         let entry = self.entry(stamp);
         entry.last_timestamp_ms = header.max_timestamp_ms;
@@ -357,30 +355,31 @@ impl Producers {
         if begins {
             entry.open = Some(header.base_offset);
         }
-        self.add_request(header.base_offset, stamp.id);
+        self.add_request(header.base_offset, stamp);
         self.limit_number();
         begins
     }
 
     fn limit_number(&mut self) {
-        if self.entries.len() > PRODUCERS_MAX && self.evictable(EvictionScope::ALL).count() > REMOVED_TOGETHER
-        {
-            self.evict(EvictionScope::ALL, REMOVED_TOGETHER);
+        let end = Offset(i64::MAX);
+        if self.entries.len() > PRODUCERS_MAX && self.evictable(end).count() > REMOVED_TOGETHER {
+            self.evict(end, REMOVED_TOGETHER);
         }
     }
 
-    /// Returns the eviction keys of the producers in a scope.
-    pub(crate) fn evictable(&self, scope: EvictionScope) -> impl Iterator<Item = (Offset, ProducerId)> {
-        self.entries.iter().filter_map(|(id, entry)| entry.removal_order(*id)).filter(move |(last, id)| {
-            *last < if id.is_of_request() { scope.requests_below } else { scope.others_below }
-        })
+    /// Returns the eviction keys of the producers that have no batch at or above `end`, and no open
+    /// transaction. It omits [requests](Self::requests).
+    pub(crate) fn evictable(&self, end: Offset) -> impl Iterator<Item = (Offset, ProducerId)> {
+        let others =
+            self.entries.iter().filter(|(id, entry)| !id.is_of_request() || entry.batches.is_empty());
+        others.filter_map(|(id, entry)| entry.removal_order(*id)).filter(move |(last, _)| *last < end)
     }
 
     /// Evicts up to `count` producers with the oldest last batch, and returns their number.
     /// Producers with no batch in their epoch go first, in id order, because the coordinator
     /// verifies their next transaction.
-    pub(crate) fn evict(&mut self, scope: EvictionScope, count: usize) -> usize {
-        let mut order: Vec<_> = self.evictable(scope).collect();
+    pub(crate) fn evict(&mut self, end: Offset, count: usize) -> usize {
+        let mut order: Vec<_> = self.evictable(end).collect();
         if count < order.len() {
             order.select_nth_unstable(count);
             order.truncate(count);
@@ -388,20 +387,55 @@ impl Producers {
         for (_, id) in &order {
             self.entries.remove(id);
         }
-        self.requests.retain(|_, id| self.entries.contains_key(id));
+        self.unlist_removed_requests();
         order.len()
     }
 
-    /// Adds a single-request producer, and evicts the oldest one if there are too many.
-    fn add_request(&mut self, offset: Offset, id: ProducerId) {
-        if !id.is_of_request() {
+    /// Returns the single-request producers.
+    pub(crate) fn requests(&self) -> impl Iterator<Item = RequestProducer> {
+        self.requests.iter().flat_map(|(&source, requests)| {
+            requests.keys().map(move |&offset| RequestProducer { source, offset })
+        })
+    }
+
+    /// Evicts a single-request producer, if it is still known.
+    pub(crate) fn evict_request(&mut self, request: RequestProducer) {
+        if let Some(id) = self.unlist_request(request) {
+            self.entries.remove(&id);
+        }
+    }
+
+    fn unlist_request(&mut self, request: RequestProducer) -> Option<ProducerId> {
+        let requests = self.requests.get_mut(&request.source)?;
+        let id = requests.remove(&request.offset);
+        if requests.is_empty() {
+            self.requests.remove(&request.source);
+        }
+        id
+    }
+
+    fn unlist_removed_requests(&mut self) {
+        self.requests.retain(|_, requests| {
+            requests.retain(|_, id| self.entries.contains_key(id));
+            !requests.is_empty()
+        });
+    }
+
+    /// Adds a single-request producer. If there are too many, it evicts the oldest one of a large
+    /// source, or else the oldest of all. A flood therefore displaces only old requests of others.
+    fn add_request(&mut self, offset: Offset, stamp: ProducerStamp) {
+        if !stamp.id.is_of_request() {
             return;
         }
-        self.requests.insert(offset, id);
-        if self.requests.len() > REQUESTS_MAX
-            && let Some((_, oldest)) = self.requests.pop_first()
-        {
-            self.entries.remove(&oldest);
+        self.requests.entry(stamp.epoch).or_default().insert(offset, stamp.id);
+        if self.requests.values().map(BTreeMap::len).sum::<usize>() <= REQUESTS_MAX {
+            return;
+        }
+        let oldest = self.requests.iter().filter_map(|(source, requests)| {
+            Some((requests.len() <= SOURCE_REQUESTS_MAX, *requests.keys().next()?, *source))
+        });
+        if let Some((_, offset, source)) = oldest.min() {
+            self.evict_request(RequestProducer { source, offset });
         }
     }
 
@@ -439,7 +473,7 @@ impl Producers {
             entry.idle_ms = Some(idle_ms);
             entry.open.is_some() || idle_ms <= max_idle_ms
         });
-        self.requests.retain(|_, id| self.entries.contains_key(id));
+        self.unlist_removed_requests();
     }
 
     /// Updates the epoch of a producer from a marker whose record was removed by compaction.
@@ -523,9 +557,13 @@ impl Producers {
     pub(super) fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let entries = read_all(reader, |reader| Some((ProducerId(reader.i64()?), Entry::decode(reader)?)))?;
         let entries: BTreeMap<ProducerId, Entry> = entries.into_iter().collect();
-        let requests = entries.iter().filter(|(id, _)| id.is_of_request());
-        let requests = requests.filter_map(|(id, entry)| Some((entry.batches.back()?.base_offset, *id)));
-        Some(Self { requests: requests.collect(), entries })
+        let mut requests: BTreeMap<i16, BTreeMap<Offset, ProducerId>> = BTreeMap::new();
+        for (id, entry) in entries.iter().filter(|(id, _)| id.is_of_request()) {
+            if let Some(RequestProducer { source, offset }) = entry.as_request() {
+                requests.entry(source).or_default().insert(offset, *id);
+            }
+        }
+        Some(Self { entries, requests })
     }
 }
 
@@ -553,6 +591,10 @@ impl Entry {
         self.open.is_none().then_some((last, id))
     }
 
+    fn as_request(&self) -> Option<RequestProducer> {
+        Some(RequestProducer { source: self.epoch, offset: self.batches.back()?.base_offset })
+    }
+
     fn last_sequence(&self) -> i32 {
         self.batches.back().map_or(-1, |batch| batch.last_sequence)
     }
@@ -561,7 +603,7 @@ impl Entry {
     fn find(&self, header: &BatchHeader, stamp: ProducerStamp) -> Option<&ProducerBatch> {
         let last_sequence = add_wrapping(stamp.base_sequence, header.last_offset_delta);
         self.batches.iter().rfind(|batch| {
-            self.epoch == stamp.epoch
+            (self.epoch == stamp.epoch || stamp.id.is_of_request())
                 && batch.first_sequence == stamp.base_sequence
                 && batch.last_sequence == last_sequence
         })

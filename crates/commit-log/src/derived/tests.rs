@@ -85,6 +85,23 @@ fn the_producers_of_the_latest_requests_are_remembered() {
 }
 
 #[test]
+fn floods_in_a_partition_do_not_displace_the_request_of_another_source() {
+    let request = |number: i64, source| stamp(ProducerId::of_request(0).0 + number, source, 0);
+    let mut derived = DerivedState::default();
+    derived.apply(&data(request(0, 1), 1, false, 0));
+    for number in 1..=70_000 {
+        let producer = if number <= 17_000 { request(number, 2) } else { stamp(number, 0, 0) };
+        derived.apply(&data(producer, 1, false, number));
+    }
+    assert_eq!(derived.producers.requests().count(), 16_384);
+    assert_eq!(check(&derived, request(1, 2), 1), Ok(Admission::Append));
+    for source in [0, 1, 2] {
+        let retry = check(&derived, request(0, source), 1);
+        assert!(matches!(retry, Ok(Admission::Duplicate { base_offset: Offset(0), .. })), "{source}");
+    }
+}
+
+#[test]
 fn the_number_of_remembered_producers_is_limited() {
     const REMEMBERED_MAX: i64 = 65_536;
     let mut derived = DerivedState::default();

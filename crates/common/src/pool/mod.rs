@@ -17,5 +17,5 @@ mod shares;
 
 pub use charge::{Charge, Pool};
 pub use charges::Charges;
-pub use owner::{Class, InvalidOwner, Owner, Requester};
+pub use owner::{BACKUP_CLIENT_ID, Class, InvalidOwner, MIRROR_CLIENT_IDS, Owner, Requester};
 pub use shares::{PoolUsage, Shares, fair_room, usable_bytes};

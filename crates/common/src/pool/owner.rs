@@ -114,6 +114,12 @@ pub enum Class {
     Replication,
 }
 
+/// The client id of backups and restores, and of mirrors in their target.
+pub const BACKUP_CLIENT_ID: &str = "dmq-backup";
+
+/// The prefix of the client ids of mirrors in their source.
+pub const MIRROR_CLIENT_IDS: &str = "dmq-mirror-";
+
 /// The sender of a request that can create state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Requester {
@@ -124,7 +130,7 @@ pub struct Requester {
 }
 
 impl Requester {
-    /// A node that acts for itself.
+    /// A node that acts for itself, or an administrator who copies the state of all users.
     pub const CLUSTER: Self = Self { owner: Owner::Cluster, class: Class::Administrator };
 
     /// Returns the owner as an [`Owner::Digest`], unless it is the cluster.

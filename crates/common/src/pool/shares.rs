@@ -78,9 +78,12 @@ impl Shares {
     }
 
     /// Like [`room`](Self::room), for a new entry such as a group. The result is smaller, so that
-    /// the owner's existing entries can still grow.
+    /// the owner's existing entries can still grow. The cluster as an administrator can fill the
+    /// pool, because it restores entries that have already grown.
     pub fn room_for_new(&self, owner: &Owner, class: Class, max_bytes: usize) -> usize {
-        self.room(owner, class, max_bytes).saturating_sub(self.held(owner) / GROWTH_FRACTION)
+        let can_fill = *owner == Owner::Cluster && class == Class::Administrator;
+        let kept_free = if can_fill { 0 } else { self.held(owner) / GROWTH_FRACTION };
+        self.room(owner, class, max_bytes).saturating_sub(kept_free)
     }
 
     /// Adds `bytes` to the share of `owner`, even if it has no room.
@@ -131,6 +134,14 @@ mod tests {
         assert_eq!(shares.largest(), Some((&user(1), 1_125_000)));
         shares.refund(&user(1), usize::MAX);
         assert_eq!((shares.used(), shares.largest()), (281_250, Some((&user(2), 281_250))));
+    }
+
+    #[test]
+    fn the_cluster_can_fill_the_pool_with_new_entries() {
+        let mut shares = Shares::default();
+        shares.charge(&Owner::Cluster, MAX_BYTES - 1);
+        assert_eq!(shares.room_for_new(&Owner::Cluster, Class::Administrator, MAX_BYTES), 1);
+        assert_eq!(shares.room_for_new(&user(1), Class::Administrator, MAX_BYTES), 0);
     }
 
     #[test]

@@ -6,10 +6,10 @@ use std::{
 };
 
 use access::WorkOwner;
-use common::{Offset, PrincipalName, TopicId, TopicName, pool::Pool};
+use common::{Offset, PrincipalName, TopicName, pool::Pool};
 
 use super::{
-    JobRecord, JobsDecision, JobsError, OtherJobs, OwnerRules, Reply, Request,
+    FetchPositions, JobRecord, JobsDecision, JobsError, OtherJobs, OwnerRules, Reply, Request,
     context::{JobTimers, QueueContext},
     load::Loading,
     memory::JobMemory,
@@ -133,9 +133,7 @@ impl Jobs {
             }
             Request::ListSchedules(request) => Reply::ListSchedules(self.list_schedules(&request)),
             Request::CountReadable(request) => Reply::CountReadable(self.count_readable(&request.queue)),
-            Request::FetchPositions(request) => {
-                Reply::FetchPositions(self.positions(&request.queue, request.topic_id))
-            }
+            Request::FetchPositions(request) => Reply::FetchPositions(self.positions(&request)),
         };
         self.context.reply(token, reply);
         self.end_decision()
@@ -145,9 +143,13 @@ impl Jobs {
         self.queues.get(queue).ok_or(JobsError::UnknownQueue)?.readable_records(&mut self.context)
     }
 
-    fn positions(&self, queue: &TopicName, topic_id: TopicId) -> Result<Vec<(i32, Offset)>, JobsError> {
-        let queue = self.queues.get(queue).ok_or(JobsError::UnknownQueue)?;
-        let of_topic = queue.positions.iter().filter(|(source, _)| source.topic_id == topic_id);
-        Ok(of_topic.map(|(source, position)| (source.partition, *position)).collect())
+    fn positions(&self, request: &FetchPositions) -> Result<Vec<(i32, Offset)>, JobsError> {
+        let queue = self.queues.get(&request.queue).ok_or(JobsError::UnknownQueue)?;
+        let of_topic = queue.positions.iter().filter(|(source, _)| source.topic_id == request.topic_id);
+        let positions = of_topic.map(|(source, next)| {
+            let unread = queue.first_unread(source.partition).filter(|_| request.includes_unread);
+            (source.partition, unread.map_or(*next, |unread| unread.min(*next)))
+        });
+        Ok(positions.collect())
     }
 }

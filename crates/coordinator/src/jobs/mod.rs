@@ -33,6 +33,7 @@ mod take;
 #[cfg(test)]
 mod tests;
 mod tick;
+mod unread;
 mod waiting;
 
 pub use context::JobsDecision;
@@ -58,3 +59,4 @@ pub use schedule::{Recurrence, Schedule, ScheduleDescription};
 pub use settings::{QueueChanges, QueueSettings};
 pub use settle::{AckedJobs, OtherJobs};
 pub use take::TakenJob;
+pub use unread::UnreadRecords;

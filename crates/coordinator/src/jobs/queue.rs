@@ -14,7 +14,7 @@ use common::{Offset, TopicName};
 
 use super::{
     ChunkState, FinishedJob, JobBody, JobKey, JobLease, JobPhase, JobRecord, JobResult, QueueSettings,
-    Schedule, SourcePartition, StoredJob, StoredQueue,
+    Schedule, SourcePartition, StoredJob, StoredQueue, UnreadRecords,
     context::QueueContext,
     job::{Job, JobPlace, JobState, JobTimer, KeyOrder},
     rates::JobRates,
@@ -111,6 +111,8 @@ pub(super) struct Queue {
     pub(super) postponed: BTreeMap<JobId, i64>,
     /// The next offsets to read from a delay topic.
     pub(super) positions: BTreeMap<SourcePartition, Offset>,
+    /// The jobs that stand for unread records of a delay topic, with their sequence numbers.
+    unread: BTreeSet<(UnreadRecords, u64)>,
     pub(super) rates: JobRates,
 }
 
@@ -133,12 +135,19 @@ impl Queue {
             schedules: BTreeMap::new(),
             postponed: BTreeMap::new(),
             positions: BTreeMap::new(),
+            unread: BTreeSet::new(),
             rates: JobRates::default(),
         }
     }
 
     pub(super) fn key(&self, id: &JobId) -> JobKey {
         JobKey { queue: self.name.clone(), id: id.clone() }
+    }
+
+    /// Returns the lowest offset in a partition of the delay topic that a job has left unread.
+    pub(super) fn first_unread(&self, partition: i32) -> Option<Offset> {
+        let (unread, _) = self.unread.range((UnreadRecords { partition, first: Offset(0) }, 0)..).next()?;
+        (unread.partition == partition).then_some(unread.first)
     }
 
     /// Returns the memory of the queue itself, in bytes.
@@ -212,6 +221,7 @@ impl Queue {
         if job.progress.phase == JobPhase::Waiting && job.progress.attempt > 0 {
             self.retries.extend(job.key_order().map(|order| (order, job.progress.run_at_ms)));
         }
+        self.unread.extend(UnreadRecords::from_job_id(id.as_str()).map(|unread| (unread, place.number)));
         let bytes = job.memory_bytes(id);
         job.content.owner = context.memory.add(&job.content.owner, bytes);
         self.job_bytes = self.job_bytes.saturating_add(bytes);
@@ -235,6 +245,9 @@ impl Queue {
         }
         if let Some(order) = job.key_order() {
             self.retries.remove(&order);
+        }
+        if let Some(unread) = UnreadRecords::from_job_id(id.as_str()) {
+            self.unread.remove(&(unread, place.number));
         }
         let bytes = job.memory_bytes(id);
         context.memory.remove(&job.content.owner, bytes);

@@ -263,6 +263,8 @@ pub struct FetchPositions {
     pub queue: TopicName,
     /// The delay topic.
     pub topic_id: TopicId,
+    /// Return the offset of [unread records](super::UnreadRecords) instead, if a partition has any.
+    pub includes_unread: bool,
 }
 
 calls! {

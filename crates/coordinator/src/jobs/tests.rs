@@ -678,7 +678,7 @@ fn records_of_a_delay_topic_are_enqueued_once() {
         let enqueued = partition.call(request(Some(to - 1), to, id)).unwrap().remove(0).unwrap();
         assert!(enqueued.is_new, "the record is lost: {enqueued:?}");
     }
-    let positions = FetchPositions { queue: queue(), topic_id: source.topic_id };
+    let positions = FetchPositions { queue: queue(), topic_id: source.topic_id, includes_unread: false };
     assert_eq!(partition.call(positions.clone()).unwrap(), [(0, Offset(9))]);
 
     partition.call(DeleteQueue { queue: queue() }).unwrap();

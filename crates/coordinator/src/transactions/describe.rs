@@ -1,7 +1,7 @@
 //! DescribeTransactions (65) and ListTransactions (66).
 
 use super::{ProducerIdentity, TransactionError, TransactionStatus, TransactionTopic, Transactions};
-use crate::{Now, ProducerId, TransactionalId, regular_expression::compile};
+use crate::{Now, ProducerId, TransactionalId};
 
 /// Describes a transactional id. A Kafka request for several ids becomes several requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,8 +38,6 @@ pub struct ListTransactions {
     pub producer_ids: Vec<ProducerId>,
     /// List only ids whose transaction started longer ago than this, in ms (v1+).
     pub duration_ms: Option<i64>,
-    /// List only ids that match this regular expression (v2+).
-    pub pattern: Option<String>,
 }
 
 /// The reply to [`ListTransactions`], sorted by transactional id.
@@ -69,9 +67,7 @@ impl Transactions {
         })
     }
 
-    pub(super) fn list_transactions(&self, request: &ListTransactions, now: Now) -> ListTransactionsReply {
-        let pattern = request.pattern.as_deref().filter(|pattern| !pattern.is_empty());
-        let pattern = pattern.map(compile).transpose()?;
+    pub(super) fn list_transactions(&self, request: &ListTransactions, now: Now) -> Vec<ListedTransaction> {
         let is_long = |started_ms: Option<i64>| match request.duration_ms {
             Some(duration_ms) => {
                 started_ms.is_some_and(|started_ms| now.unix_ms.saturating_sub(started_ms) > duration_ms)
@@ -86,8 +82,7 @@ impl Transactions {
             (request.statuses.is_empty() || request.statuses.contains(&listed.status))
                 && (request.producer_ids.is_empty() || request.producer_ids.contains(&listed.producer_id))
                 && is_long(entry.started_ms)
-                && pattern.as_ref().is_none_or(|pattern| pattern.is_match(listed.transactional_id.as_str()))
         });
-        Ok(listed.map(|(_, listed)| listed).collect())
+        listed.map(|(_, listed)| listed).collect()
     }
 }

@@ -3,7 +3,6 @@
 use thiserror::Error;
 
 use super::transactional::TRANSACTIONAL_ID_BYTES_MAX;
-use crate::InvalidRegularExpression;
 
 /// An error returned by a transaction request. Each variant names its Kafka error code.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -58,7 +57,4 @@ pub enum TransactionError {
         /// The memory for the ids of this partition of `__transaction_state`.
         max: usize,
     },
-    /// INVALID_REGULAR_EXPRESSION (128).
-    #[error(transparent)]
-    InvalidRegularExpression(#[from] InvalidRegularExpression),
 }

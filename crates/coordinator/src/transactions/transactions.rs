@@ -96,7 +96,7 @@ impl Transactions {
                 Reply::DescribeTransaction(self.describe_transaction(request))
             }
             Request::ListTransactions(request) => {
-                Reply::ListTransactions(self.list_transactions(request, now))
+                Reply::ListTransactions(Ok(self.list_transactions(request, now)))
             }
             Request::AddProducerIds(request) => {
                 request.ids.iter().for_each(|id| self.add_spare_id(*id));

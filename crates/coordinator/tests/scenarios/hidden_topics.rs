@@ -59,6 +59,21 @@ fn matches_follow_changes_of_permissions() {
 }
 
 #[test]
+fn a_heartbeat_checks_only_the_expression_of_its_member() {
+    let mut subscriber = Subscriber::join(&["t1"]);
+    let other = ConsumerGroupHeartbeat {
+        subscribed_topic_names: None,
+        subscribed_topic_regex: Some("other".to_owned()),
+        visible_topics: Some(TopicFilter::new(|_| false)),
+        ..heartbeat("n", 0, &[])
+    };
+    subscriber.harness.ask(other.clone()).unwrap();
+    subscriber.visible.lock().unwrap().clear();
+    subscriber.harness.ask(other).unwrap();
+    assert_eq!(subscriber.target(), [1]);
+}
+
+#[test]
 fn new_topics_are_filtered() {
     let mut subscriber = Subscriber::join(&["t1", "t3"]);
     subscriber.harness.set_topics(topics(&[("t1", 1, 1), ("t3", 3, 1), ("t4", 4, 1)]));

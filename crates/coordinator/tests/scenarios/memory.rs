@@ -31,6 +31,8 @@ fn harness() -> Harness {
         ..CoordinatorConfig::default()
     });
     harness.set_topics(topics(&[("t", 1, 4)]));
+    // The default requester is that of restores, which keeps no memory free for growth.
+    harness.requester.class = Class::Ordinary;
     harness
 }
 

@@ -5,6 +5,7 @@ use kafka_wire::{
     ApiKey, Request,
     codec::CostLimit,
     encode_request,
+    messages::{ConsumerGroupHeartbeatRequest, ListTransactionsRequest, OffsetFetchRequest},
     registry::{self, SupportedApi},
 };
 
@@ -118,10 +119,37 @@ pub(super) fn requests(own: &OwnResources, cost_max: usize) -> Result<Vec<WorstR
         huge_produce(own, REQUEST_BYTES_MAX, Admission::Refused)?,
         batches::invented_producers(own, 0..INVENTED_PRODUCERS)?,
     ];
+    requests.extend(small_requests(own)?);
     for api in registry::all() {
         requests.extend(requests_of(api, own, cost_max)?);
     }
     Ok(requests)
+}
+
+/// Returns requests whose work does not follow from their size.
+fn small_requests(own: &OwnResources) -> Result<[WorstRequest; 3], DrillError> {
+    // Each class takes milliseconds if its case is folded for all of Unicode.
+    let pattern = Some(format!("(?i){}", r"[\s\S]".repeat(340)));
+    let join = ConsumerGroupHeartbeatRequest {
+        group_id: format!("{}-pattern", own.group),
+        member_id: "member".to_owned(),
+        rebalance_timeout_ms: 60_000,
+        subscribed_topic_regex: pattern.clone(),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    };
+    let list = ListTransactionsRequest { transactional_id_pattern: pattern, ..Default::default() };
+    let fetch = OffsetFetchRequest { group_id: own.group.clone(), topics: None, ..Default::default() };
+    let frames = [
+        ("ConsumerGroupHeartbeat with an expensive pattern", encode(1, &join)?),
+        ("ListTransactions with an expensive pattern", encode(2, &list)?),
+        ("OffsetFetch of all offsets", encode(7, &fetch)?),
+    ];
+    Ok(frames.map(|(name, frame)| WorstRequest {
+        admission: Admission::Admitted,
+        response_bytes_max: 64 << 10,
+        ..WorstRequest::kafka(name.to_owned(), frame)
+    }))
 }
 
 fn requests_of(

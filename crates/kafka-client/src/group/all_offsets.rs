@@ -214,8 +214,8 @@ impl Cluster {
         };
         let action = format!("setting the offsets of group `{group_id}`");
         let link = CoordinatorLink::new(self.clone(), CoordinatorKey::Group(group_id.to_owned()));
-        link.call_with_retries(&action, &request, COMMIT_BY_NAME, commit_code).await?;
-        Ok(())
+        let result = link.call_with_retries(&action, &request, COMMIT_BY_NAME, commit_code).await;
+        result.map(drop).map_err(ClusterError::explain_lack_of_memory)
     }
 }
 
@@ -265,5 +265,23 @@ impl ClusterError {
     /// Whether a group refused new offsets because it has members.
     pub fn is_group_in_use(&self) -> bool {
         matches!(self, Self::Refused { code: ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::NON_EMPTY_GROUP, .. })
+    }
+
+    /// Whether a group refused new offsets because its coordinator has no memory for them.
+    pub fn is_lack_of_memory(&self) -> bool {
+        let codes = [ErrorCode::INVALID_COMMIT_OFFSET_SIZE, ErrorCode::GROUP_MAX_SIZE_REACHED];
+        matches!(self, Self::Refused { code, .. } if codes.contains(code))
+    }
+
+    /// Adds the cause and the remedy, which the names of these error codes do not suggest.
+    pub(super) fn explain_lack_of_memory(mut self) -> Self {
+        if self.is_lack_of_memory()
+            && let Self::Refused { message, .. } = &mut self
+        {
+            let text = "the coordinator has no memory for them; raise \
+                        `group.coordinator.memory.max.bytes`, or delete unused groups";
+            *message = Some(text.to_owned());
+        }
+        self
     }
 }

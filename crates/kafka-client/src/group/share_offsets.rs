@@ -123,8 +123,8 @@ impl Cluster {
             AlterShareGroupOffsetsRequest { group_id: group_id.to_owned(), topics: topics.collect() };
         let action = format!("setting the offsets of share group `{group_id}`");
         let link = CoordinatorLink::new(self.clone(), CoordinatorKey::Group(group_id.to_owned()));
-        link.call_with_retries(&action, &request, VERSION, alter_code).await?;
-        Ok(())
+        let result = link.call_with_retries(&action, &request, VERSION, alter_code).await;
+        result.map(drop).map_err(ClusterError::explain_lack_of_memory)
     }
 }
 

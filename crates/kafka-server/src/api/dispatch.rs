@@ -9,11 +9,11 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use kafka_wire::{ApiKey, encode_response, header::IncomingRequest};
 use runtime::{
-    budget::Reservation,
+    budget::{Owner, Reservation},
     quotas::{BROKER_CLIENT_IDS, measure},
     spans::{self, Span},
 };
-use tokio::time::Instant;
+use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
 use super::{
     add_offsets_to_txn, add_partitions_to_txn, alter_client_quotas, alter_configs,
@@ -275,11 +275,13 @@ where
             }
             let mut memory = Reservation::default();
             loop {
+                let turn = if request.has_unknown_size() { description_turn(&context).await } else { None };
                 let attempt = run_checked(&context, request.clone(), handle);
                 let bytes = match context.try_respond(attempt.await, memory) {
                     Ok(outcome) => return outcome,
                     Err(bytes) => bytes,
                 };
+                drop(turn);
                 // The state can grow during the wait.
                 memory = context.accounts.responses.reserve(bytes + bytes / 8).await;
             }
@@ -289,6 +291,14 @@ where
             None => outcome.boxed(),
         })
     })
+}
+
+/// Waits until the client's owner can build another response of unknown size. Nodes do not wait.
+async fn description_turn(context: &RequestContext) -> Option<OwnedSemaphorePermit> {
+    let owner = Some(context.client.session.owner()).filter(|owner| *owner != Owner::Cluster)?;
+    // The writer polls a request once before it sends earlier responses, which can take long.
+    tokio::task::yield_now().await;
+    Some(context.server.memory.descriptions.acquire(owner, 1).await)
 }
 
 /// Runs a handler for the parts of a request that the client's permissions allow.

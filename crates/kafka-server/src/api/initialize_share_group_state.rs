@@ -28,7 +28,7 @@ pub(super) async fn handle(
 ) -> InitializeShareGroupStateResponse {
     let InitializeShareGroupStateRequest { group_id, topics, owner_digest, is_administrator } = request;
     let requester = match Owner::from_digest(owner_digest) {
-        Owner::Cluster => context.requester(),
+        Owner::Cluster if !is_administrator => context.requester(),
         owner => {
             Requester { owner, class: if is_administrator { Class::Administrator } else { Class::Ordinary } }
         }

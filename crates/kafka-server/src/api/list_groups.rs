@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use common::pool::Class;
 use coordinator::{GroupState, GroupType, api};
 use kafka_wire::messages::{ListGroupsRequest, ListGroupsResponse, list_groups::ListedGroup};
 
@@ -14,7 +15,8 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: ListGroupsRequ
     let types: Vec<_> = request.types_filter.iter().filter_map(|name| GroupType::parse(name)).collect();
     // If all names in a filter are unknown, no group matches. Return early, because the resulting
     // empty filter would match all groups.
-    if (states.is_empty() && !request.states_filter.is_empty())
+    if context.requester().class == Class::Guest
+        || (states.is_empty() && !request.states_filter.is_empty())
         || (types.is_empty() && !request.types_filter.is_empty())
     {
         return ListGroupsResponse::default();

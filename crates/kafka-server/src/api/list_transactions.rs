@@ -3,8 +3,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use access::ResourceType;
+use common::pool::Class;
 use coordinator::{
-    ProducerId,
+    ProducerId, compile_regular_expression,
     transactions::{ListTransactions, ListedTransaction, TransactionStatus},
 };
 use kafka_wire::{
@@ -33,20 +35,30 @@ pub(super) async fn handle(
         |name: &String| TransactionStatus::parse(name).is_none() && !UNUSED_STATES.contains(&name.as_str());
     let unknown_state_filters = request.state_filters.into_iter().filter(is_unknown).collect();
     let response = ListTransactionsResponse { unknown_state_filters, ..ListTransactionsResponse::default() };
-    if matches_none {
+    // A client without any permission would see none of the ids.
+    if matches_none || context.requester().class == Class::Guest {
         return response;
     }
+    // The pattern is applied here, on the client's thread for long work, to keep coordinators free.
+    let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
+    let Ok(pattern) = pattern.as_deref().map(compile_regular_expression).transpose() else {
+        return ListTransactionsResponse { error_code: ErrorCode::INVALID_REGULAR_EXPRESSION, ..response };
+    };
     let producer_ids: BTreeSet<i64> = request.producer_id_filters.into_iter().collect();
     let is_long_filter = producer_ids.len() > COORDINATOR_FILTERS_MAX;
     let list = ListTransactions {
         statuses,
         producer_ids: producer_ids.iter().copied().filter(|_| !is_long_filter).map(ProducerId).collect(),
         duration_ms: Some(request.duration_filter).filter(|duration_ms| *duration_ms >= 0),
-        pattern: request.transactional_id_pattern.filter(|pattern| !pattern.is_empty()),
     };
     match list_all(&context, &list).await {
         Ok(mut transaction_states) => {
             transaction_states.retain(|it| !is_long_filter || producer_ids.contains(&it.producer_id));
+            if let Some(pattern) = pattern {
+                transaction_states.retain(|TransactionState { transactional_id: id, .. }| {
+                    context.permissions().sees(ResourceType::TransactionalId, id) && pattern.is_match(id)
+                });
+            }
             ListTransactionsResponse { transaction_states, ..response }
         }
         Err(error_code) => ListTransactionsResponse { error_code, ..response },

@@ -11,6 +11,8 @@
 //! - The first batch of a transaction in a partition waits for the transaction coordinator; see
 //!   [`transactional`].
 //! - Batches for internal topics are rejected, as in Kafka: only coordinators write to them.
+//! - Only brokers can use the ids of single-request producers. Their epochs decide whose ids a
+//!   replica evicts.
 //! - A client that contacted the wrong broker gets the current leader (KIP-951).
 
 mod transactional;
@@ -31,11 +33,12 @@ use kafka_wire::{
         },
     },
 };
-use record_batch::{BatchHeader, InvalidBatch};
+use record_batch::{BatchHeader, InvalidBatch, ProducerId};
 use replica::Acks;
 use replica_manager::partition::{Partition, PartitionError, PendingAck, ProducedBatch};
 use runtime::{
     blocking,
+    quotas::BROKER_CLIENT_IDS,
     spans::{self, Span},
 };
 use tokio::time::{Instant, timeout_at};
@@ -226,6 +229,13 @@ async fn append(
     if !has_begun && BatchHeader::parse(&batch).is_ok_and(|header| header.attributes.is_transactional()) {
         return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, None));
     }
+    if !is_broker(context) && has_request_producer(&batch) {
+        let invalid = InvalidBatch::Malformed("its producer id is reserved for brokers; use InitProducerId");
+        return Err((
+            ErrorCode::INVALID_RECORD,
+            Some(PartitionError::Refused(RejectedBatch::Invalid(invalid))),
+        ));
+    }
     if context.body_bytes > batch.len() + RETAINED_BYTES_MAX {
         // Copy the batch. The log caches its latest batches, and a slice would keep the whole
         // request in memory.
@@ -256,6 +266,17 @@ async fn append(
         ..PartitionProduceResponse::default()
     };
     Ok((response, produced.ack.map(|ack| (partition, ack))))
+}
+
+/// Whether the client is a broker. Without certificates, only the client id shows this.
+fn is_broker(context: &RequestContext) -> bool {
+    let session = &context.client.session;
+    session.node().is_some()
+        || (context.client_id().starts_with(BROKER_CLIENT_IDS) && session.principal().name().is_anonymous())
+}
+
+fn has_request_producer(batch: &[u8]) -> bool {
+    BatchHeader::parse(batch).is_ok_and(|header| ProducerId(header.producer_id).is_of_request())
 }
 
 /// Adds the partition and the result to the span of an append.

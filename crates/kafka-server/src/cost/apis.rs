@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_wire::messages::{
     self as wire, describe_configs::DescribeConfigsResource, metadata::MetadataRequestTopic,
 };
+use settings::broker_config::OFFSET_METADATA_MAX_BYTES;
 
 use super::{
     Bounded, LONG_WORK_BYTES,
@@ -21,7 +22,10 @@ const CALL_BYTES: usize = 4 << 10;
 /// The memory for the settings of a topic, without synonyms and documentation.
 const SETTINGS_BYTES: usize = 8 << 10;
 
-/// Stands for state of unknown size. It limits how many such responses are built at a time.
+/// The maximum size of a string in a request, such as the metadata of an offset.
+const OFFSET_METADATA_BYTES: usize = 32 << 10;
+
+/// Stands for state of unknown size.
 const UNKNOWN_STATE_BYTES: usize = 256 << 10;
 
 /// Implements [`Bounded`] for several requests in the same way.
@@ -80,6 +84,11 @@ macro_rules! description {
             fn state_bytes(&self, _: &RequestContext) -> usize {
                 $state_bytes
             }
+
+            fn has_unknown_size(&self) -> bool {
+                let state_bytes: usize = $state_bytes;
+                state_bytes > 0
+            }
         }
     };
 }
@@ -101,23 +110,6 @@ description!(DescribeQuorumRequest, 512, 0, |it| {
     );
     for topic in &mut it.topics {
         merge(&mut topic.partitions, |partition| partition.partition_index, |_, _| {});
-    }
-});
-description!(OffsetFetchRequest, 512, UNKNOWN_STATE_BYTES, |it| {
-    if let Some(topics) = &mut it.topics {
-        merge_topics(topics, |topic| topic.name.clone(), |topic| &mut topic.partition_indexes);
-    }
-    merge(
-        &mut it.groups,
-        |group| group.group_id.clone(),
-        |first, other| unite(&mut first.topics, other.topics),
-    );
-    for topics in it.groups.iter_mut().filter_map(|group| group.topics.as_mut()) {
-        merge_topics(
-            topics,
-            |topic| (topic.topic_id, topic.name.clone()),
-            |topic| &mut topic.partition_indexes,
-        );
     }
 });
 description!(DescribeShareGroupOffsetsRequest, CALL_BYTES, UNKNOWN_STATE_BYTES, |it| {
@@ -146,6 +138,49 @@ description!(ListGroupsRequest, 512, LONG_WORK_BYTES, |it| {
     }
 });
 description!(ListTransactionsRequest, 512, LONG_WORK_BYTES, |it| distinct(&mut it.state_filters));
+
+/// Consumers name their partitions, so they never wait for a turn.
+impl Bounded for wire::OffsetFetchRequest {
+    const IS_REPEATABLE: bool = true;
+
+    fn merge_repeats(&mut self) {
+        if let Some(topics) = &mut self.topics {
+            merge_topics(topics, |topic| topic.name.clone(), |topic| &mut topic.partition_indexes);
+        }
+        merge(
+            &mut self.groups,
+            |group| group.group_id.clone(),
+            |first, other| unite(&mut first.topics, other.topics),
+        );
+        for topics in self.groups.iter_mut().filter_map(|group| group.topics.as_mut()) {
+            merge_topics(
+                topics,
+                |topic| (topic.topic_id, topic.name.clone()),
+                |topic| &mut topic.partition_indexes,
+            );
+        }
+    }
+
+    fn state_bytes(&self, context: &RequestContext) -> usize {
+        let metadata_bytes = context.server.config.get(OFFSET_METADATA_MAX_BYTES).min(OFFSET_METADATA_BYTES);
+        named_partitions(self).map_or(UNKNOWN_STATE_BYTES, |count| count.saturating_mul(metadata_bytes))
+    }
+
+    fn has_unknown_size(&self) -> bool {
+        named_partitions(self).is_none()
+    }
+}
+
+/// Counts the partitions of a request. Returns `None` if it asks for all offsets of a group.
+fn named_partitions(request: &wire::OffsetFetchRequest) -> Option<usize> {
+    if request.groups.is_empty() {
+        return Some(request.topics.as_ref()?.iter().map(|topic| topic.partition_indexes.len()).sum());
+    }
+    let counts = request.groups.iter().map(|group| {
+        Some(group.topics.as_ref()?.iter().map(|topic| topic.partition_indexes.len()).sum::<usize>())
+    });
+    counts.sum()
+}
 
 impl Bounded for wire::DescribeAclsRequest {
     const IS_REPEATABLE: bool = true;
@@ -277,5 +312,24 @@ impl Bounded for wire::CreateTopicsRequest {
 impl Bounded for wire::CreatePartitionsRequest {
     fn extra_bytes(&self) -> usize {
         self.topics.len() * CALL_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+
+    use super::*;
+
+    #[test]
+    fn offset_fetches_have_a_known_size_only_if_all_groups_name_their_partitions() {
+        let topic = OffsetFetchRequestTopics { partition_indexes: vec![0, 1], ..Default::default() };
+        let named = OffsetFetchRequestGroup { topics: Some(vec![topic]), ..Default::default() };
+        let mut request = wire::OffsetFetchRequest { groups: vec![named; 3], ..Default::default() };
+        assert_eq!((named_partitions(&request), request.has_unknown_size()), (Some(6), false));
+        request.groups.push(OffsetFetchRequestGroup { topics: None, ..Default::default() });
+        assert!(request.has_unknown_size());
+        assert!(wire::OffsetFetchRequest { topics: None, ..Default::default() }.has_unknown_size());
+        assert!(wire::DescribeGroupsRequest::default().has_unknown_size());
     }
 }

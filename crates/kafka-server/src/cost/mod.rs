@@ -38,4 +38,10 @@ pub(crate) trait Bounded: Request + Send + 'static {
     fn state_bytes(&self, _context: &RequestContext) -> usize {
         0
     }
+
+    /// Whether the handler collects state across waits, and can exceed its cost by any amount. It
+    /// then needs one of its owner's turns for descriptions. Requires [`Self::IS_REPEATABLE`].
+    fn has_unknown_size(&self) -> bool {
+        false
+    }
 }

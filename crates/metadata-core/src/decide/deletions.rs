@@ -74,12 +74,14 @@ fn remove_unused_denials(state: &State, events: &[Event]) -> Option<Event> {
     (!removed.is_empty()).then_some(Event::AclsChanged { added: Vec::new(), removed })
 }
 
+/// The part of the deleted topics that a user can have even if others have filled the pool.
+const GUARANTEED_SIZE: usize = DELETED_PARTITIONS_MAX / 16;
+
 /// Purges deleted topics to make room for `added`. While the cleanup is paused, the deletion is
 /// refused instead.
 ///
-/// A sender whose share is full replaces its own oldest topics, but no more than it adds, so that
-/// other users cannot shrink what it holds. If the limits are still exceeded, which takes an
-/// administrator or several users, the owner that holds the most loses its oldest topics.
+/// Nothing is purged below the limits. At them, a sender that holds more than its share and more
+/// than [`GUARANTEED_SIZE`] loses its oldest topics. Otherwise, the owner that holds the most does.
 fn make_room(state: &State, sender: &Sender, added: &Topic) -> Result<Vec<Event>, Rejection> {
     let (deleted, pool) = (state.deleted_topics(), MetadataPool::DeletedTopics);
     let (mut shares, size) = (state.shares(pool), deleted_size(added));
@@ -93,20 +95,16 @@ fn make_room(state: &State, sender: &Sender, added: &Topic) -> Result<Vec<Event>
     }
     let mut kept: Vec<_> =
         deleted.iter().map(|it| (state.owners.of_topic(it.topic.topic_id), &it.topic)).collect();
-    let (mut events, mut freed) = (Vec::new(), 0);
-    loop {
-        let is_replacing = freed < size && pool.check_growth(sender, &shares, size).is_err();
-        let loser = if is_replacing && shares.held(&sender.owner) > 0 {
-            Some(&sender.owner)
-        } else if topics > DELETED_TOPICS_MAX || partitions > DELETED_PARTITIONS_MAX {
-            shares.largest().map(|(owner, _)| owner)
-        } else {
-            None
-        };
+    let mut events = Vec::new();
+    while topics > DELETED_TOPICS_MAX || partitions > DELETED_PARTITIONS_MAX {
+        let held = shares.held(&sender.owner);
+        let is_above_share =
+            held > 0 && held + size > GUARANTEED_SIZE && pool.check_growth(sender, &shares, size).is_err();
+        let loser =
+            if is_above_share { Some(&sender.owner) } else { shares.largest().map(|(owner, _)| owner) };
         let Some(position) = kept.iter().position(|(owner, _)| Some(owner) == loser) else { break };
         let (owner, oldest) = kept.remove(position);
         shares.refund(&owner, deleted_size(oldest));
-        freed += deleted_size(oldest);
         topics -= 1;
         partitions -= oldest.partitions.len();
         events.push(purged(oldest));

@@ -52,8 +52,8 @@ fn reassign_one(
     };
     let after = after.map_err(|TooFewCopies { removed, remaining, min_isr }| {
         let reason = format!(
-            "without its new replica on broker {removed}, acknowledged records would have {remaining} in-sync \
-             replicas instead of {min_isr}; wait until others are in sync, or move it to brokers that \
+            "without its new replica on broker {removed}, the ISR would have the size {remaining}, but \
+             acknowledged records need {min_isr}; wait until others are in sync, or move it to brokers that \
              include {removed}"
         );
         invalid(requested, &reason)

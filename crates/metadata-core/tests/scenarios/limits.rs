@@ -268,12 +268,24 @@ fn a_user_neither_purges_the_deleted_topics_of_others_nor_blocks_their_deletions
     assert!(of_alice.iter().all(|id| deleted.get(*id).is_some()));
     assert!(deleted.get(of_eve[0]).is_none());
 
+    let mut cluster = SharedCluster::new();
     let configs = [("log.cleanup.paused".to_owned(), Some("true".to_owned()))].into();
     apply(&mut cluster.state, Command::AlterBrokerConfigs { broker_id: None, configs }).unwrap();
     let refusal = (0..DELETED_TOPICS_MAX).find_map(|_| cluster.create_and_delete("eve", 1).err()).unwrap();
     assert!(MetadataPool::DeletedTopics.has_caused(&refusal), "{refusal}");
     cluster.create_and_delete("bob", 1).unwrap();
     cluster.restart();
+}
+
+/// A user without room lost her previous topic with each deletion.
+#[test]
+fn a_modest_user_can_undo_deletions_in_a_crowded_pool() {
+    let mut cluster = SharedCluster::new();
+    let of_eve: Vec<_> = (0..990).map(|_| cluster.create_and_delete("eve", 1).unwrap()).collect();
+    let of_alice: Vec<_> = (0..20).map(|_| cluster.create_and_delete("alice", 1).unwrap()).collect();
+    let kept =
+        |ids: &[TopicId]| ids.iter().filter(|id| cluster.state.deleted_topics().get(**id).is_some()).count();
+    assert_eq!((kept(&of_alice), kept(&of_eve)), (20, 980));
 }
 
 #[test]

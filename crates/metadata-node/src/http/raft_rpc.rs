@@ -7,7 +7,7 @@ use std::{convert::Infallible, future::Future};
 use axum::{
     Router,
     body::{Body, Bytes},
-    extract::{DefaultBodyLimit, FromRequestParts, State},
+    extract::{FromRequest, FromRequestParts, State},
     http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts},
     middleware::from_fn_with_state,
     response::{IntoResponse, Response},
@@ -15,7 +15,10 @@ use axum::{
 };
 use common::ClusterMember;
 use http_api::{ErrorCode, Problem, headers};
-use runtime::{budget::Budget, http::PeerName};
+use runtime::{
+    budget::Budget,
+    http::{PeerName, ProblemResponse, read_body},
+};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::large_bodies::{self, LargeBodies};
@@ -45,11 +48,20 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestHead {
     }
 }
 
+/// The body of an RPC. axum's `Bytes` would keep the read buffer of each chunk.
+struct RpcBody(Bytes);
+
+impl<S: Send + Sync> FromRequest<S> for RpcBody {
+    type Rejection = ProblemResponse;
+
+    async fn from_request(request: axum::extract::Request, _state: &S) -> Result<Self, ProblemResponse> {
+        Ok(Self(read_body(request.into_body(), RPC_BODY_BYTES_MAX).await?))
+    }
+}
+
 /// Creates the routes for node-to-node RPCs, with their body limits. `bodies` is the memory for
 /// the bodies of unverified senders.
 pub(crate) fn router(consensus: Consensus, bodies: Budget) -> Router {
-    // Snapshots are not limited here, because they are read only after the sender was verified.
-    let snapshot = post(install_snapshot).layer(DefaultBodyLimit::disable());
     let large = LargeBodies::of_members(consensus.clone(), bodies);
     Router::new()
         .route(path::APPEND_ENTRIES, post(append_entries))
@@ -59,38 +71,39 @@ pub(crate) fn router(consensus: Consensus, bodies: Budget) -> Router {
         .route(path::READ_INDEX, post(read_index))
         .route(path::HELLO, post(hello))
         .route(path::CARD, post(card))
-        .layer(DefaultBodyLimit::max(RPC_BODY_BYTES_MAX))
         .layer(from_fn_with_state(large, large_bodies::limit))
-        .route(path::INSTALL_SNAPSHOT, snapshot)
+        // Snapshots are not limited here, because they are read only after the sender was verified.
+        .route(path::INSTALL_SNAPSHOT, post(install_snapshot))
         .with_state(consensus)
 }
 
-async fn append_entries(State(consensus): State<Consensus>, head: RequestHead, body: Bytes) -> Response {
-    answer(&consensus, &head, &body, async |header, body| consensus.append_entries(&header, body).await).await
+async fn append_entries(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
+    answer(&consensus, &head, &body.0, async |header, body| consensus.append_entries(&header, body).await)
+        .await
 }
 
-async fn request_vote(State(consensus): State<Consensus>, head: RequestHead, body: Bytes) -> Response {
-    answer(&consensus, &head, &body, async |header, body| consensus.request_vote(&header, body).await).await
+async fn request_vote(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
+    answer(&consensus, &head, &body.0, async |header, body| consensus.request_vote(&header, body).await).await
 }
 
-async fn pre_vote(State(consensus): State<Consensus>, head: RequestHead, body: Bytes) -> Response {
-    answer(&consensus, &head, &body, async |header, body| consensus.pre_vote(&header, body).await).await
+async fn pre_vote(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
+    answer(&consensus, &head, &body.0, async |header, body| consensus.pre_vote(&header, body).await).await
 }
 
-async fn timeout_now(State(consensus): State<Consensus>, head: RequestHead, body: Bytes) -> Response {
-    answer(&consensus, &head, &body, async |header, body| consensus.timeout_now(&header, body).await).await
+async fn timeout_now(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
+    answer(&consensus, &head, &body.0, async |header, body| consensus.timeout_now(&header, body).await).await
 }
 
-async fn read_index(State(consensus): State<Consensus>, head: RequestHead, body: Bytes) -> Response {
-    answer(&consensus, &head, &body, async |header, ()| consensus.read_index(&header).await).await
+async fn read_index(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
+    answer(&consensus, &head, &body.0, async |header, ()| consensus.read_index(&header).await).await
 }
 
-async fn hello(State(consensus): State<Consensus>, head: RequestHead, body: Bytes) -> Response {
-    answer(&consensus, &head, &body, async |header, ()| consensus.hello(&header)).await
+async fn hello(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
+    answer(&consensus, &head, &body.0, async |header, ()| consensus.hello(&header)).await
 }
 
-async fn card(State(consensus): State<Consensus>, head: RequestHead, body: Bytes) -> Response {
-    answer(&consensus, &head, &body, async |header, request| consensus.card(&header, &request)).await
+async fn card(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
+    answer(&consensus, &head, &body.0, async |header, request| consensus.card(&header, &request)).await
 }
 
 /// Creates the route for key-value commands forwarded by other nodes.
@@ -98,13 +111,12 @@ pub(crate) fn kv_router(kv: KvService, bodies: Budget) -> Router {
     let large = LargeBodies::of_members(kv.consensus().clone(), bodies);
     Router::new()
         .route(path::KEY_VALUE, post(key_value))
-        .layer(DefaultBodyLimit::max(RPC_BODY_BYTES_MAX))
         .layer(from_fn_with_state(large, large_bodies::limit))
         .with_state(kv)
 }
 
-async fn key_value(State(kv): State<KvService>, head: RequestHead, body: Bytes) -> Response {
-    answer(kv.consensus(), &head, &body, async |header, command| kv.receive(&header, command).await).await
+async fn key_value(State(kv): State<KvService>, head: RequestHead, body: RpcBody) -> Response {
+    answer(kv.consensus(), &head, &body.0, async |header, command| kv.receive(&header, command).await).await
 }
 
 /// Receives a snapshot. The request is carried in a header, since the body holds the snapshot

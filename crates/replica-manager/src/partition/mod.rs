@@ -74,7 +74,7 @@ pub use serve::{
     offsets::{FoundOffset, LogStats, OffsetLookup, OffsetSpec},
     prepare::PreparedBatch,
     produce::ProducedBatch,
-    producer_memory::ProducerPools,
+    producer_memory::{ProducerPools, RequestKind},
     throttle::{Quota, Throttles},
     watchers::Watch,
 };

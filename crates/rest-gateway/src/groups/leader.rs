@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use access::Operation;
-use common::{Offset, PartitionId, Topic, TopicId};
+use common::{
+    Offset, PartitionId, Topic, TopicId,
+    pool::{Class, Requester},
+};
 use futures_util::{StreamExt as _, future::join_all, stream};
 use http_api::{
     ErrorCode, Problem,
@@ -103,6 +106,10 @@ fn from_share_code(group_id: &str, partition: PartitionId, code: KafkaCode) -> P
     }
     if code == KafkaCode::THROTTLING_QUOTA_EXCEEDED {
         return Problem::new(ErrorCode::Overloaded, SHARE_MEMORY_EXHAUSTED);
+    }
+    if code == KafkaCode::GROUP_MAX_SIZE_REACHED {
+        let detail = format!("group `{group_id}`: {}", share::StateError::MemoryExhausted);
+        return Problem::new(ErrorCode::Overloaded, detail);
     }
     let detail = format!("partition {partition} is not ready for group `{group_id}`: {code}");
     Problem::new(ErrorCode::LeaderUnreachable, detail).with("partition", partition.0)
@@ -504,7 +511,9 @@ pub(super) async fn finish_records(sender: &GroupSender, finished: &FinishedReco
     let GroupSender { context, group_id, permissions, reader, .. } = sender;
     let topic = context.image.read(|state| state.topic(&finished.topic).cloned());
     let topic = topic.ok_or_else(|| problems::unknown_topic(&finished.topic))?;
-    let requester = super::requests::requester();
+    // A restore creates the states of all users, which do not fit into one share.
+    let is_administrator = permissions.is_unlimited() || permissions.budget_class() == Class::Administrator;
+    let requester = if is_administrator { Requester::CLUSTER } else { super::requests::requester() };
     let (id, is_first) = (finished.partition, MissingStart::Determine(&requester));
     let is_own = context.kafka.dead_letter_topic(group_id).as_ref() == Some(&finished.topic);
     let has_letters = is_own || TopicConfig::new(&topic.configs).accepts_dead_letters;
@@ -543,7 +552,7 @@ pub(super) async fn finish_records(sender: &GroupSender, finished: &FinishedReco
          them",
         result.lost
     );
-    Err(Problem::new(ErrorCode::Overloaded, detail))
+    Err(Problem::new(ErrorCode::Overloaded, detail).with(FinishedRecords::HELD_RECORDS, result.lost))
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use http_api::{
 use kafka_server::DeadLetterOrigin;
 use runtime::{
     Permissions,
+    connections::current_client,
     http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
     quotas::exhausted,
 };
@@ -383,7 +384,9 @@ async fn write(
         timestamp: None,
     };
     let key = idempotency_key(dead_letter_topic.topic_id, position);
-    let written = records::write_copy(&context.records, &topic, &record, key, &|_| DELIVERY_TIMEOUT).await?;
+    let (owner, _) = current_client();
+    let written =
+        records::write_copy(&context.records, &topic, &record, key, &owner, &|_| DELIVERY_TIMEOUT).await?;
     Ok((written.partition, written.offset))
 }
 

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use coordinator::jobs::UnreadRecords;
 use http_api::{
     queues::{DELAY_MS_MAX, JOB_ID_BYTES_MAX},
     records::{ReadRecord, RecordHeader},
@@ -25,7 +26,9 @@ const ID_BYTES_MAX: usize = JOB_ID_BYTES_MAX - 21;
 /// Returns the job id for a record, taken from its `dmq-id` header or derived from its position.
 /// The queue modifies an id that is already in use.
 pub(super) fn job_id(record: &ReadRecord) -> String {
-    let is_valid = |id: &String| id.len() <= ID_BYTES_MAX && check_id(ID, id).is_ok();
+    let is_valid = |id: &String| {
+        id.len() <= ID_BYTES_MAX && check_id(ID, id).is_ok() && UnreadRecords::from_job_id(id).is_none()
+    };
     let own = header_text(record, ID).filter(is_valid);
     own.unwrap_or_else(|| format!("{}-{}", record.partition, record.offset))
 }

@@ -23,7 +23,7 @@ use bytes::Bytes;
 use common::{Offset, PartitionId, TopicId, TopicName};
 use coordinator::jobs::{
     CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, PartitionCounts,
-    SourcePartition, SourceRange, TakeJobs,
+    SourcePartition, SourceRange, TakeJobs, UnreadRecords,
 };
 use futures_util::future::join_all;
 use http_api::{
@@ -235,7 +235,7 @@ impl Delivery {
     /// so its jobs and the new position fit into one batch.
     async fn read_records(&self, partition: i32) -> Result<(), Problem> {
         let DelayTopic { name, id, .. } = &self.topic;
-        let positions = FetchPositions { queue: name.clone(), topic_id: *id };
+        let positions = FetchPositions { queue: name.clone(), topic_id: *id, includes_unread: false };
         let positions = requests::call(&self.context, name, positions).await?;
         let known = positions.into_iter().find(|(known, _)| *known == partition);
         let mut from = known.map(|(_, position)| position);
@@ -264,10 +264,9 @@ impl Delivery {
             for record in in_due_order(page.records, now_ms) {
                 jobs.push(self.new_job(record).await?);
             }
-            if let error @ Some(_) = page.undecodable {
-                let delayed =
-                    DelayedRecord { idempotency_key: Uuid::nil(), record: None, source: None, error };
-                jobs.push(self.store(format!("{partition}-{}", page.next.0 - 1), 0, &delayed).await?);
+            if let Some(reason) = page.undecodable {
+                let unread = UnreadRecords { partition, first: from.unwrap_or_default() };
+                jobs.push(self.unread_job(unread, page.next, &reason).await?);
             }
             let source = SourcePartition { topic_id: *id, partition };
             let source = SourceRange { partition: source, from, to: page.next };
@@ -374,6 +373,18 @@ impl Delivery {
             error: due.clone().err(),
         };
         self.store(id, due.unwrap_or(0), &delayed).await
+    }
+
+    /// Returns the job for the records before `next` that cannot be decoded. It becomes dead.
+    async fn unread_job(&self, unread: UnreadRecords, next: Offset, reason: &str) -> Result<NewJob, Problem> {
+        let (UnreadRecords { partition, first }, last) = (unread, next.0 - 1);
+        let error = Some(format!(
+            "offsets {first} to {last} of {}-{partition} are not delivered, and stay in that topic while this job \
+             exists; read them with a Kafka client, write them to `{}`, and cancel this job. Cause: {reason}",
+            self.topic.name, self.topic.target,
+        ));
+        let delayed = DelayedRecord { idempotency_key: Uuid::nil(), record: None, source: None, error };
+        self.store(unread.job_id(), 0, &delayed).await
     }
 
     async fn store(&self, id: String, due_ms: i64, delayed: &DelayedRecord) -> Result<NewJob, Problem> {

@@ -131,7 +131,8 @@ impl DueRecords<'_> {
         record.partition = delayed.partition(first, partitions);
         let time_limit = |partition| self.failures.time_limit(partition);
         let key = delayed.idempotency_key;
-        let written = records::write_copy(gateway, &topic, &record, key, &time_limit).await;
+        let owner = self.owner.map(WorkOwner::pool_owner).unwrap_or_default();
+        let written = records::write_copy(gateway, &topic, &record, key, &owner, &time_limit).await;
         let written = written.map(|written| written.partition);
         self.failures.update(&written);
         written

@@ -21,7 +21,7 @@ use http_api::{
 };
 use runtime::{
     Permissions,
-    http::{PathParams, ProblemResponse, QueryParams},
+    http::{BodyReader, PathParams, ProblemResponse, QueryParams},
 };
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -32,7 +32,6 @@ use super::{
     requests,
 };
 use crate::{
-    body_reader::BodyReader,
     context::Context,
     forward::{CoordinatorRequest, work_owner},
     records::{ProblemLimit, process_bytes},
@@ -250,7 +249,8 @@ pub(crate) async fn put(
     check_id("id", &id)?;
     let (parts, body) = request.into_parts();
     prepare(&context, &permissions, &queue, query.create).await?;
-    let (bytes, _memory) = BodyReader::new(&context, &parts).read(body, BODY_BYTES_MAX).await?;
+    let (bytes, _memory) =
+        BodyReader::new(context.kafka.body_memory(), &parts).read(body, BODY_BYTES_MAX).await?;
     let forwarded = CoordinatorRequest::for_queue(&context, &queue, &parts)
         .with_body(|| bytes.clone())
         .wait_until(Instant::now() + STORE_TIMEOUT);

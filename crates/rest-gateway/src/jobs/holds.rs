@@ -1,4 +1,5 @@
-//! Keeps the records of a delay topic until its queue has read them.
+//! Keeps the records of a delay topic until its queue has read them. Unreadable records stay as
+//! long as their dead job.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ pub(crate) async fn add_holds(context: &Context, report: &mut HoldReport) {
     for queue in owned.concat() {
         let topic = context.image.read(|state| state.topic(queue.name.as_str()).cloned());
         let Some(topic) = topic else { continue };
-        let request = FetchPositions { queue: queue.name.clone(), topic_id: topic.topic_id };
+        let request =
+            FetchPositions { queue: queue.name.clone(), topic_id: topic.topic_id, includes_unread: true };
         // Without a position, all records are held.
         let positions = requests::call(context, &queue.name, request).await.unwrap_or_default();
         let positions: BTreeMap<_, _> = positions.into_iter().collect();

@@ -16,7 +16,7 @@ use http_api::{
     Problem, paths,
     queues::{JOBS_MAX, JobInfo, JobList, JobsQuery},
 };
-use runtime::http::{NoQueryParams, PathParams, ProblemResponse, QueryParams};
+use runtime::http::{FrameBytes, NoQueryParams, PathParams, ProblemResponse, QueryParams};
 
 use super::{
     convert::{check_id, job_info, listed_state, parse_place, place_text},
@@ -27,6 +27,9 @@ use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Default number of jobs on a page.
 const PAGE_JOBS: usize = 100;
+
+/// The memory for reading one chunk of a large body: its batch, and the copy that is sent.
+const CHUNK_MEMORY: FrameBytes = FrameBytes(2 << 20);
 
 /// List jobs
 ///
@@ -164,6 +167,7 @@ pub(crate) async fn body(
             JobBody::Stored(stored) => stream_body(Arc::clone(&context), queue.clone(), stored),
         };
         let mut response = Response::new(body);
+        response.extensions_mut().insert(CHUNK_MEMORY);
         let content_type = HeaderValue::from_static("application/octet-stream");
         response.headers_mut().insert(header::CONTENT_TYPE, content_type);
         Ok(response)

@@ -7,21 +7,21 @@ use std::{
 };
 
 use access::Operation;
-use axum::body::{Body, BodyDataStream};
 use bytes::{Bytes, BytesMut};
 use common::{PartitionId, Topic};
-use futures_util::StreamExt as _;
 use http_api::{
     ErrorCode, Problem,
     records::{
         Acks, BulkPartition, BulkProblem, BulkProduceResponse, NewRecord, RecordOutcome, WrittenRecord,
     },
 };
-use runtime::{Permissions, budget::Reservation};
+use runtime::{
+    Permissions,
+    http::{BodyReader, BodyTransfer},
+};
 use tokio::time::Instant;
 
 use super::{gateway::RecordGateway, produce::PendingRecord};
-use crate::body_reader::{BodyReader, SMALL_BODY_BYTES};
 
 /// Maximum length of a line in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
@@ -46,10 +46,9 @@ pub(super) async fn write(
     gateway: &RecordGateway,
     topic: &Topic,
     permissions: &Permissions,
-    reader: BodyReader,
-    body: Body,
+    body: BodyTransfer,
 ) -> Result<BulkProduceResponse, Problem> {
-    let mut lines = LineReader::new(reader, body);
+    let mut lines = LineReader::new(body);
     let mut bulk = Bulk::default();
     let mut default_partition = gateway.next_partition(topic);
     let mut admissions = gateway.admissions();
@@ -142,24 +141,22 @@ impl Bulk {
 
 /// Reads the lines of a body and skips empty ones.
 struct LineReader {
-    body: BodyDataStream,
+    /// Holds the memory for a long line, until the next line is read.
+    body: BodyTransfer,
     buffer: BytesMut,
     ended: bool,
-    reader: BodyReader,
-    /// The memory for a long line, until the next line is read.
-    memory: Reservation,
 }
 
 impl LineReader {
-    fn new(reader: BodyReader, body: Body) -> Self {
-        let (body, memory) = (body.into_data_stream(), Reservation::default());
-        Self { body, buffer: BytesMut::new(), ended: false, reader, memory }
+    fn new(body: BodyTransfer) -> Self {
+        Self { body, buffer: BytesMut::new(), ended: false }
     }
 
     async fn next(&mut self) -> Option<Result<Bytes, Problem>> {
-        if self.memory.bytes() > 0 {
+        if self.body.reserved_bytes() > 0 {
             // The rest of the buffer would keep the allocation of the long line.
-            (self.buffer, self.memory) = (BytesMut::from(self.buffer.as_ref()), Reservation::default());
+            self.buffer = BytesMut::from(self.buffer.as_ref());
+            drop(self.body.take_memory());
         }
         let mut searched = 0;
         loop {
@@ -169,21 +166,12 @@ impl LineReader {
                 None if self.ended => std::mem::take(&mut self.buffer).freeze(),
                 None => {
                     searched = self.buffer.len();
-                    if let Err(problem) = self.reserve_line().await {
+                    if let Err(problem) = self.extend_line().await {
                         // The rest of this line cannot be skipped in bounded memory.
                         self.ended = true;
                         self.buffer.clear();
+                        drop(self.body.take_memory());
                         return Some(Err(problem));
-                    }
-                    match self.body.next().await {
-                        Some(Ok(chunk)) => self.buffer.extend_from_slice(&chunk),
-                        Some(Err(error)) => {
-                            self.ended = true;
-                            self.buffer.clear();
-                            let detail = format!("the body ended unexpectedly: {error}");
-                            return Some(Err(Problem::new(ErrorCode::InvalidRequest, detail)));
-                        }
-                        None => self.ended = true,
                     }
                     continue;
                 }
@@ -199,14 +187,18 @@ impl LineReader {
         }
     }
 
-    /// Checks that the unfinished line in the buffer may grow. A long one reserves the maximum.
-    async fn reserve_line(&mut self) -> Result<(), Problem> {
+    /// Reads more of the unfinished line in the buffer. A long one reserves the maximum.
+    async fn extend_line(&mut self) -> Result<(), Problem> {
         if self.buffer.len() > LINE_BYTES_MAX {
             let detail = format!("a line exceeds the maximum length of {LINE_BYTES_MAX} bytes");
             return Err(Problem::new(ErrorCode::RecordTooLarge, detail).with("bound", LINE_BYTES_MAX));
         }
-        if self.buffer.len() > SMALL_BODY_BYTES && self.memory.bytes() == 0 {
-            self.memory = self.reader.reserve(LINE_BYTES_MAX).await?;
+        if self.buffer.len() > BodyReader::SMALL_UNKNOWN_BYTES && self.body.reserved_bytes() == 0 {
+            self.body.reserve(LINE_BYTES_MAX).await?;
+        }
+        match self.body.next_chunk().await? {
+            Some(chunk) => self.buffer.extend_from_slice(&chunk),
+            None => self.ended = true,
         }
         Ok(())
     }
@@ -214,6 +206,8 @@ impl LineReader {
 
 #[cfg(test)]
 mod tests {
+    use axum::body::Body;
+    use futures_util::{StreamExt as _, stream};
     use runtime::budget::{Budget, Class, Owner};
 
     use super::*;
@@ -223,20 +217,33 @@ mod tests {
         BodyReader { owner: Owner::Cluster, account, length: None }
     }
 
+    const LONG_BYTES: usize = BodyReader::SMALL_UNKNOWN_BYTES + 1;
+
     #[tokio::test]
     async fn a_long_line_reserves_memory_until_the_next_one() {
-        let chunks = [vec![b'x'; SMALL_BODY_BYTES + 1], b"\n{}\n".to_vec()].map(Ok::<_, std::io::Error>);
-        let mut lines = LineReader::new(reader(), Body::from_stream(futures_util::stream::iter(chunks)));
+        let chunks = [vec![b'x'; LONG_BYTES], b"\n{}\n".to_vec()].map(Ok::<_, std::io::Error>);
+        let reader = reader();
+        let mut lines = LineReader::new(reader.transfer(Body::from_stream(stream::iter(chunks))));
         for reserved in [LINE_BYTES_MAX, 0] {
             lines.next().await.unwrap().unwrap();
-            assert_eq!(lines.reader.account.held_bytes(), reserved);
+            assert_eq!(reader.account.held_bytes(), reserved);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unfinished_line_releases_its_memory_in_time() {
+        let chunks = stream::iter([Ok::<_, std::io::Error>(vec![b'x'; LONG_BYTES])]).chain(stream::pending());
+        let reader = reader();
+        let mut lines = LineReader::new(reader.transfer(Body::from_stream(chunks)));
+        let line = tokio::time::timeout(Duration::from_secs(600), lines.next()).await.unwrap();
+        assert_eq!(line.unwrap().unwrap_err().code, ErrorCode::InvalidRequest);
+        assert_eq!(reader.account.held_bytes(), 0);
     }
 
     async fn read_lines(chunks: Vec<Vec<u8>>) -> Vec<Result<String, ErrorCode>> {
         let chunks = chunks.into_iter().map(|chunk| Ok::<_, std::io::Error>(Bytes::from(chunk)));
-        let body = Body::from_stream(futures_util::stream::iter(chunks));
-        let mut lines = LineReader::new(reader(), body);
+        let body = Body::from_stream(stream::iter(chunks));
+        let mut lines = LineReader::new(reader().transfer(body));
         let mut found = Vec::new();
         while let Some(line) = lines.next().await {
             found.push(match line {

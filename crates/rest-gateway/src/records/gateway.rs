@@ -185,9 +185,9 @@ impl RecordGateway {
     /// available. With a round-robin counter, requests that alternate between topics would use only
     /// some partitions of each.
     pub(super) fn next_partition(&self, topic: &Topic) -> PartitionId {
-        let now = Instant::now();
+        let ((client, _), now) = (current_client(), Instant::now());
         let is_available = |id: PartitionId| {
-            Self::leader(topic, id).is_ok_and(|leader| self.breakers.would_admit(leader, now))
+            Self::leader(topic, id).is_ok_and(|leader| self.breakers.would_admit(leader, &client, now))
         };
         choose_partition(topic.partitions.len(), fastrand::usize(..), is_available)
     }
@@ -293,7 +293,8 @@ impl RecordGateway {
     ) -> Result<HttpResponse, HttpError> {
         let result = self.exchange(broker, request, HttpClient::send).await;
         match &result {
-            Ok(_) => self.record_response(broker),
+            Ok(_) | Err(HttpError::BodyTooLarge { .. }) => self.record_response(broker),
+            Err(HttpError::InvalidUrl { .. }) => {}
             Err(_) => self.record_failure(broker),
         }
         result
@@ -327,9 +328,9 @@ impl RecordGateway {
         Some(request)
     }
 
-    /// Whether a request may be sent to this leader now.
+    /// Whether a request of the current client may be sent to this leader now.
     pub(crate) fn admit(&self, leader: BrokerId) -> Result<(), Problem> {
-        self.breakers.admit(leader, Instant::now()).map_err(|wait| {
+        self.breakers.admit(leader, &current_client().0, Instant::now()).map_err(|wait| {
             let wait_ms = clock::as_ms(wait);
             let detail =
                 format!("the leader (broker {leader}) recently failed to respond; retry in {wait_ms} ms");
@@ -342,7 +343,7 @@ impl RecordGateway {
     }
 
     pub(super) fn record_failure(&self, leader: BrokerId) {
-        self.breakers.record_failure(leader, Instant::now());
+        self.breakers.record_failure(leader, &current_client().0, Instant::now());
     }
 
     /// Reserves the memory of a stream for the current client.

@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use cluster_link::wall_clock::WallClock;
-use common::{BrokerId, Fnv1a, Offset, PartitionId, Topic};
+use common::{BrokerId, Fnv1a, Offset, PartitionId, Topic, pool::Owner};
 use futures_util::future::join_all;
 use http_api::{
     ErrorCode, Problem,
@@ -27,6 +27,8 @@ use kafka_wire::messages::{
     produce::{PartitionProduceData, TopicProduceData},
 };
 use record_batch::{BatchBuilder, Compression, ProducerId, ProducerStamp};
+use replica_manager::partition::RequestKind;
+use runtime::connections::current_client;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -63,12 +65,13 @@ pub(crate) async fn write(
     records: &[NewRecord],
     key: Uuid,
 ) -> Vec<RecordOutcome> {
-    let identity = ProducerIdentity::new(key, topic, &to_json(records));
+    let source = RequestKind::Keyed.source(&current_client().0);
+    let identity = ProducerIdentity::new(key, topic, &to_json(records), source);
     write_within(gateway, topic, records, identity, Compression::None, &|_| DELIVERY_TIMEOUT).await
 }
 
 /// Writes the copy of a record from another topic. A repeated call with the same key and record
-/// does not write it again.
+/// does not write it again. Its producer counts against `owner`.
 ///
 /// The original may have been compressed, so a copy that the topic could refuse is compressed too.
 pub(crate) async fn write_copy(
@@ -76,12 +79,14 @@ pub(crate) async fn write_copy(
     topic: &Topic,
     record: &NewRecord,
     key: Uuid,
+    owner: &Owner,
     time_limit: TimeLimit<'_>,
 ) -> Result<WrittenRecord, Problem> {
     let records = std::slice::from_ref(record);
     let json = to_json(records);
+    let identity = ProducerIdentity::new(key, topic, &json, RequestKind::Copy.source(owner));
     // The JSON is at least as large as the record.
-    let (identity, bytes) = (ProducerIdentity::new(key, topic, &json), json.len() + REQUEST_OVERHEAD_BYTES);
+    let bytes = json.len() + REQUEST_OVERHEAD_BYTES;
     drop(json);
     let bytes_max = gateway.settings_of(topic).max_message_bytes.min(COMPRESSED_BYTES_MIN);
     let is_large = u32::try_from(bytes).unwrap_or(u32::MAX) >= bytes_max;
@@ -154,25 +159,29 @@ fn add_to_batch(
 
 /// The producer id for an idempotency key and its records.
 #[derive(Debug, Clone, Copy)]
-struct ProducerIdentity(u64);
+struct ProducerIdentity {
+    hash: u64,
+    /// See [`RequestKind::source`].
+    source: i16,
+}
 
 impl ProducerIdentity {
     /// Hashes key, topic and records. The result must be the same on every broker and in every
     /// version.
-    fn new(key: Uuid, topic: &Topic, records_json: &[u8]) -> Self {
+    fn new(key: Uuid, topic: &Topic, records_json: &[u8], source: i16) -> Self {
         let hash = Fnv1a::default().bytes(key.as_bytes()).bytes(topic.topic_id.0.as_bytes());
-        Self(hash.bytes(records_json).value())
+        Self { hash: hash.bytes(records_json).value(), source }
     }
 
     fn stamp(self) -> ProducerStamp {
-        ProducerStamp { id: ProducerId::of_request(self.0), epoch: 0, base_sequence: 0 }
+        ProducerStamp { id: ProducerId::of_request(self.hash), epoch: self.source, base_sequence: 0 }
     }
 
     /// Returns the partition for records with neither a key nor a partition.
     fn partition(self, count: usize) -> PartitionId {
         let count = u64::try_from(count).unwrap_or(u64::MAX).max(1);
         // Use the high bits, because the low bits of the hash are less random.
-        PartitionId(i32::try_from((self.0 >> 32) % count).unwrap_or_default())
+        PartitionId(i32::try_from((self.hash >> 32) % count).unwrap_or_default())
     }
 }
 

@@ -5,12 +5,9 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{
     Json,
-    body::Body,
     extract::{Request, State},
 };
-use bytes::Bytes;
 use common::{Offset, PartitionId};
-use futures_util::StreamExt as _;
 use http_api::{
     ErrorCode, Problem,
     backups::{IMPORT_BYTES_MAX, ImportQuery, ImportResponse},
@@ -18,7 +15,7 @@ use http_api::{
 use replica_manager::partition::{Partition, PartitionError, PartitionEvent};
 use runtime::{
     blocking,
-    http::{AuditNote, PathParams, ProblemResponse, QueryParams},
+    http::{AuditNote, BodyReader, PathParams, ProblemResponse, QueryParams},
 };
 use tokio::{
     sync::Notify,
@@ -26,7 +23,7 @@ use tokio::{
 };
 
 use super::problems;
-use crate::{body_reader::BodyReader, context::Context};
+use crate::context::Context;
 
 /// Maximum time allowed for receiving a body. It is limited because the body holds memory that
 /// other requests cannot use.
@@ -89,16 +86,12 @@ pub(crate) async fn import(
         }
     }
     let (parts, body) = request.into_parts();
-    let reader = BodyReader::new(&context, &parts);
-    let length = reader.length;
-    let bytes_max = length.unwrap_or(IMPORT_BYTES_MAX).min(IMPORT_BYTES_MAX);
-    let memory = reader.reserve(bytes_max).await?;
-    let capacity = if length.is_some() { bytes_max } else { 0 };
-    let body = timeout(TRANSFER_TIMEOUT, read_body(body, capacity, bytes_max)).await;
-    let Ok(Some(records)) = body else {
-        let detail = format!("the body did not arrive, or is larger than {IMPORT_BYTES_MAX} bytes");
+    let reader = BodyReader::new(context.kafka.body_memory(), &parts);
+    let Ok(read) = timeout(TRANSFER_TIMEOUT, reader.read(body, IMPORT_BYTES_MAX)).await else {
+        let detail = format!("the body did not arrive within {} s", TRANSFER_TIMEOUT.as_secs());
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };
+    let (records, memory) = read?;
     let (own, end, bytes) = (Arc::clone(&replica), query.end, records.len());
     let mut log_end = blocking::run(move || own.import(end, &records)).await.map_err(problem)?;
     drop(memory);
@@ -124,19 +117,6 @@ pub(crate) async fn import(
     Ok(Json(ImportResponse { log_end, leader_epoch }))
 }
 
-/// Copies each part of a body as it arrives, so that the body is in memory only once. Returns
-/// `None` if the body is incomplete or larger than `bytes_max`.
-async fn read_body(body: Body, capacity: usize, bytes_max: usize) -> Option<Bytes> {
-    let (mut parts, mut all) = (body.into_data_stream(), Vec::<u8>::with_capacity(capacity));
-    while let Some(part) = parts.next().await {
-        let part = part.ok().filter(|part| part.len() <= bytes_max - all.len())?;
-        all.extend_from_slice(&part);
-    }
-    // The log's cache keeps the buffer, and counts only the size of the batches.
-    all.shrink_to_fit();
-    Some(all.into())
-}
-
 /// Returns the offset below which all records must be committed before the next request. `end` is
 /// the expected end of the log before this request, and `log_end` the end after it.
 fn required_commit(end: Offset, log_end: Offset, bytes: usize) -> Option<Offset> {
@@ -158,16 +138,6 @@ async fn await_commit(replica: &Arc<Partition>, end: Offset) -> Result<(), Parti
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn a_body_is_read_up_to_its_limit() {
-        let body = || {
-            let parts = ["ab", "cd"].map(Ok::<_, std::io::Error>);
-            Body::from_stream(futures_util::stream::iter(parts))
-        };
-        assert_eq!(read_body(body(), 4, 4).await, Some(Bytes::from_static(b"abcd")));
-        assert_eq!(read_body(body(), 0, 3).await, None);
-    }
 
     #[test]
     fn large_requests_wait_for_the_records_before_them() {

@@ -16,7 +16,7 @@ use http_api::{
 use kafka_client::{Delivery, ProduceError, producer::estimate_size};
 use runtime::{
     Permissions,
-    http::{NoQueryParams, PathParams, ProblemResponse},
+    http::{BodyReader, NoQueryParams, PathParams, ProblemResponse},
 };
 use uuid::Uuid;
 
@@ -26,7 +26,7 @@ use super::{
     gateway::{Admissions, RecordGateway},
     idempotent, problems, request_body,
 };
-use crate::{body_reader::BodyReader, context::Context};
+use crate::context::Context;
 
 /// The number of problems that a response describes. A description needs several times as much
 /// memory as its record has reserved.
@@ -88,8 +88,8 @@ pub(crate) async fn produce(
             return Err(unsupported_key("a bulk request").into());
         }
         let (parts, body) = request.into_parts();
-        let reader = BodyReader::new(&context, &parts);
-        let response = bulk::write(gateway, &topic, &permissions, reader, body).await?;
+        let reader = BodyReader::new(context.kafka.body_memory(), &parts);
+        let response = bulk::write(gateway, &topic, &permissions, reader.transfer(body)).await?;
         return Ok(Json(response).into_response());
     }
     request_body::process(&context, request, |body| produce_json(gateway, &topic, idempotency_key, body))

@@ -20,21 +20,23 @@ use http_api::{
         Isolation, PAGE_RECORDS, PAGE_RECORDS_MAX, ReadRecordsQuery, RecordPage, StartOffset, WAIT_MS_MAX,
     },
 };
-use metadata_client::http::HttpResponse;
+use metadata_client::{HttpError, http::HttpResponse};
 use record_batch::Batch;
 use replica_manager::partition::{
     DecompressionBusy, DecompressionJob, OffsetLookup, OffsetSpec, Partition, PartitionError, PartitionEvent,
     PartitionOffsets, ReadRecords, Reader, ReservedMemory,
 };
 use runtime::{
-    Permissions, blocking, clock,
+    Permissions, blocking,
+    budget::{Owner, Turn},
+    clock,
     connections::current_client,
     http::{PathParams, ProblemResponse, QueryParams},
 };
 use tokio::{sync::Notify, time::Instant};
 
 use super::{condition::Condition, convert, gateway::RecordGateway, page_body::PageBody, problems};
-use crate::context::Context;
+use crate::{context::Context, forward::invalid_url};
 
 /// Maximum size of the batches that are read for one page, in bytes.
 pub(super) const READ_BYTES_MAX: usize = 1 << 20;
@@ -49,8 +51,8 @@ const GROWTH_MAX: usize = 12;
 /// How long to retry while the leader changes.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a leader works on a forwarded read. A missing response would open the circuit breaker
-/// of the other broker for all users, although the read may only wait for its own user's memory.
+/// How long a leader works on a forwarded read. A missing response would open a circuit breaker
+/// of the other broker, although the read may only wait for its own user's memory.
 const FORWARDED_TIMEOUT: Duration = Duration::from_millis(4_500);
 
 /// How long a read waits for the earlier reads of its client.
@@ -235,7 +237,7 @@ async fn read_local(
     // The watch starts before the first read, so no record is missed.
     let _watch = replica.watch(PartitionEvent::Committed, &notify);
     loop {
-        let turn = if filter.is_set() { Some(gateway.searches.wait_for_turn().await?) } else { None };
+        let turn = if filter.is_set() { Some(search_turn(gateway, &replica, &owner).await?) } else { None };
         let reading = tokio::time::timeout(READ_TURN_TIMEOUT, gateway.reads.take(&owner)).await;
         let reading = reading.map_err(|_| problems::decompression_busy(&DecompressionBusy))?;
         let (offsets, mut read) = read_batches(&replica, isolation, request.from).await.map_err(problem)?;
@@ -272,6 +274,19 @@ async fn read_local(
             return Ok((page, memory));
         }
     }
+}
+
+/// Waits until the current client may search. It first needs room for another page, so that it does
+/// not wait for that while it holds a turn that other users need.
+async fn search_turn(gateway: &RecordGateway, replica: &Partition, owner: &Owner) -> Result<Turn, Problem> {
+    let deadline = Instant::now() + READ_TURN_TIMEOUT;
+    while replica.services().decompression().waits_for_client() {
+        if Instant::now() >= deadline {
+            return Err(problems::decompression_busy(&DecompressionBusy));
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    gateway.searches.wait_for_turn(owner).await
 }
 
 /// The converted page, the request for the next one, and the memory that the page uses.
@@ -414,6 +429,7 @@ pub(super) async fn forward(
             }
             Ok(response)
         }
+        Err(HttpError::InvalidUrl { detail, .. }) => Err(invalid_url(leader, &detail)),
         Err(error) => {
             Err(unreachable(format!("cannot fetch records from the leader (broker {leader}): {error}")))
         }

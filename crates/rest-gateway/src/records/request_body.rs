@@ -2,21 +2,14 @@
 
 use std::{future::Future, time::Duration};
 
-use axum::{
-    body::Body,
-    extract::{FromRequest as _, Request},
-    http::request::Parts,
-};
+use axum::{extract::Request, http::request::Parts};
 use bytes::Bytes;
 use http_api::{ErrorCode, Problem};
-use runtime::http::{JsonBody, JsonBytesMax, ProblemResponse};
+use runtime::http::{BodyReader, JsonBody, ProblemResponse};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use crate::{
-    body_reader::{BodyReader, SMALL_BODY_BYTES, overloaded},
-    context::Context,
-};
+use crate::context::Context;
 
 /// Maximum size of a JSON body in bytes. Bulk requests with one record per line have no limit.
 const BODY_BYTES_MAX: usize = 16 << 20;
@@ -40,10 +33,9 @@ pub(super) async fn process<T: DeserializeOwned, R, F: Future<Output = Result<R,
     request: Request,
     handle: impl FnOnce(T) -> F,
 ) -> Result<R, ProblemResponse> {
-    let parse = |mut parts: Parts, bytes: Bytes| async move {
-        parts.extensions.insert(JsonBytesMax(BODY_BYTES_MAX));
-        let JsonBody(body) =
-            JsonBody::from_request(Request::from_parts(parts, Body::from(bytes)), &()).await?;
+    let parse = |parts: Parts, bytes: Bytes| async move {
+        let JsonBody(body) = JsonBody::parse(&bytes, &parts.headers)?;
+        drop(bytes);
         handle(body).await
     };
     process_bytes(context, request, usize::MAX, parse).await
@@ -60,15 +52,15 @@ pub(crate) async fn process_bytes<R, F: Future<Output = Result<R, ProblemRespons
     handle: impl FnOnce(Parts, Bytes) -> F,
 ) -> Result<R, ProblemResponse> {
     let (parts, body) = request.into_parts();
-    let reader = BodyReader::new(context, &parts);
+    let reader = BodyReader::new(context.kafka.body_memory(), &parts);
     let Ok(read) = timeout(TRANSFER_TIMEOUT, reader.read(body, BODY_BYTES_MAX)).await else {
         let detail = format!("the body did not arrive within {} s", TRANSFER_TIMEOUT.as_secs());
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };
     let (bytes, mut memory) = read?;
     let cost = cost(&bytes, items_max, context.kafka.body_memory_bytes())?;
-    if cost > SMALL_BODY_BYTES && !reader.account.try_grow(&mut memory, cost) {
-        return Err(overloaded().into());
+    if cost > BodyReader::SMALL_BYTES && !reader.account.try_grow(&mut memory, cost) {
+        return Err(BodyReader::overloaded().into());
     }
     let work = Box::pin(handle(parts, bytes));
     if cost < LONG_WORK_BYTES {

@@ -10,16 +10,14 @@ use std::{
 
 use access::quota::{Rate, TokenBucket};
 use http_api::{ErrorCode, Problem};
-use runtime::{
-    budget::{Turn, Turns},
-    connections::current_client,
-};
+use runtime::budget::{Owner, Turn, Turns};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The combined rate, in bytes per second, at which a broker's searches may read logs.
 const RATE: Rate = Rate { per_second: 50e6, burst: Duration::from_millis(100) };
 
-/// Maximum number of searches that read at the same time.
+/// Maximum number of searches of one user that read at the same time. One more turn remains for
+/// other users.
 const READS_MAX: usize = 2;
 
 /// How long a search waits for its turn. It is shorter than the timeout of a forwarded request,
@@ -37,7 +35,7 @@ pub(super) struct SearchBudget {
 impl SearchBudget {
     pub(super) fn new() -> Self {
         Self {
-            turns: Turns::new(READS_MAX, READS_MAX),
+            turns: Turns::new(READS_MAX + 1, READS_MAX),
             bytes: Mutex::new(TokenBucket::new(RATE, Duration::ZERO)),
             created_at: Instant::now(),
         }
@@ -47,9 +45,9 @@ impl SearchBudget {
     ///
     /// # Errors
     /// Returns `OVERLOADED` if other searches use the budget for too long.
-    pub(super) async fn wait_for_turn(&self) -> Result<Turn, Problem> {
+    pub(super) async fn wait_for_turn(&self, owner: &Owner) -> Result<Turn, Problem> {
         let waiting = async {
-            let turn = self.turns.take(&current_client().0).await;
+            let turn = self.turns.take(owner).await;
             let pause = self.charge(0);
             if !pause.is_zero() {
                 sleep(pause).await;
@@ -83,7 +81,7 @@ mod tests {
         let budget = &budget;
         let searches = (0..10).map(|_| async move {
             for _ in 0..10 {
-                let _turn = budget.wait_for_turn().await.unwrap();
+                let _turn = budget.wait_for_turn(&Owner::Cluster).await.unwrap();
                 budget.charge(1_000_000);
             }
         });
@@ -94,12 +92,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_third_search_waits_for_a_limited_time() {
+    async fn a_third_search_of_a_user_waits_for_a_limited_time_and_delays_no_other_user() {
         let budget = SearchBudget::new();
-        let first = budget.wait_for_turn().await.unwrap();
-        let _second = budget.wait_for_turn().await.unwrap();
-        assert_eq!(budget.wait_for_turn().await.unwrap_err().code, ErrorCode::Overloaded);
+        let first = budget.wait_for_turn(&Owner::Cluster).await.unwrap();
+        let _second = budget.wait_for_turn(&Owner::Cluster).await.unwrap();
+        assert_eq!(budget.wait_for_turn(&Owner::Cluster).await.unwrap_err().code, ErrorCode::Overloaded);
+        assert!(budget.wait_for_turn(&"User:other".parse().unwrap()).await.is_ok());
         drop(first);
-        assert!(budget.wait_for_turn().await.is_ok());
+        assert!(budget.wait_for_turn(&Owner::Cluster).await.is_ok());
     }
 }

@@ -3,17 +3,15 @@
 use std::{
     error::Error,
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
 
 use bytes::Bytes;
-use common::pool::Charge;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::Sleep;
 
-use super::{connection::ActiveRequest, responses::with_charge};
+use super::{connection::ActiveRequest, responses::ResponseCharge};
 
 /// A request body that fails if no data arrives for `timeout`. The timer runs only while a reader
 /// waits for data.
@@ -61,12 +59,12 @@ impl Body for StallTimeoutBody {
 /// A response body. Its request counts as active until the body has been sent or dropped.
 pub(super) struct ActiveBody {
     inner: axum::body::Body,
-    charge: Option<Arc<Charge>>,
+    charge: ResponseCharge,
     _request: ActiveRequest,
 }
 
 impl ActiveBody {
-    pub(super) fn new(inner: axum::body::Body, charge: Option<Arc<Charge>>, request: ActiveRequest) -> Self {
+    pub(super) fn new(inner: axum::body::Body, charge: ResponseCharge, request: ActiveRequest) -> Self {
         Self { inner, charge, _request: request }
     }
 }
@@ -79,9 +77,8 @@ impl Body for ActiveBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let polled = Pin::new(&mut self.inner).poll_frame(cx);
-        let Some(charge) = &self.charge else { return polled };
-        polled.map_ok(|frame| frame.map_data(|bytes| with_charge(bytes, charge)))
+        let this = &mut *self;
+        this.charge.poll_frame(&mut this.inner, cx)
     }
 
     fn is_end_stream(&self) -> bool {

@@ -42,7 +42,7 @@ use super::{
     HttpLimits, KnownHosts, PeerName, ProblemResponse,
     body::{ActiveBody, StallTimeoutBody},
     request_span,
-    responses::ResponseMemory,
+    responses::{ResponseCharge, ResponseMemory},
 };
 use crate::{
     ClientSession, ConnectionIdentity,
@@ -156,7 +156,7 @@ async fn respond(
         tracing::debug!(event = "http.cross_site", peer = %client.address, "{problem}");
         return Ok(ProblemResponse::from(problem)
             .into_response()
-            .map(|body| ActiveBody::new(body, None, active)));
+            .map(|body| ActiveBody::new(body, ResponseCharge::None, active)));
     }
     let mut request = request.map(|body| Body::new(StallTimeoutBody::new(body, body_stall_timeout)));
     let session = session(&request, client.address, client.identity);

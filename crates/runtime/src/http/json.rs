@@ -1,18 +1,22 @@
 //! [`JsonBody`]: a strict JSON body. Errors name the field, its value and the allowed values.
 
+use std::sync::{Arc, OnceLock};
+
 use access::{remove_secrets, secret::SECRET_KEY};
 use axum::{
-    body::Bytes,
-    extract::{FromRequest, Request},
-    http::{HeaderMap, header},
+    body::{Body, Bytes, HttpBody as _},
+    extract::{FromRequest, Request, State},
+    http::{HeaderMap, header, request::Parts},
+    middleware::Next,
+    response::Response,
 };
 use http_api::{ErrorCode, Problem};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use serde_path_to_error::{Path, Segment};
 
-use super::{HttpLimits, ProblemResponse};
+use super::{BodyReader, HttpLimits, ProblemResponse, read_body};
+use crate::budget::{Budget, Reservation};
 
 /// The maximum number of characters echoed from an invalid value.
 const SHOWN_CHARS_MAX: usize = 200;
@@ -43,17 +47,43 @@ pub struct JsonBody<T>(pub T);
 #[derive(Debug)]
 pub struct OptionalJsonBody<T>(pub Option<T>);
 
+/// The pool for the JSON body of a request, and the reservation once the body is read.
+#[derive(Clone)]
+struct JsonMemory {
+    budget: Budget,
+    reservation: Arc<OnceLock<Reservation>>,
+}
+
+/// Middleware that makes the JSON extractors of all routes reserve large bodies in `budget`. A
+/// reservation lasts until the response begins, because the handler keeps the parsed body.
+pub async fn reserve_json_bodies(State(budget): State<Budget>, mut request: Request, next: Next) -> Response {
+    let is_large = request.body().size_hint().upper().is_none_or(|it| it > BodyReader::SMALL_BYTES as u64);
+    let memory = is_large.then(|| JsonMemory { budget, reservation: Arc::default() });
+    if let Some(memory) = &memory {
+        request.extensions_mut().insert(memory.clone());
+    }
+    next.run(request).await
+}
+
+impl<T: DeserializeOwned> JsonBody<T> {
+    /// Parses a body that has already been read.
+    ///
+    /// # Errors
+    /// The body is empty or invalid.
+    pub fn parse(bytes: &[u8], headers: &HeaderMap) -> Result<Self, ProblemResponse> {
+        parse(bytes, headers)?.map(Self).ok_or_else(|| {
+            let detail = "the body is empty or `null`; it must be a JSON object";
+            ProblemResponse::because(ErrorCode::InvalidRequest, detail)
+        })
+    }
+}
+
 impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for JsonBody<T> {
     type Rejection = ProblemResponse;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, ProblemResponse> {
-        match OptionalJsonBody::from_request(request, state).await?.0 {
-            Some(body) => Ok(Self(body)),
-            None => Err(ProblemResponse::because(
-                ErrorCode::InvalidRequest,
-                "the body is empty or `null`; it must be a JSON object",
-            )),
-        }
+    async fn from_request(request: Request, _state: &S) -> Result<Self, ProblemResponse> {
+        let (parts, body) = request.into_parts();
+        Self::parse(&read(&parts, body).await?, &parts.headers)
     }
 }
 
@@ -62,36 +92,32 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for OptionalJsonBody<T>
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ProblemResponse> {
         let (parts, body) = request.into_parts();
-        let JsonBytesMax(bytes_max) = parts.extensions.get().copied().unwrap_or_default();
-        let bytes = read(body, bytes_max).await?;
-        if bytes.is_empty() {
-            return Ok(Self(None));
-        }
-        // Reject arrays explicitly, since serde would accept one as a positional list of fields.
-        if bytes.trim_ascii_start().starts_with(b"[") {
-            let detail = "the body is an array; it must be a JSON object";
-            return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
-        }
-        match serde_json::from_slice(&bytes) {
-            Ok(body) => Ok(Self(body)),
-            Err(_) => Err(explain::<T>(&bytes, &parts.headers)),
-        }
+        parse(&read(&parts, body).await?, &parts.headers).map(Self)
     }
 }
 
-async fn read(body: axum::body::Body, bytes_max: usize) -> Result<Bytes, ProblemResponse> {
-    match Limited::new(body, bytes_max).collect().await {
-        Ok(collected) => Ok(collected.to_bytes()),
-        Err(error) if error.is::<LengthLimitError>() => {
-            let detail = format!("the body is larger than {bytes_max} bytes");
-            Err(Problem::new(ErrorCode::PayloadTooLarge, detail).with("bound", bytes_max).into())
-        }
-        // The client disconnected or sent invalid chunks.
-        Err(error) => Err(ProblemResponse::because(
-            ErrorCode::InvalidRequest,
-            format!("the body could not be read: {error}"),
-        )),
+async fn read(parts: &Parts, body: Body) -> Result<Bytes, Problem> {
+    let JsonBytesMax(bytes_max) = parts.extensions.get().copied().unwrap_or_default();
+    let Some(memory) = parts.extensions.get::<JsonMemory>() else { return read_body(body, bytes_max).await };
+    let mut reader = BodyReader::new(&memory.budget, parts);
+    // Read up to the limit, because a client that is still sending can miss an early response.
+    reader.length = reader.length.map(|length| length.min(bytes_max));
+    // Boxed, so that the futures of all handlers stay small.
+    let (bytes, reservation) = Box::pin(reader.read(body, bytes_max)).await?;
+    memory.reservation.get_or_init(|| reservation);
+    Ok(bytes)
+}
+
+fn parse<T: DeserializeOwned>(bytes: &[u8], headers: &HeaderMap) -> Result<Option<T>, ProblemResponse> {
+    if bytes.is_empty() {
+        return Ok(None);
     }
+    // Reject arrays explicitly, since serde would accept one as a positional list of fields.
+    if bytes.trim_ascii_start().starts_with(b"[") {
+        let detail = "the body is an array; it must be a JSON object";
+        return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
+    }
+    serde_json::from_slice(bytes).map_err(|_| explain::<T>(bytes, headers))
 }
 
 /// Parses an invalid body again, with a slower parser that locates the error.
@@ -197,8 +223,32 @@ fn shorten(value: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use http_api::users::{SetCredentialRequest, SetPasswordRequest};
+    use http_body_util::BodyExt as _;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_large_body_holds_memory_until_its_handler_returns() {
+        use axum::{Router, middleware::from_fn_with_state, routing::post};
+        use futures_util::FutureExt as _;
+        use tower::Service as _;
+
+        use crate::budget::{Class, Owner};
+
+        const BYTES: usize = 1 << 20;
+        let budget = Budget::new("test", 16 * BYTES);
+        let account = budget.account(Owner::Cluster, Class::Ordinary);
+        let whole_offer = account.offer(usize::MAX);
+        let waits = async |_: JsonBody<Value>| std::future::pending::<()>().await;
+        let mut router: Router =
+            Router::new().route("/", post(waits)).layer(from_fn_with_state(budget, reserve_json_bodies));
+        let body = Body::from(" ".repeat(BYTES - 2) + "{}");
+        let mut call = Box::pin(router.call(Request::post("/").body(body).unwrap()));
+        assert!((&mut call).now_or_never().is_none());
+        assert_eq!(account.offer(usize::MAX), whole_offer - BYTES / 4);
+        drop(call);
+        assert_eq!(account.offer(usize::MAX), whole_offer);
+    }
 
     /// Returns the response for an invalid body.
     async fn response<T: DeserializeOwned>(body: &str) -> String {

@@ -19,7 +19,7 @@ use crate::{
 
 /// The reads that have a small, fixed cost, or limit their own memory and work. Reads that wait for
 /// new data must be listed, or they would take all places of their user.
-const UNLIMITED_ROUTES: [&str; 13] = [
+pub(super) const UNLIMITED_ROUTES: [&str; 13] = [
     paths::LIVEZ,
     paths::READYZ,
     paths::CONTROLLER,

@@ -8,6 +8,7 @@
 //! - [`KnownHosts`]: rejects requests from web pages of other sites.
 //! - [`JsonBody`], [`PathParams`], [`QueryParams`], [`NoQueryParams`]: strict extractors. Their
 //!   errors name the field, its value and the allowed values.
+//! - [`BodyReader`], [`reserve_json_bodies`]: read bodies within a share of the memory.
 //! - [`PeerName`]: the node that sends a request, from its certificate.
 //! - [`ProblemResponse`]: an error response.
 //! - [`livez`]: `GET /livez`. With `?watch=true`, peers detect the end of this process immediately.
@@ -15,6 +16,7 @@
 mod audit;
 mod authorize;
 mod body;
+mod body_reader;
 mod connection;
 mod fallback;
 mod hosts;
@@ -33,9 +35,10 @@ mod route_table;
 
 pub use audit::AuditNote;
 pub use authorize::authorize;
+pub use body_reader::{BodyReader, BodyTransfer, read_body};
 pub use fallback::{method_not_allowed, path_not_found};
 pub use hosts::{HostPattern, KnownHosts};
-pub use json::{JsonBody, JsonBytesMax, OptionalJsonBody};
+pub use json::{JsonBody, JsonBytesMax, OptionalJsonBody, reserve_json_bodies};
 pub use limits::HttpLimits;
 pub use listener::{BindError, HttpServer, bind, resolve, serve};
 pub use livez::livez;
@@ -46,6 +49,7 @@ pub use pastey::paste;
 pub use peer_name::PeerName;
 pub use quotas::{kv_quota_keys, run_within_quotas};
 pub use refusal::ProblemResponse;
+pub use responses::FrameBytes;
 pub use route_table::{Resource, RouteTable};
 pub use transport::Listener;
 

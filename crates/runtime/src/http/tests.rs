@@ -254,6 +254,34 @@ async fn unread_responses_count_against_the_share_of_their_client() {
     assert!(unread.get("/large").await.starts_with("HTTP/1.1 200 OK"));
 }
 
+#[test]
+fn streams_build_no_frame_while_their_client_has_no_room() {
+    with_paused_clock(async {
+        let (tasks, built) = (Tasks::new(), Arc::new(Mutex::new(0)));
+        let counter = Arc::clone(&built);
+        let stream = async move || {
+            let frames = futures_util::stream::once(async move {
+                *counter.lock().unwrap() += 1;
+                Ok::<_, Infallible>(vec![0_u8; LARGE_BYTES])
+            });
+            (axum::Extension(FrameBytes(LARGE_BYTES)), Body::from_stream(frames))
+        };
+        let listener = bind("localhost", 0).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let limits = HttpLimits { unsent_bytes_max: LARGE_BYTES, ..HttpLimits::default() };
+        serve(&tasks, listener, Router::new().route("/stream", get(stream)), limits, KnownHosts::default());
+        let (mut unread, mut second) = (Client::connect(address).await, Client::connect(address).await);
+        for client in [&mut unread, &mut second] {
+            assert!(client.get("/stream").await.starts_with("HTTP/1.1 200 OK"));
+        }
+        assert!(tokio::time::timeout(SHORT, second.0.read_u8()).await.is_err());
+        assert_eq!(*built.lock().unwrap(), 1);
+        drop(unread);
+        second.read_until("\r\n").await;
+        assert_eq!(*built.lock().unwrap(), 2);
+    });
+}
+
 #[tokio::test]
 async fn a_panic_in_a_handler_causes_a_500_response_only() {
     let (tasks, address) = server(HttpLimits::default()).await;

@@ -259,6 +259,17 @@ fn topics_for_dead_letters_accept_the_largest_batches() {
 }
 
 #[test]
+fn topics_for_dead_letters_convert_no_batches() {
+    let topic = serde_json::json!({
+        "topicName": "dlq.mailer", "topicId": "00000000-0000-0000-0000-000000000000",
+        "replicationFactor": 1, "configs": {ACCEPTS_DEAD_LETTERS: "true"}, "partitions": [],
+    });
+    let topic: Topic = serde_json::from_value(topic).unwrap();
+    let config = TopicConfig::of(&topic, &configs(&[("compression.type", "zstd")]));
+    assert_eq!(config.compression, Compression::Producer);
+}
+
+#[test]
 fn only_true_makes_a_topic_read_only() {
     assert!(is_read_only(&configs(&[(READ_ONLY, " TRUE ")])));
     assert!(!is_read_only(&configs(&[(READ_ONLY, "false")])) && !is_read_only(&Configs::new()));

@@ -185,6 +185,10 @@ impl TopicConfig {
         };
         // Dead letters with the same key must not replace each other, and some have no key.
         config.cleanup_policy.compact &= !has_dead_letters;
+        if has_dead_letters {
+            // A conversion has a lower size limit than the topic that accepted the record.
+            config.compression = Compression::Producer;
+        }
         // Coordinators need the whole log of an internal topic on the local disk.
         config.remote_storage_enable &= !topic.topic_name.is_internal();
         config

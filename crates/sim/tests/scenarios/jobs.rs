@@ -285,7 +285,7 @@ fn invalid_records_of_a_delay_topic_die_and_the_others_keep_their_partitions() {
             let page = body(&broker.get(&path).await);
             assert!(page["highWatermark"] == 1 && page["records"][0]["value"] == "now", "{page}");
         }
-        for (id, reason) in [("0-0", "orders.later-0"), ("0-1", "`dmq-delay-ms` is \"1h\"")] {
+        for (id, reason) in [("unread-0-0", "orders.later-0"), ("0-1", "`dmq-delay-ms` is \"1h\"")] {
             let job = body(&broker.get(&format!("{queue}/jobs/{id}")).await);
             assert!(job["error"].as_str().unwrap().contains(reason), "{job}");
         }

@@ -4,11 +4,13 @@
 use std::time::Duration;
 
 use common::Offset;
+use futures_util::future::join_all;
 use kafka_client::{ClusterOptions, ProducerOptions, TransactionOptions, TransactionalProducer};
 use kafka_wire::{
     ErrorCode,
     messages::{
-        InitProducerIdRequest, OffsetCommitRequest, ShareFetchRequest,
+        InitProducerIdRequest, ListTransactionsRequest, OffsetCommitRequest, OffsetFetchRequest,
+        ShareFetchRequest,
         offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
         share_fetch::{FetchPartition, FetchTopic},
     },
@@ -86,6 +88,47 @@ fn metrics_and_lists_show_the_lag_of_more_groups_than_the_limit() {
         let listed: Vec<Value> = broker.get("/api/v1/groups?lag=true").await.json().unwrap();
         assert_eq!(listed.iter().map(|group| group["lag"].as_i64()).sum::<Option<i64>>(), Some(total));
         assert!(listed.iter().all(|group| group["lagMs"].is_i64()));
+        broker.stop().await;
+    });
+}
+
+#[test]
+fn concurrent_fetches_of_all_offsets_each_get_a_turn() {
+    scenario(async |cluster| {
+        let broker = start_coordinator(cluster, NO_REBALANCE_DELAY).await;
+        commit(&mut Client::new(&broker).await, "g", 7).await;
+        let request = OffsetFetchRequest { group_id: "g".into(), topics: None, ..Default::default() };
+        for response in
+            join_all((0..10).map(async |_| Client::new(&broker).await.call(7, &request).await)).await
+        {
+            assert_eq!(response.topics[0].partitions[0].committed_offset, 7);
+        }
+        broker.stop().await;
+    });
+}
+
+#[test]
+fn transactions_are_listed_by_pattern() {
+    scenario(async |cluster| {
+        let broker = start_coordinator(cluster, LITTLE_MEMORY).await;
+        let kafka = broker.kafka_cluster(ClusterOptions::default());
+        TransactionalProducer::init(kafka, ProducerOptions::default(), TransactionOptions::new("copier"))
+            .await
+            .unwrap();
+        for (pattern, error_code, count) in [
+            (r"(?i)C\w+", ErrorCode::NONE, 1),
+            ("cop", ErrorCode::NONE, 0),
+            ("(", ErrorCode::INVALID_REGULAR_EXPRESSION, 0),
+        ] {
+            let transactional_id_pattern = Some(pattern.to_owned());
+            let request = ListTransactionsRequest { transactional_id_pattern, ..Default::default() };
+            let listed = broker.call(2, &request).await;
+            assert_eq!(
+                (listed.error_code, listed.transaction_states.len()),
+                (error_code, count),
+                "{pattern}"
+            );
+        }
         broker.stop().await;
     });
 }

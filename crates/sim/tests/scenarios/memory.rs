@@ -162,11 +162,16 @@ fn new_producers_wait_for_their_share_and_floods_evict_no_active_one() {
         assert_eq!(overtaking.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
         assert_eq!(produce_batch(&mut client, batch_of(id, 0)).await.base_offset, id.0);
 
-        // These ids need no admission.
+        // These ids need no admission, so only brokers can use them.
         let mut flood = produce_request(1, 0, Bytes::new());
         let data = |number: u64| produce_request(1, 0, batch_of(ProducerId::of_request(number << 2), 0));
         flood.topic_data = (0..3_000).flat_map(|number| data(number).topic_data).collect();
-        let flooded = client.call(9, &flood).await;
+        let forged = produce_batch(&mut client, batch_of(ProducerId::of_request(0), 0)).await;
+        assert_eq!(forged.error_code, ErrorCode::INVALID_RECORD);
+        let mut gateway = Client::new(&broker).await;
+        let frame = encode_request(7, Some("dmq-broker-101-gateway"), 9, &flood).unwrap();
+        gateway.write_bytes(&frame.into_bytes().unwrap()).await;
+        let (_, flooded) = gateway.receive::<ProduceRequest>(9).await;
         assert!(flooded.responses.iter().all(|topic| topic.partition_responses[0].error_code.is_none()));
         eventually("the producers fit into their pool", async || {
             let metrics = String::from_utf8_lossy(&broker.get("/metrics").await.body).into_owned();

@@ -10,6 +10,7 @@ use crate::{
     support::{
         BrokerFixture,
         groups::{post_to_group, set_group_config},
+        kafka::produce_undecodable,
         metadata::{PUSH_MS, add_partitions, create_topic},
     },
 };
@@ -204,6 +205,50 @@ fn a_blocked_dead_letter_is_explained_and_keeps_its_record_across_a_restart() {
         configure(cluster, "failed", ("max.message.bytes", "1000")).await;
         assert_eq!(dead_letters(&broker, 1).await[0]["value"], "v0");
         wait_for_cleanup(&broker).await;
+    });
+}
+
+#[test]
+fn a_dead_letter_that_exceeds_a_request_waits_and_keeps_its_record() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        let value = "x".repeat(90_000);
+        let large = json!({"records": [{"value": value}]});
+        assert_eq!(broker.post("/api/v1/topics/orders/records", &large).await.status, 200);
+        broker.stop().await;
+        let broker =
+            BrokerFixture::start(cluster, &[SETTINGS, &["socket.request.max.bytes=80000"]].concat()).await;
+        reject(&broker, &lease(&broker, 1).await).await;
+        wait_for_explanation(&broker, "`socket.request.max.bytes`").await;
+        broker.stop().await;
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        assert_eq!(dead_letters(&broker, 1).await[0]["value"].as_str().map(str::len), Some(90_000));
+    });
+}
+
+#[test]
+fn a_delay_topic_keeps_an_unreadable_record_while_its_dead_job_exists() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        create(cluster, "due", &[101]).await;
+        let queue = "/api/v1/queues/orders";
+        assert_eq!(broker.put(queue, br#"{"deliverTo": "due"}"#.to_vec()).await.status, 200);
+        produce_undecodable(&broker, "orders").await;
+        write(&broker, 3).await;
+        configure(cluster, "orders", ("retention.ms", "1")).await;
+        sleep_ms(ROUNDS_MS).await;
+        let job = format!("{queue}/jobs/unread-0-0");
+        let dead: Value = broker.get(&job).await.json().unwrap();
+        assert!(dead["error"].as_str().unwrap().contains("offsets 0 to 0 of orders-0"), "{dead}");
+        let log_start = async || {
+            let page = broker.get("/api/v1/topics/orders/partitions/0/records?offset=latest").await;
+            page.json::<Value>().unwrap()["logStartOffset"].as_i64().unwrap()
+        };
+        assert_eq!(log_start().await, 0);
+        assert!(broker.delete(&job).await.status.is_success());
+        eventually("the record is removed", async || log_start().await > 0).await;
     });
 }
 

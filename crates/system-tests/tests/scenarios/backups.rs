@@ -292,6 +292,64 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
     Box::pin(check_wait_for_leaders(&source, &shell, &storage, &manifest)).await;
 }
 
+/// Starts a cluster with a topic, and with the smallest memory for groups.
+async fn start_with_little_memory(topic: &str) -> (Cluster, Shell, Source) {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        (spec.nodes, spec.brokers) = (1, 1);
+        spec.settings.push("group.coordinator.memory.max.bytes=1048576".to_owned());
+    })
+    .await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["topic", "create", topic, "-p", "1"]).await;
+    produce(&shell, topic, "a\n").await;
+    let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
+    let source = Source::find(controllers).await.unwrap();
+    (cluster, shell, source)
+}
+
+/// Creates numbered groups until one is refused for lack of memory. Returns its number.
+async fn fill_groups(client: &kafka_client::Cluster, first: usize) -> usize {
+    for number in first..1_000 {
+        if let Err(error) =
+            client.set_committed_offsets(&format!("{number:03}"), &position("orders", 1)).await
+        {
+            assert!(error.is_lack_of_memory(), "{error}");
+            return number;
+        }
+    }
+    panic!("the memory of groups is limited")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_can_fill_the_memory_of_groups_and_resumes_after_a_refusal() {
+    let (old, _old_shell, source) = Box::pin(start_with_little_memory("orders")).await;
+    let share = fill_groups(&client(&old), 0).await;
+    let groups = fill_groups(&source.cluster, share).await;
+    assert!(groups > share + share / 4, "one client gets {share} of {groups} groups");
+    let storage = ObjectStorage::from(testkit::simulated_storage());
+    let manifest = create(&source, &storage, &CreateOptions::default()).await.unwrap().manifest;
+
+    let (new, shell, target) = Box::pin(start_with_little_memory("other")).await;
+    let unused = ["unused-1", "unused-2"];
+    for group in unused {
+        client(&new).set_committed_offsets(group, &position("other", 1)).await.unwrap();
+    }
+    let attempt = async |resume: bool| {
+        let options =
+            RestoreOptions { topics: vec!["orders".to_owned()], resume, ..RestoreOptions::default() };
+        let plan = RestorePlan::new(&target, &storage, &manifest, &options).await.unwrap();
+        restore(&target, &storage, &manifest, &plan, &options, &|_| {}).await
+    };
+    let error = attempt(false).await.unwrap_err().to_string();
+    assert!(error.contains("group.coordinator.memory.max.bytes"), "{error}");
+    for group in unused {
+        run(&shell, &["group", "delete", group]).await;
+    }
+    assert_eq!(attempt(true).await.unwrap().groups.len(), groups);
+    let last = client(&new).committed_offsets(&format!("{:03}", groups - 1)).await.unwrap();
+    assert_eq!(last, position("orders", 1));
+}
+
 /// Checks that the last step of restorations and promotions ends only when producers can write.
 async fn check_wait_for_leaders(
     source: &Source,

@@ -92,12 +92,12 @@ impl ConsumerGroup {
         let owned = request.topic_partitions.as_deref().map(Assignment::from);
         self.find_or_add(ctx, &request, &member_id, owned.as_ref())?;
         let is_new_subscription = self.update(ctx, &member_id, |metadata| describe(metadata, &request))?;
-        let needs_new_matches = self.note_filter(ctx.now, &member_id, &request);
+        let outdated = self.note_filter(ctx.now, &member_id, &request);
         if is_new_subscription || self.needs_new_target {
             self.members_changed(ctx);
         }
-        if needs_new_matches {
-            self.update_target(ctx, TargetChange::Topics);
+        if let Some(expression) = outdated {
+            self.update_target(ctx, TargetChange::Visibility(&expression));
         }
         let is_new_assignment = self.reconcile(ctx, &member_id, owned.as_ref());
         self.restart_session(ctx, &member_id);
@@ -112,15 +112,20 @@ impl ConsumerGroup {
         Ok(MemberUpdate { member_id, member_epoch, heartbeat_interval_ms, assignment })
     }
 
-    /// Records which topics a member's regular expression may match. Returns whether its matches
-    /// must be checked again.
-    fn note_filter(&mut self, now: Now, member_id: &MemberId, request: &ConsumerGroupHeartbeat) -> bool {
+    /// Records which topics a member's regular expression may match. Returns the expression if its
+    /// matches must be checked again.
+    fn note_filter(
+        &mut self,
+        now: Now,
+        member_id: &MemberId,
+        request: &ConsumerGroupHeartbeat,
+    ) -> Option<String> {
         let metadata = self.members.get(member_id).map(|member| &member.metadata);
-        let Some(expression) = metadata.and_then(|it| it.subscribed_topic_regex.as_deref()) else {
-            return false;
-        };
+        let expression = metadata?.subscribed_topic_regex.as_deref()?;
         let (filter, is_sent) = (request.visible_topics.as_ref(), request.subscribed_topic_regex.is_some());
-        self.subscriptions.note_filter(expression, filter, is_sent, now.monotonic_ms)
+        self.subscriptions
+            .note_filter(expression, filter, is_sent, now.monotonic_ms)
+            .then(|| expression.to_owned())
     }
 
     /// Whether the response must contain the assignment.

@@ -7,6 +7,7 @@ use crate::{
     MemberId, Record,
     memory::{self, CONSUMER_GROUP_BYTES},
     records::RegularExpressionValue,
+    regular_expression::compiled_bytes,
 };
 
 /// The part of a group whose size depends on a record.
@@ -81,6 +82,8 @@ impl Member {
     }
 }
 
+/// An expression is compiled again when topics change. It is charged as if it stayed compiled, so
+/// that a user's share also bounds this work.
 fn of_expression(expression: &str, value: &RegularExpressionValue) -> usize {
-    expression.len() + memory::of_names(&value.topics)
+    expression.len() + compiled_bytes(expression) + memory::of_names(&value.topics)
 }

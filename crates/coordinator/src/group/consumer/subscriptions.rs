@@ -98,19 +98,19 @@ impl Subscriptions {
             .collect()
     }
 
-    /// Resolves regular expressions to topics: only the new ones, unless `all` is set. Returns the
+    /// Resolves regular expressions to topics: the new ones and the outdated ones. Returns the
     /// expressions whose matches have changed.
     pub(super) fn resolve(
         &self,
         topics: &Topics,
-        all: bool,
+        is_outdated: impl Fn(&str) -> bool,
         now_unix_ms: i64,
         owner_of: impl Fn(&str) -> common::pool::Owner,
     ) -> Vec<(String, RegularExpressionValue)> {
         let mut changed = Vec::new();
         for expression in self.expressions.keys() {
             let known = self.resolved.get(expression);
-            if known.is_some() && !all {
+            if known.is_some() && !is_outdated(expression) {
                 continue;
             }
             let Ok(compiled) = compile(expression) else { continue };
@@ -124,7 +124,7 @@ impl Subscriptions {
             let is_filtered = filter.map_or_else(|| filtered.is_some(), |filter| filter.is_some());
             // Internal topics are included, as in Kafka. Clients filter them out if necessary.
             let named = topics.iter().map(|(name, _)| name.as_str());
-            let named = named.filter(|name| compiled.is_match(name) && is_visible(name));
+            let named = named.filter(|name| is_visible(name) && compiled.is_match(name));
             let named: Vec<String> = named.map(str::to_owned).collect();
             if known.is_none_or(|known| known.topics != named) || is_filtered != filtered.is_some() {
                 let version = if is_filtered { FILTERED } else { 0 };

@@ -15,11 +15,13 @@ use crate::{
 
 /// The reason for a new target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TargetChange {
+pub(super) enum TargetChange<'a> {
     /// A member joined, left or changed its subscription.
     Members,
-    /// Topics were created or deleted, gained partitions, or became visible or hidden.
+    /// Topics were created or deleted, or gained partitions.
     Topics,
+    /// Topics may have become visible or hidden for this regular expression.
+    Visibility(&'a str),
 }
 
 impl ConsumerGroup {
@@ -36,12 +38,15 @@ impl ConsumerGroup {
     }
 
     /// Bumps the group epoch and computes a new target assignment, if necessary.
-    pub(super) fn update_target(&mut self, ctx: &mut Context<'_>, cause: TargetChange) {
+    pub(super) fn update_target(&mut self, ctx: &mut Context<'_>, cause: TargetChange<'_>) {
         let was_outdated = std::mem::take(&mut self.needs_new_target);
         let owners = self.members.values().map(|member| &member.metadata.owner);
         let partitions_max = self.assigned_partitions.filter(|_| ctx.defers_growth(owners));
-        let resolves_all = cause == TargetChange::Topics && partitions_max.is_none();
-        let has_new_matches = self.refresh_expressions(ctx, resolves_all);
+        let is_outdated = |expression: &str| {
+            partitions_max.is_none()
+                && (cause == TargetChange::Topics || cause == TargetChange::Visibility(expression))
+        };
+        let has_new_matches = self.refresh_expressions(ctx, is_outdated);
         if partitions_max.is_some_and(|max| self.count_subscribed_partitions(ctx.topics) > max) {
             self.needs_new_target = true;
             return;
@@ -68,7 +73,7 @@ impl ConsumerGroup {
         self.assigned_partitions = Some(self.targets.values().map(|target| target.iter().count()).sum());
     }
 
-    fn refresh_expressions(&mut self, ctx: &mut Context<'_>, all: bool) -> bool {
+    fn refresh_expressions(&mut self, ctx: &mut Context<'_>, is_outdated: impl Fn(&str) -> bool) -> bool {
         for expression in self.subscriptions.obsolete() {
             let group_id = self.id.clone();
             self.write(ctx, Record::ConsumerGroupRegularExpression { group_id, expression, value: None });
@@ -78,7 +83,7 @@ impl ConsumerGroup {
             let subscriber = members.find(|it| it.subscribed_topic_regex.as_deref() == Some(expression));
             subscriber.map(|metadata| metadata.owner.clone()).unwrap_or_default()
         };
-        let changed = self.subscriptions.resolve(ctx.topics, all, ctx.now.unix_ms, owner_of);
+        let changed = self.subscriptions.resolve(ctx.topics, is_outdated, ctx.now.unix_ms, owner_of);
         let has_changed = !changed.is_empty();
         for (expression, value) in changed {
             let (group_id, value) = (self.id.clone(), Some(value));

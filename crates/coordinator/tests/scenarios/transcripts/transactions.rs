@@ -193,7 +193,7 @@ impl TransactionTranscript {
         self.send("", CompleteMarkers { markers, postpones: false });
     }
 
-    /// `list [state=NAME] [producer=ID] [longer=MS] [pattern=X]`
+    /// `list [state=NAME] [producer=ID] [longer=MS]`
     fn list(&mut self, words: &Words<'_>) {
         let request = ListTransactions {
             statuses: words.get("state").and_then(TransactionStatus::parse).into_iter().collect(),
@@ -203,7 +203,6 @@ impl TransactionTranscript {
                 .into_iter()
                 .collect(),
             duration_ms: words.get("longer").map(|ms| ms.parse().unwrap()),
-            pattern: words.get("pattern").map(str::to_owned),
         };
         self.send("list", request);
     }

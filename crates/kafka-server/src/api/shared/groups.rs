@@ -5,7 +5,7 @@
 //! coordinator of a group and delays each response until its records are committed.
 
 use bytes::Bytes;
-use common::pool::Requester;
+use common::pool::{BACKUP_CLIENT_ID, Class, MIRROR_CLIENT_IDS, Requester};
 use coordinator::api::Call;
 use coordinator_runtime::CoordinatorError;
 
@@ -34,8 +34,16 @@ impl RequestContext {
     }
 
     /// Returns the client as the party that is charged for the state that its request creates.
+    ///
+    /// Restores and mirrors copy the groups of all users, which do not fit into one share. The
+    /// cluster is charged for them if the client is an administrator.
     pub(crate) fn requester(&self) -> Requester {
-        Requester { owner: self.client.session.owner(), class: self.client.permissions.budget_class() }
+        let (client_id, class) = (self.client_id(), self.client.permissions.budget_class());
+        let is_copy = client_id == BACKUP_CLIENT_ID || client_id.starts_with(MIRROR_CLIENT_IDS);
+        if is_copy && (class == Class::Administrator || self.client.permissions.is_unlimited()) {
+            return Requester::CLUSTER;
+        }
+        Requester { owner: self.client.session.owner(), class }
     }
 
     /// Returns the request's client id, truncated to the maximum length.

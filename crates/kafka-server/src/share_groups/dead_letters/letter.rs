@@ -38,6 +38,8 @@ pub(super) enum BuiltLetter {
     Batch(Vec<u8>),
     /// The record is larger than the reserved memory. The value is its size in bytes.
     NeedsMemory(usize),
+    /// The memory limit of the broker prevents the copy.
+    ExceedsMemoryLimit(BatchError),
 }
 
 /// The origin of a dead letter, as stored in its headers.
@@ -167,6 +169,9 @@ pub(super) fn build(
         Ok(Some(batch)) => Ok(batch),
         Ok(None) if batches.is_empty() => origin.encode(producer, now_ms),
         Ok(None) => origin.without_copy(REMOVED).encode(producer, now_ms),
+        Err(error @ BatchError::DecompressedTooLarge { limit, .. }) if limit < DECOMPRESSED_BYTES_MAX => {
+            return Ok(BuiltLetter::ExceedsMemoryLimit(error));
+        }
         Err(error) => origin.without_copy(&error.to_string()).encode(producer, now_ms),
     };
     batch.map(BuiltLetter::Batch)

@@ -10,7 +10,8 @@
 use std::{sync::Arc, time::Duration};
 
 use access::{Operation, ResourceType, WorkOwner, quota::QuotaKey};
-use common::PrincipalName;
+use common::{PrincipalName, pool::Owner};
+use replica_manager::partition::RequestKind;
 use runtime::{Authorizer, QuotaLimiter, budget::KeyedSemaphore, quotas::owner_throttled};
 use settings::group_config::{DEAD_LETTER_OWNER, ERRORS_DEADLETTERQUEUE_TOPIC_NAME};
 use tokio::sync::OwnedSemaphorePermit;
@@ -40,12 +41,23 @@ pub(super) struct LetterOwners<'a> {
 }
 
 impl LetterOwners<'_> {
+    /// Returns the user whose share contains a new topic: the one who has configured it, or else
+    /// the reader.
+    pub(super) fn topic_owner(&self) -> Option<&WorkOwner> {
+        self.users.last().map(Arc::as_ref)
+    }
+
     /// Returns how long the dead letters must wait for a quota, and the reason.
     pub(super) fn throttle(&self, key: QuotaKey) -> Option<(Duration, String)> {
         self.users.iter().find_map(|user| {
             let wait = self.rules.quotas.owner_wait(key, user);
             (!wait.is_zero()).then(|| (wait, owner_throttled(key, user)))
         })
+    }
+
+    /// Returns the source that the producers of the dead letters count against.
+    pub(super) fn request_source(&self) -> i16 {
+        RequestKind::Copy.source(&self.users.first().map_or(Owner::Cluster, |user| user.pool_owner()))
     }
 
     /// Charges all owners. Negative units are a refund.

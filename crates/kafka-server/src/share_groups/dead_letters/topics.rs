@@ -3,22 +3,23 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use access::quota::QuotaKey;
+use access::{WorkOwner, quota::QuotaKey};
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use common::{BrokerProof, Topic, TopicName, topic_name::TOPIC_NAME_LENGTH_MAX};
+use common::{BrokerProof, Topic, TopicName, pool::Owner, topic_name::TOPIC_NAME_LENGTH_MAX};
 use coordinator_runtime::ShareStateClient;
-use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode};
+use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode, ForwardedUser};
 use kafka_wire::messages::{
     ListOffsetsRequest,
     list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
 };
 use metadata_client::{CallError, MetadataClient, api};
+use runtime::budget::KeyedSemaphore;
 use settings::{
     broker_config, group_config,
     topic_config::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_DEFAULTS},
 };
 use sha2::{Digest as _, Sha256};
-use tokio::{sync::Mutex, time::timeout};
+use tokio::time::timeout;
 
 use super::owners::LetterOwners;
 use crate::InheritedDenials;
@@ -39,8 +40,9 @@ pub(crate) struct DeadLetterTopics {
     proof: BrokerProof,
     configured_brokers: usize,
     denials: InheritedDenials,
-    /// Held while a topic is being created, so that partitions share the request.
-    creating: Mutex<()>,
+    /// Held while a topic is being created, so that partitions share the request. Each owner has
+    /// its own, because the controller can make an owner wait.
+    creating: KeyedSemaphore<Option<Owner>>,
 }
 
 /// Returns the dead letter topic that the group has configured.
@@ -121,7 +123,7 @@ impl DeadLetterTopics {
         configured_brokers: usize,
         denials: InheritedDenials,
     ) -> Self {
-        Self { config, image, metadata, proof, configured_brokers, denials, creating: Mutex::default() }
+        Self { config, image, metadata, proof, configured_brokers, denials, creating: KeyedSemaphore::new(1) }
     }
 
     /// Returns a group's dead letter topic, and creates it or completes its settings if necessary.
@@ -191,7 +193,8 @@ impl DeadLetterTopics {
                 "topic `{name}` does not exist; create it, or use a name that starts with `{prefix}`"
             ));
         };
-        let _creating = self.creating.lock().await;
+        let owner = owners.topic_owner();
+        let _creating = self.creating.acquire(owner.map(WorkOwner::pool_owner), 1).await;
         if let Some(topic) = self.find(name) {
             return Ok(topic);
         }
@@ -210,7 +213,12 @@ impl DeadLetterTopics {
             configs,
             assignments: None,
         };
-        match self.metadata.call(&api::create_topic(&request).sent_by(self.proof)).await {
+        let mut call = api::create_topic(&request).sent_by(self.proof);
+        // The controller checks the permissions of the broker, and charges the share of the user.
+        if let Some(WorkOwner { principal, address, roles, has_stored_login }) = owner.cloned() {
+            call = call.on_behalf_of(ForwardedUser { principal, address, roles, has_stored_login });
+        }
+        match self.metadata.call(&call).await {
             Ok(_) => {
                 owners.charge(QuotaKey::ControllerMutationRate, partitions.into());
                 tracing::info!(event = "share.dead_letter_topic", topic = name, "created `{name}`");

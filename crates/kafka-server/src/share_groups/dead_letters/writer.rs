@@ -14,11 +14,9 @@ use kafka_wire::{
         produce::{PartitionProduceData, TopicProduceData},
     },
 };
+use record_batch::ProducerStamp;
 use replica_manager::partition::DecompressionJob;
-use settings::{
-    broker_config,
-    topic_config::{BATCH_BYTES_MAX, is_read_only},
-};
+use settings::topic_config::{BATCH_BYTES_MAX, is_read_only};
 use share::{DeadRecord, OffsetRange};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -52,6 +50,9 @@ const REQUEST_FIELDS_BYTES: usize = 1 << 10;
 
 /// How long the leader may wait for its followers.
 const REPLICATION_TIMEOUT_MS: i32 = 5_000;
+
+/// The last remedy for a record that a limit of the brokers keeps from being copied.
+const NO_COPY: &str = ", or set `errors.deadletterqueue.copy.record.enable=false` for the group";
 
 /// The charge for one dead letter. Unless it is written, its owners get a refund.
 struct LetterCharge<'a> {
@@ -197,14 +198,15 @@ impl GroupPartition {
         let is_copied = !batches.is_empty();
         match self.send(topic, batches, origin.clone(), charge).await? {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),
-            code @ (ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE) if is_copied => {
-                let bytes_max = self.services.config.of_topic(topic).max_message_bytes;
-                if code == ErrorCode::MESSAGE_TOO_LARGE && bytes_max < BATCH_BYTES_MAX {
-                    let name = &topic.topic_name;
-                    return Err(format!(
-                        "a dead letter is larger than {bytes_max} bytes; raise `max.message.bytes` of topic `{name}`"
-                    ));
-                }
+            ErrorCode::MESSAGE_TOO_LARGE => {
+                let (bytes_max, name) =
+                    (self.services.config.of_topic(topic).max_message_bytes, &topic.topic_name);
+                Err(format!(
+                    "a dead letter is larger than {bytes_max} bytes; raise `max.message.bytes` of topic `{name}`"
+                ))
+            }
+            // No setting lets a topic accept the copy.
+            code @ ErrorCode::RECORD_LIST_TOO_LARGE if is_copied => {
                 let origin = origin.without_copy(&code.to_string());
                 match self.send(topic, Vec::new(), origin, charge).await? {
                     ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),
@@ -249,9 +251,10 @@ impl GroupPartition {
         let services = self.partition.services();
         let (producer, now_ms) =
             (origin.producer(self.key.topic_id, self.state_epoch), services.wall_clock().now().ms);
+        let producer = ProducerStamp { epoch: charge.owners.request_source(), ..producer };
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
         let index = origin.partition.rem_euclid(count);
-        let mut record_bytes = letter::RECORD_BYTES;
+        let (offset, mut record_bytes) = (origin.offset, letter::RECORD_BYTES);
         let (batch, _memory) = loop {
             let memory_bytes = letter::memory_bytes(&batches, record_bytes);
             let (batches, origin) = (batches.clone(), origin.clone());
@@ -266,22 +269,24 @@ impl GroupPartition {
                     break (batch, memory);
                 }
                 BuiltLetter::NeedsMemory(size) => record_bytes = size,
+                BuiltLetter::ExceedsMemoryLimit(error) => {
+                    return Err(format!(
+                        "cannot copy offset {offset}: {error}; raise the brokers' memory limit{NO_COPY}"
+                    ));
+                }
             }
         };
         charge.set(batch.len());
-        let request_bytes_max = self.services.config.startup().request_bytes_max();
-        if batch.len().saturating_add(REQUEST_FIELDS_BYTES) > request_bytes_max {
-            // The record was stored under a higher memory limit, which can return.
-            let is_stored_larger = batches.iter().map(Bytes::len).sum::<usize>() > request_bytes_max;
-            if is_stored_larger
-                && request_bytes_max < self.services.config.get(broker_config::SOCKET_REQUEST_MAX_BYTES)
-            {
-                return Err(format!(
-                    "a dead letter is larger than {request_bytes_max} bytes; raise the brokers' memory limit or \
-                     `socket.request.max.bytes`"
-                ));
-            }
+        let request_bytes = batch.len().saturating_add(REQUEST_FIELDS_BYTES);
+        if u32::try_from(request_bytes).unwrap_or(u32::MAX) > BATCH_BYTES_MAX {
             return Ok(ErrorCode::RECORD_LIST_TOO_LARGE);
+        }
+        let request_bytes_max = self.services.config.startup().request_bytes_max();
+        if request_bytes > request_bytes_max {
+            return Err(format!(
+                "a dead letter is larger than {request_bytes_max} bytes; raise the brokers' memory limit or \
+                 `socket.request.max.bytes`{NO_COPY}"
+            ));
         }
         let name = topic.topic_name.as_str();
         let found = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index));

@@ -146,7 +146,8 @@ impl Partition {
         let replicas = state.desired.metadata.partition.replicas.len();
         let Ok(running) = state.running() else { return };
         running.watch_transactions(self.name(), now.monotonic_ms);
-        running.producers.sweep(&self.services.producers, &running.log, now.monotonic_ms);
+        let high_watermark = running.replica.high_watermark();
+        running.producers.sweep(&self.services.producers, &running.log, high_watermark, now.monotonic_ms);
         if running.accept_final_loss(self.name(), replicas, now.monotonic_ms) {
             self.wake_readers();
         }

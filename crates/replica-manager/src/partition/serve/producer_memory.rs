@@ -2,15 +2,16 @@
 //!
 //! Logs do not record who owns a producer id, so only a leader can apply fair shares:
 //!
-//! - A producer is *active* in a partition for [`RETRIES_MS`] after its last batch, and during its
-//!   transaction. The leader charges it to the user, and refuses further ones above the user's
-//!   share (compare KIP-936). Idle producers count against no user.
+//! - A producer is *active* in a partition for [`RETRIES_MS`] after the commit of its last batch,
+//!   and during its transaction. The leader charges it to the user, and refuses further ones above
+//!   the user's share (compare KIP-936). Idle producers count against no user.
 //! - Each replica [evicts](crate::partition::maintenance::eviction) idle producers when the broker
 //!   exceeds its maximum. The active ones of three leaders fit, so they stay on followers, too.
 //! - Aborted transactions cannot be evicted. Above its share, a user begins no transactions.
 //!
 //! [Single-request producers](ProducerId::is_of_request) need no admission, because brokers use one
-//! for each dead letter and each delayed record.
+//! for each dead letter and each delayed record. Their batches name a [source](RequestKind::source)
+//! instead, so each replica can evict those of the user who has the most.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -40,6 +41,24 @@ const ABORTED_GUARANTEED_FRACTION: usize = 256;
 
 /// The interval at which producers become idle.
 const SWEEP_INTERVAL_MS: i64 = 5_000;
+
+/// The purpose of a [single-request producer](ProducerId::is_of_request).
+#[derive(Debug, Clone, Copy)]
+pub enum RequestKind {
+    /// A REST request with an `Idempotency-Key`.
+    Keyed,
+    /// A record that a broker copies: a delayed record, a dead letter or a redrive.
+    Copy,
+}
+
+impl RequestKind {
+    /// Returns the [source](commit_log::RequestProducer::source) for such requests of `owner`.
+    /// Clients without a login count as one user, because their addresses change.
+    pub fn source(self, owner: &Owner) -> i16 {
+        let user = if matches!(owner, Owner::User(_)) { owner.to_digest().rem_euclid(16_383) + 1 } else { 0 };
+        i16::try_from(user * 2 + i64::from(matches!(self, Self::Copy))).unwrap_or(0)
+    }
+}
 
 /// The pools for the producers of all replicas.
 #[derive(Debug)]
@@ -104,15 +123,18 @@ pub(in crate::partition) struct ProducerMemory {
     /// The number of active producers of each owner. A partition remembers a limited number, too.
     active_counts: Shares,
     aborted: BTreeMap<Owner, Charge>,
-    /// Times on the monotonic clock with the log end offset, oldest first.
-    log_ends: VecDeque<(i64, Offset)>,
+    /// Times on the monotonic clock with the high watermark, oldest first.
+    commits: VecDeque<(i64, Offset)>,
     next_sweep_ms: i64,
 }
 
 #[derive(Debug)]
 struct ActiveProducer {
     charge: Charge,
+    /// The last time at which the producer wrote, or had an uncommitted batch.
     written_ms: i64,
+    /// The offset of the last batch, if it was appended.
+    offset: Offset,
 }
 
 impl ProducerMemory {
@@ -122,7 +144,7 @@ impl ProducerMemory {
             active: BTreeMap::new(),
             active_counts: Shares::default(),
             aborted: BTreeMap::new(),
-            log_ends: VecDeque::new(),
+            commits: VecDeque::new(),
             next_sweep_ms: 0,
         }
     }
@@ -141,7 +163,7 @@ impl ProducerMemory {
     ) -> Result<(), PartitionError> {
         // With the id of another user, a client could otherwise keep that user's share in use.
         if let Some(active) = self.active.get_mut(&producer.id).filter(|it| it.charge.owner() == owner) {
-            active.written_ms = now_ms;
+            (active.written_ms, active.offset) = (now_ms, log.log_end());
             return Ok(());
         }
         let has_room = self.active_counts.room(owner, *class, PRODUCERS_KEPT) > 0;
@@ -161,8 +183,8 @@ impl ProducerMemory {
             )));
         };
         self.active_counts.charge(owner, 1);
-        if let Some(replaced) = self.active.insert(producer.id, ActiveProducer { charge, written_ms: now_ms })
-        {
+        let active = ActiveProducer { charge, written_ms: now_ms, offset: log.log_end() };
+        if let Some(replaced) = self.active.insert(producer.id, active) {
             self.active_counts.refund(replaced.charge.owner(), 1);
         }
         Ok(())
@@ -198,7 +220,13 @@ impl ProducerMemory {
     }
 
     /// Ends the charges of producers that have become idle. Call it regularly.
-    pub(in crate::partition) fn sweep(&mut self, pools: &ProducerPools, log: &Log, now_ms: i64) {
+    pub(in crate::partition) fn sweep(
+        &mut self,
+        pools: &ProducerPools,
+        log: &Log,
+        high_watermark: Offset,
+        now_ms: i64,
+    ) {
         self.update(pools, log);
         if now_ms < self.next_sweep_ms {
             return;
@@ -206,24 +234,33 @@ impl ProducerMemory {
         self.next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
         self.update_aborted(pools, log, None);
         self.active.retain(|id, active| {
+            if (high_watermark..log.log_end()).contains(&active.offset) {
+                active.written_ms = now_ms;
+            }
             let is_active = now_ms - active.written_ms < RETRIES_MS || log.is_in_transaction(*id);
             if !is_active {
                 self.active_counts.refund(active.charge.owner(), 1);
             }
             is_active
         });
-        if self.log_ends.back().is_none_or(|(_, end)| *end != log.log_end()) {
-            self.log_ends.push_back((now_ms, log.log_end()));
+        if self.commits.back().is_none_or(|(_, end)| *end != high_watermark) {
+            self.commits.push_back((now_ms, high_watermark));
         }
-        while self.log_ends.get(1).is_some_and(|(at_ms, _)| now_ms - at_ms >= RETRIES_MS) {
-            self.log_ends.pop_front();
+        while self.commits.get(1).is_some_and(|(at_ms, _)| now_ms - at_ms >= RETRIES_MS) {
+            self.commits.pop_front();
         }
     }
 
-    /// Returns the offset below which all batches are older than [`RETRIES_MS`].
+    /// Returns the offset below which all batches were committed at least [`RETRIES_MS`] ago.
     pub(in crate::partition) fn idle_below(&self, now_ms: i64) -> Offset {
-        let oldest = self.log_ends.front().filter(|(at_ms, _)| now_ms - at_ms >= RETRIES_MS);
+        let oldest = self.commits.front().filter(|(at_ms, _)| now_ms - at_ms >= RETRIES_MS);
         oldest.map_or(Offset(0), |(_, end)| *end)
+    }
+
+    /// Returns a lower bound for the time since a batch was committed, up to [`RETRIES_MS`].
+    pub(in crate::partition) fn committed_for_ms(&self, offset: Offset, now_ms: i64) -> i64 {
+        let commit = self.commits.iter().find(|(_, end)| offset < *end);
+        commit.map_or(0, |(at_ms, _)| (now_ms - at_ms).min(RETRIES_MS))
     }
 }
 
@@ -264,7 +301,7 @@ mod tests {
         assert!(admit(&partition, "mallory", 100_000).is_err(), "the producer of another user is not free");
         let mut state = partition.lock();
         let Running { log, producers, .. } = state.running().unwrap();
-        producers.sweep(&partition.services.producers, log, RETRIES_MS);
+        producers.sweep(&partition.services.producers, log, log.log_end(), RETRIES_MS);
         drop(state);
         assert_eq!(partition.services.producers.active.used(), 0);
         assert_eq!(admit(&partition, "mallory", 100_001), Ok(()));
@@ -302,7 +339,7 @@ mod tests {
         let mut state = partition.lock();
         let Running { log, producers, .. } = state.running().unwrap();
         log.reset(log.log_end()).unwrap();
-        producers.sweep(pools, log, 0);
+        producers.sweep(pools, log, log.log_end(), 0);
         assert_eq!((pools.aborted.used(), pools.admit_transaction(&user("mallory"))), (0, Ok(())));
     }
 }

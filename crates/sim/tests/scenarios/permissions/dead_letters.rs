@@ -2,7 +2,10 @@
 
 use access::{AclBinding, Operation, Permission, ResourceType};
 use http::Method;
-use http_api::users::{Password, SetPasswordRequest};
+use http_api::{
+    query::HistoryQuery,
+    users::{Password, SetPasswordRequest},
+};
 use kafka_wire::{
     ErrorCode,
     messages::{SaslAuthenticateRequest, SaslHandshakeRequest},
@@ -111,6 +114,11 @@ fn a_configured_topic_pauses_with_its_owner_until_another_user_sets_it() {
         configure_topic_as(&broker, "bob").await;
         assert_eq!(dead_letters(&broker, 1).await[0]["value"], "salary");
         assert!(find_topic(cluster, "dlq.own").await.is_some());
+        // The author of a topic is also the owner whose share contains it.
+        let kind = Some("TOPIC_CREATED".to_owned());
+        let query = HistoryQuery { topic: Some("dlq.own".to_owned()), kind, ..HistoryQuery::default() };
+        let author = cluster.call(api::history(&query)).await.remove(0).author;
+        assert!(author.starts_with("User:bob at ") && author.ends_with(" via broker 101"), "{author}");
     });
 }
 

@@ -1,0 +1,26 @@
+//! Jobs that stand for records of a delay topic which the broker cannot read.
+
+use common::Offset;
+
+/// The position of unread records. It is stored as the id of their job, and the topic keeps them as
+/// long as that job exists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UnreadRecords {
+    /// The partition of the delay topic.
+    pub partition: i32,
+    /// The first offset.
+    pub first: Offset,
+}
+
+impl UnreadRecords {
+    /// Returns the id of the job.
+    pub fn job_id(self) -> String {
+        format!("unread-{}-{}", self.partition, self.first)
+    }
+
+    /// Parses the id of such a job. The queue appends `~NUMBER` to an id that is in use.
+    pub fn from_job_id(id: &str) -> Option<Self> {
+        let (partition, first) = id.strip_prefix("unread-")?.split('~').next()?.split_once('-')?;
+        Some(Self { partition: partition.parse().ok()?, first: Offset(first.parse().ok()?) })
+    }
+}
