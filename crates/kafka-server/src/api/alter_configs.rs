@@ -51,5 +51,5 @@ async fn alter(
         Some(value) => Ok((config.name.clone(), value.clone())),
         None => Err(missing_value(&config.name)),
     });
-    context.set_configs(&target, configs.collect::<Result<_, _>>()?, validate_only).await
+    context.set_configs(&target, configs.collect::<Result<_, _>>()?, |_| true, validate_only).await
 }

@@ -56,7 +56,8 @@ async fn alter(
     for change in &resource.configs {
         apply(&mut configs, target.setting(&change.name)?, change)?;
     }
-    context.set_configs(&target, configs, validate_only).await
+    let is_named = |name: &str| resource.configs.iter().any(|change| change.name.as_str() == name);
+    context.set_configs(&target, configs, is_named, validate_only).await
 }
 
 /// Applies one change. Operations use Kafka's codes (`AlterConfigOp.OpType`).

@@ -283,11 +283,13 @@ impl Server {
 }
 
 impl RequestContext {
-    /// Replaces the settings of a resource. With `validate_only`, it only checks them.
+    /// Replaces the settings of a resource. `is_named` tells which of them the request contains.
+    /// With `validate_only`, it only checks them.
     pub(crate) async fn set_configs(
         &self,
         resource: &ConfigResource,
         new: Configs,
+        is_named: impl Fn(&str) -> bool,
         validate_only: bool,
     ) -> Result<(), Refusal> {
         self.server.image.read(|state| resource.validate(&new, state))?;
@@ -295,7 +297,10 @@ impl RequestContext {
         let removed = own.keys().filter(|name| !new.contains_key(*name));
         let mut configs: BTreeMap<String, Option<String>> =
             removed.map(|name| (name.clone(), None)).collect();
-        let changed = new.iter().filter(|(name, value)| own.get(*name) != Some(value));
+        // A user takes over the dead letters of a group by setting the same topic again.
+        let takes_over =
+            |name: &str| name == group_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name() && is_named(name);
+        let changed = new.iter().filter(|(name, value)| own.get(*name) != Some(value) || takes_over(name));
         configs.extend(changed.map(|(name, value)| (name.clone(), Some(value.clone()))));
         let is_registered = |id: &BrokerId| self.server.image.read(|state| state.broker(*id).is_some());
         if let ConfigResource::Brokers(Some(id)) = resource
