@@ -35,7 +35,7 @@ impl Partition {
     /// # Errors
     /// Returns [`PartitionError::Refused`] if the producer is fenced or its last transaction is
     /// still ending, [`PartitionError::NothingAppended`] if the client exceeds its
-    /// [share](super::producer_memory), and [`PartitionError::NotLeader`].
+    /// share of producers, and [`PartitionError::NotLeader`].
     pub fn transaction_guard(
         &self,
         producer: ProducerStamp,
