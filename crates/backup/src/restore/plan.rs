@@ -158,7 +158,11 @@ impl RestorePlan {
                     plan.conflicts.extend((!is_same).then(conflict));
                 }
                 Some(_) if options.resume => {
-                    plan.warnings.push(format!("topic `{name}` is writable and is left unchanged"));
+                    plan.warnings.push(format!(
+                        "topic `{name}` is writable and is left unchanged; if it has not been restored, get \
+                         its records with `--topic {} --as NAME`",
+                        topic.name
+                    ));
                     continue;
                 }
                 Some(_) if name == JOBS_TOPIC => {
