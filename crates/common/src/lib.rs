@@ -57,7 +57,9 @@ pub use ids::{
     MetadataVersion, NodeId, PartitionEpoch, PartitionId, QuorumId, Revision, SessionId, Term, TopicId,
 };
 pub use listener::{Listener, ListenerName, SecurityProtocol};
-pub use model::{Broker, BrokerStatus, MinInsyncReplicas, Partition, Reassignment, TierPointer, Topic};
+pub use model::{
+    Broker, BrokerStatus, MinInsyncReplicas, Partition, Reassignment, TierPointer, TierRecovery, Topic,
+};
 pub use mutant::Mutant;
 pub use node_name::{ClusterMember, NodeName};
 pub use offset::Offset;

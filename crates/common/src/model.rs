@@ -64,6 +64,10 @@ pub struct Partition {
     /// The records in object storage, if the topic uses tiered storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier: Option<Box<TierPointer>>,
+    /// Set from a recovery of the metadata until the next change of `tier`, if records that are on
+    /// no disk may have been copied to object storage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier_recovery: Option<Box<TierRecovery>>,
     /// The first leader epoch after the topic was deleted and restored. Producers may have
     /// restarted their sequence numbers since the batches of earlier epochs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -98,6 +102,18 @@ impl TierPointer {
     pub fn has_objects(&self) -> bool {
         !self.manifest.is_nil()
     }
+}
+
+/// Identifies the manifests that may have been published after a recovered copy of the metadata.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TierRecovery {
+    /// The leader epoch in the copy.
+    pub first_epoch: LeaderEpoch,
+    /// The leader epoch that the recovery assigned.
+    pub end_epoch: LeaderEpoch,
+    /// The highest start of the local logs during the recovery. `null` if a log was not found.
+    pub log_start: Option<Offset>,
 }
 
 /// An ongoing reassignment. The new replicas copy the data, then `target` replaces the partition's

@@ -111,6 +111,10 @@ pub(crate) fn topic(topic: &Topic) -> u64 {
 /// The hash of a partition.
 pub(crate) fn partition(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_restoration(topic_id, partition);
+    let digest = partition.tier_recovery.as_ref().map_or(digest, |recovery| {
+        let epochs = Digest::new(14).word(digest).int(recovery.first_epoch.0).int(recovery.end_epoch.0);
+        epochs.int(recovery.log_start.map_or(-1, |start| start.0)).finish()
+    });
     // Hash this field only if it is set, to match older builds without restored topics.
     partition.restored_in.map_or(digest, |epoch| Digest::new(12).word(digest).int(epoch.0).finish())
 }

@@ -13,10 +13,11 @@ use std::{
 use access::scram::ScramCredential;
 use common::{
     Broker, BrokerEpoch, BrokerId, BrokerStatus, IncarnationId, LeaderEpoch, MetadataVersion, Offset,
-    Partition, PartitionEpoch, PartitionId, Topic, TopicId, TopicName, limits::PARTITIONS_PER_TOPIC_MAX,
+    Partition, PartitionEpoch, PartitionId, TierRecovery, Topic, TopicId, TopicName,
+    limits::PARTITIONS_PER_TOPIC_MAX,
 };
 use serde::{Deserialize, Serialize};
-use settings::broker_config::LOG_CLEANUP_PAUSED;
+use settings::{TopicConfig, broker_config::LOG_CLEANUP_PAUSED};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
@@ -32,6 +33,9 @@ const NEVER_MS: u64 = 253_370_764_800_000;
 
 /// The margin added to a partition's highest known epochs.
 const EPOCH_STEP: i32 = 100_000;
+
+/// The topic setting that deletes all records in object storage.
+const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
 
 /// Whether the metadata was recovered between two of its versions.
 pub fn is_recovered_between(earlier: MetadataVersion, later: MetadataVersion) -> bool {
@@ -93,6 +97,9 @@ pub struct RecoveredMetadata {
     pub unknown_topics: BTreeSet<(TopicName, TopicId)>,
     /// The topics that are deleted in the copy, but were restored after it. They do not expire.
     pub restored_topics: Vec<(TopicName, TopicId)>,
+    /// The topics whose `remote.log.delete.on.disable` was reset. Tiered storage is disabled in the
+    /// copy, but may have been enabled again after it.
+    pub kept_tiers: Vec<TopicName>,
 }
 
 impl RecoveredMetadata {
@@ -161,6 +168,9 @@ impl State {
         }
         let mut missing_logs = Vec::new();
         let outdated_logs = self.topics().flat_map(|topic| outdated_logs(topic, &logs)).collect();
+        let deleted = self.deleted_topics.iter().map(|deleted| &deleted.topic);
+        let kept_tiers = self.topics().chain(deleted).filter(|topic| deletes_tier(topic));
+        let kept_tiers = kept_tiers.map(|topic| topic.topic_name.clone()).collect();
         let topics: Vec<Arc<Topic>> = self.topics().cloned().collect();
         for topic in topics {
             let topic = recover_topic(&topic, &mut logs, &mut missing_logs);
@@ -185,6 +195,7 @@ impl State {
             outdated_logs,
             unknown_topics,
             restored_topics,
+            kept_tiers,
         })
     }
 
@@ -311,7 +322,30 @@ fn recover_topic(
         }
         partitions.push(recover_partition(partition, &found));
     }
-    Arc::new(Topic { partitions, ..topic.clone() })
+    let mut recovered = Topic { partitions, ..topic.clone() };
+    if deletes_tier(topic) {
+        recovered.configs.remove(DELETE_ON_DISABLE);
+    }
+    Arc::new(recovered)
+}
+
+fn deletes_tier(topic: &Topic) -> bool {
+    TopicConfig::new(&topic.configs).deletes_tier()
+}
+
+/// Returns `None` if the copy's tier and the local logs leave no gap.
+fn tier_recovery(
+    partition: &Partition,
+    logs: &[(BrokerId, &StoredLog)],
+    end_epoch: LeaderEpoch,
+) -> Option<TierRecovery> {
+    let has_all_logs = partition.replicas.iter().all(|id| logs.iter().any(|(broker, _)| broker == id));
+    let log_start = logs.iter().map(|(_, log)| log.log_start).max().filter(|_| has_all_logs);
+    let copied_end = partition.tier.as_ref().map_or(Offset(0), |pointer| pointer.end);
+    // The copy can itself follow a recovery whose manifests were not found yet.
+    let first_epoch = partition.tier_recovery.as_ref().map_or(partition.leader_epoch, |it| it.first_epoch);
+    let may_have_gap = log_start.is_none_or(|start| start > copied_end);
+    may_have_gap.then_some(TierRecovery { first_epoch, end_epoch, log_start })
 }
 
 /// Returns the partitions of a topic, including those that were added after the copy and have logs.
@@ -339,10 +373,12 @@ fn with_new_partitions(topic: &Topic, logs: &LogsByPartition<'_>) -> Vec<Partiti
 fn recover_partition(partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> Partition {
     let known_epochs = logs.iter().flat_map(|(_, log)| [log.last_epoch, log.leads_in]).flatten();
     let leader_epoch = known_epochs.fold(partition.leader_epoch, LeaderEpoch::max);
+    let leader_epoch = LeaderEpoch(leader_epoch.0.saturating_add(EPOCH_STEP));
     let best = best_log(&partition, logs);
     let mut recovered = Partition {
         leader: None,
-        leader_epoch: LeaderEpoch(leader_epoch.0.saturating_add(EPOCH_STEP)),
+        leader_epoch,
+        tier_recovery: tier_recovery(&partition, logs, leader_epoch).map(Box::new),
         partition_epoch: PartitionEpoch(partition.partition_epoch.0.saturating_add(EPOCH_STEP)),
         reassignment: None,
         ..partition

@@ -6,7 +6,7 @@
 //! ```
 
 use bytes::Bytes;
-use common::{LeaderEpoch, Offset};
+use common::{LeaderEpoch, Offset, TierPointer};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -24,6 +24,10 @@ pub struct TierManifest {
     /// The id in the manifest's name. It reveals a manifest that was put in the place of another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     id: Option<Uuid>,
+    /// The first offset that was not deleted, if it is inside the first object. Only a recovery
+    /// reads it, because the pointer has it too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) start: Option<Offset>,
     pub(crate) objects: Vec<TierObject>,
 }
 
@@ -78,11 +82,12 @@ pub struct TierRetention {
 impl TierManifest {
     /// Creates a manifest that lists these objects.
     pub const fn new(objects: Vec<TierObject>) -> Self {
-        Self { format: FORMAT, id: None, objects }
+        Self { format: FORMAT, id: None, start: None, objects }
     }
 
-    pub(crate) fn with_id(self, id: Uuid) -> Self {
-        Self { id: Some(id), ..self }
+    pub(crate) fn with_pointer(self, pointer: &TierPointer) -> Self {
+        let is_trimmed = self.objects.first().is_some_and(|first| first.start < pointer.start);
+        Self { id: Some(pointer.manifest), start: is_trimmed.then_some(pointer.start), ..self }
     }
 
     /// Like [`parse`](Self::parse), but also refuses a manifest with another id.

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use common::{Offset, TierPointer};
+use common::{LeaderEpoch, Offset, TierPointer, TierRecovery};
 use object_storage::StorageError;
 
 use crate::{LocalLog, PointerStore, TierError, TierWriter, manifest::TierManifest, names::ObjectName};
@@ -15,11 +15,24 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// if the metadata points to a manifest that was replaced, or if it has records that are in
     /// neither the published manifest nor the local log. `log` is the range of the local log.
     ///
+    /// A tier without objects adopts only a manifest that `recovery` covers. All others are
+    /// unpublished or obsolete, and can have records that were deleted or compacted since.
+    ///
     /// Call this before [`remove_orphans`](Self::remove_orphans), which would delete the objects.
     ///
     /// # Errors
     /// Returns [`TierError`].
-    pub async fn recover_pointer(&mut self, log: &Range<Offset>) -> Result<(), TierError> {
+    pub async fn recover_pointer(
+        &mut self,
+        log: &Range<Offset>,
+        recovery: Option<TierRecovery>,
+    ) -> Result<(), TierError> {
+        let epochs = match recovery {
+            _ if self.pointer.is_some_and(|known| known.has_objects()) => LeaderEpoch(0)..self.leader_epoch,
+            // Without objects, the log start advances only if all earlier records are deleted.
+            Some(it) if it.log_start.is_none_or(|start| log.start <= start) => it.first_epoch..it.end_epoch,
+            _ => return Ok(()),
+        };
         match self.manifest().await {
             // Without a gap, the local log has all records that were copied later.
             Ok(_) if self.pointer.is_some_and(|known| log.start <= known.end) => return Ok(()),
@@ -30,7 +43,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let listed = self.storage().list(&self.partition.directory()).await?;
         let names: BTreeSet<String> = listed.into_iter().map(|object| object.name).collect();
         for name in &names {
-            let earlier = ObjectName::parse(name).filter(|name| name.leader_epoch < self.leader_epoch);
+            let earlier = ObjectName::parse(name).filter(|name| epochs.contains(&name.leader_epoch));
             let Some(ObjectName { start: None, leader_epoch: manifest_epoch, id: manifest, .. }) = earlier
             else {
                 continue;
@@ -44,11 +57,12 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             }
             let (Some(first), Some(last)) = (found.objects.first(), found.objects.last()) else { continue };
             let (end, end_epoch) = (last.end, last.last_epoch);
+            let start = found.start.unwrap_or(first.start);
             let (is_needed, start) = match self.pointer {
-                Some(known) => (known.end <= end, known.start.max(first.start)),
-                None => (first.start < log.start, first.start),
+                Some(known) => (known.end <= end, known.start.max(start)),
+                None => (start < log.start, start),
             };
-            // Of two manifests with the same end, the later one has fewer objects.
+            // Of two manifests with the same end, the later one has fewer records.
             let is_newest = newest.is_none_or(|newest| (newest.end, newest.start) < (end, start));
             // The local log must be contiguous with the copied records.
             if is_needed && is_newest && (log.start..=log.end).contains(&end) {

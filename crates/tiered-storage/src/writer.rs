@@ -304,7 +304,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
 
     async fn write_manifest(&self, pointer: &TierPointer, objects: Vec<TierObject>) -> Result<(), TierError> {
         let name = self.partition.manifest(pointer);
-        let bytes = TierManifest::new(objects).with_id(pointer.manifest).encode();
+        let bytes = TierManifest::new(objects).with_pointer(pointer).encode();
         self.storage().put(&name, bytes.clone()).await?;
         if self.storage().get(&name).await? != bytes {
             self.discard([name.clone()]).await;

@@ -13,7 +13,7 @@ use std::{
 
 use bytes::Bytes;
 use commit_log::AbortedTransaction;
-use common::{LeaderEpoch, Offset, PartitionId, TierPointer, TopicId, TopicName};
+use common::{LeaderEpoch, Offset, PartitionId, TierPointer, TierRecovery, TopicId, TopicName};
 use object_storage::{Fault, ObjectStorage, SimulatedStorage};
 use record_batch::{BatchBuilder, ProducerId};
 use runtime::Tasks;
@@ -32,6 +32,10 @@ const END: i64 = 30;
 
 /// The number of records in the log.
 const LOG_END: i64 = 40;
+
+/// A recovery that has lost the pointers of the first leader.
+const RECOVERY: TierRecovery =
+    TierRecovery { first_epoch: LeaderEpoch(1), end_epoch: LeaderEpoch(2), log_start: Some(Offset(15)) };
 
 fn batch(offset: i64) -> Vec<u8> {
     let mut builder = BatchBuilder::default().leader_epoch(LeaderEpoch(1));
@@ -512,10 +516,48 @@ async fn records_that_the_metadata_does_not_mention_are_found_again() {
         fixture.quorum.0.lock().unwrap().1 = known;
 
         let mut next = fixture.elect();
-        next.recover_pointer(&(Offset(15)..Offset(LOG_END))).await.unwrap();
+        next.recover_pointer(&(Offset(15)..Offset(LOG_END)), Some(RECOVERY)).await.unwrap();
         assert_eq!(next.remove_orphans().await, Ok(0));
         assert_eq!(fixture.pointer().map(|pointer| (pointer.start.0, pointer.end.0)), Some((0, 20)));
         fixture.check().await;
+    }
+}
+
+/// Tiered storage was disabled, the log was trimmed, and tiered storage is enabled again.
+#[tokio::test(start_paused = true)]
+async fn an_unpublished_manifest_does_not_revive_deleted_records() {
+    let before_the_upload =
+        TierRecovery { first_epoch: LeaderEpoch(0), end_epoch: LeaderEpoch(1), ..RECOVERY };
+    let before_the_trim = TierRecovery { log_start: Some(Offset(5)), ..RECOVERY };
+    let from_a_later_copy =
+        TierRecovery { first_epoch: LeaderEpoch(2), end_epoch: LeaderEpoch(3), ..RECOVERY };
+    for recovery in [None, Some(before_the_upload), Some(before_the_trim), Some(from_a_later_copy)] {
+        for known in [None, Some(TierPointer::empty(Offset(5)))] {
+            let fixture = Fixture::new();
+            fixture.quorum.0.lock().unwrap().1 = known;
+            let mut former = fixture.elect();
+            fixture.elect();
+            assert!(former.copy(Offset(5), Offset(20), 5_000).await.is_err());
+            let mut next = fixture.elect();
+            next.recover_pointer(&(Offset(15)..Offset(LOG_END)), recovery).await.unwrap();
+            assert_eq!(fixture.pointer(), known, "{recovery:?}");
+            assert_eq!(next.remove_orphans().await, Ok(2));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_that_were_trimmed_after_the_recovered_copy_stay_deleted() {
+    for has_pointer in [false, true] {
+        let fixture = Fixture::new();
+        let mut writer = fixture.elect();
+        writer.copy(Offset(0), Offset(10), 5_000).await.unwrap();
+        let known = fixture.pointer().filter(|_| has_pointer);
+        writer.delete_before(Offset(7)).await.unwrap();
+        writer.copy(Offset(7), Offset(20), 5_000).await.unwrap();
+        fixture.quorum.0.lock().unwrap().1 = known;
+        fixture.elect().recover_pointer(&(Offset(15)..Offset(LOG_END)), Some(RECOVERY)).await.unwrap();
+        assert_eq!(fixture.pointer(), writer.pointer);
     }
 }
 
@@ -526,7 +568,7 @@ async fn records_are_found_again_if_the_metadata_only_has_their_start() {
     fixture.elect().copy(Offset(0), Offset(20), 5_000).await.unwrap();
     fixture.quorum.0.lock().unwrap().1 = Some(TierPointer::empty(Offset(5)));
     let mut next = fixture.elect();
-    next.recover_pointer(&(Offset(15)..Offset(LOG_END))).await.unwrap();
+    next.recover_pointer(&(Offset(15)..Offset(LOG_END)), Some(RECOVERY)).await.unwrap();
     assert_eq!(next.remove_orphans().await, Ok(0));
     assert_eq!(fixture.pointer().map(|pointer| (pointer.start.0, pointer.end.0)), Some((5, 20)));
     fixture.check().await;
@@ -542,7 +584,7 @@ async fn incomplete_manifests_are_not_recovered() {
     let object = fixture.storage.names().into_iter().find(is_log_object).unwrap();
     assert!(fixture.storage.lose(&object));
     let mut next = fixture.elect();
-    next.recover_pointer(&(Offset(15)..Offset(LOG_END))).await.unwrap();
+    next.recover_pointer(&(Offset(15)..Offset(LOG_END)), Some(RECOVERY)).await.unwrap();
     assert_eq!(fixture.pointer(), None);
 }
 
@@ -567,7 +609,7 @@ async fn unpublished_records_that_the_log_still_has_are_not_recovered() {
     fixture.elect().copy(Offset(0), Offset(20), 5_000).await.unwrap();
     fixture.quorum.0.lock().unwrap().1 = None;
     let mut next = fixture.elect();
-    next.recover_pointer(&(Offset(0)..Offset(LOG_END))).await.unwrap();
+    next.recover_pointer(&(Offset(0)..Offset(LOG_END)), Some(RECOVERY)).await.unwrap();
     assert_eq!(fixture.pointer(), None);
     assert_eq!(next.remove_orphans().await, Ok(2));
 }

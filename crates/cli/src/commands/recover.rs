@@ -182,6 +182,12 @@ impl RecoverArgs {
                 "mirror `{name}` is stopped, because its state may be outdated; continue with `dmq mirror start {name}`"
             );
         }
+        for name in &recovered.kept_tiers {
+            say!(
+                "topic `{name}` keeps any records in object storage, because tiered storage may have been \
+                 enabled again; delete them with `dmq topic config {name} -c remote.log.delete.on.disable=true`"
+            );
+        }
         warn_of_outdated_copy(&recovered.state);
         if self.dry_run {
             return Ok(());

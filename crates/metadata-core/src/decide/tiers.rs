@@ -49,6 +49,7 @@ pub(super) fn publish(state: &State, sender: BrokerId, epoch: BrokerEpoch, chang
     }
     let after = Partition {
         tier: Some(Box::new(*next)),
+        tier_recovery: None,
         partition_epoch: partition.partition_epoch.next(),
         ..partition.clone()
     };

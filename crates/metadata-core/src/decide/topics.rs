@@ -460,6 +460,7 @@ fn partitions_from(
             eligible_leader_replicas: Vec::new(),
             reassignment: None,
             tier: None,
+            tier_recovery: None,
             restored_in: None,
         };
         let (leader_epoch, partition_epoch) = (full.leader_epoch, full.partition_epoch);

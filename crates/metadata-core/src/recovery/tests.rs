@@ -211,3 +211,40 @@ fn a_partition_without_the_log_of_an_in_sync_replica_is_reported() {
         assert_eq!(recovered.outdated_logs.len(), outdated, "{holder}, {epoch}");
     }
 }
+
+#[test]
+fn manifests_are_searched_only_if_the_logs_may_lack_records() {
+    let recover = |state: State, starts: &[i64]| {
+        let brokers = (1..).zip(starts).map(|(id, start)| {
+            let mut found = broker(id, &[(0, 6, 90)]);
+            found.logs[0].log_start = Offset(*start);
+            found
+        });
+        state.recover(MetadataVersion(9), 0, &brokers.collect::<Vec<_>>()).unwrap().state
+    };
+    let search = |state: State| {
+        let partition = &state.topic("orders").unwrap().partitions[0];
+        let recovery = partition.tier_recovery.as_deref()?;
+        assert_eq!(recovery.end_epoch, partition.leader_epoch);
+        Some((recovery.first_epoch.0, recovery.log_start))
+    };
+    assert_eq!(search(recover(copy(), &[0, 0])), None);
+    assert_eq!(search(recover(copy(), &[10, 20])), Some((4, Some(Offset(20)))));
+    assert_eq!(search(recover(copy(), &[0])), Some((4, None)), "a replica has not responded");
+    assert_eq!(search(recover(recover(copy(), &[20, 20]), &[20, 20])), Some((4, Some(Offset(20)))));
+}
+
+#[test]
+fn a_tier_that_is_disabled_in_the_copy_is_not_deleted() {
+    for is_enabled in [false, true] {
+        let mut state = copy();
+        let mut topic = Topic::clone(state.topic("orders").unwrap());
+        topic.configs.insert("remote.storage.enable".to_owned(), is_enabled.to_string());
+        topic.configs.insert(DELETE_ON_DISABLE.to_owned(), "true".to_owned());
+        state.evolve(MetadataVersion(9), &Event::TopicCreated { topic: Arc::new(topic) });
+        let recovered = state.recover(MetadataVersion(9), 0, &[]).unwrap();
+        let configs = &recovered.state.topic("orders").unwrap().configs;
+        assert_eq!(configs.contains_key(DELETE_ON_DISABLE), is_enabled);
+        assert_eq!(recovered.kept_tiers.is_empty(), is_enabled);
+    }
+}

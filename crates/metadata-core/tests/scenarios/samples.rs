@@ -93,6 +93,7 @@ fn partition(id: i32, leader: Option<i32>, isr: &[i32]) -> Partition {
         eligible_leader_replicas: Vec::new(),
         reassignment: None,
         tier: None,
+        tier_recovery: None,
         restored_in: None,
     }
 }

@@ -320,6 +320,39 @@ async fn a_recovery_finds_a_running_quorum_at_its_previous_address() {
     assert!(exit == 3 && output.contains("the quorum is still available"), "{output}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tier_that_is_newer_than_the_copy_keeps_exactly_its_records() {
+    let store = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        (spec.nodes, spec.brokers) = (1, 1);
+        spec.settings.push(format!("remote.storage.url={}", store.path().display()));
+        spec.settings.push("log.retention.check.interval.ms=200".to_owned());
+    })
+    .await;
+    let mut own = SmallCluster { shell: Shell::new(&mut cluster), cluster, recovered_node: None };
+    own.run("topic create orders -p 1 -c remote.log.delete.on.disable=true").await;
+    let copy = own.copy_database().await;
+    produce(&own.shell, "orders", "trimmed\nkept\n").await;
+    own.run("topic config orders -c remote.storage.enable=true -c local.retention.ms=1").await;
+    wait_until("the records leave the disk", DEADLINE, async || {
+        let logs = own.stored_logs().await.logs;
+        logs.iter().any(|log| log.topic_name.as_str() == "orders" && log.log_start.0 == 2)
+    })
+    .await;
+    let partition = kafka_client::TopicPartition::new("orders", common::PartitionId(0));
+    client(&own.cluster).delete_records(&partition, common::Offset(1)).await.unwrap();
+    own.stop().await;
+    fs::remove_file(own.cluster.directory().join(BROKER).join("metadata-snapshot")).unwrap();
+
+    let output = own.recover(&copy).await;
+    own.wait_for_output("consume orders", "kept\n").await;
+    assert_eq!(run(&own.shell, &["consume", "orders"]).await.stdout, "kept\n");
+    assert!(output.contains("`orders` keeps any records in object storage"), "{output}");
+    let topic = own.cluster.client().call(&api::topic("orders")).await.unwrap();
+    assert!(!topic.configs.contains_key("remote.log.delete.on.disable"));
+    assert_eq!(topic.partitions[0].tier_recovery, None);
+}
+
 /// Returns a source with one record in `orders`, and a cluster whose mirror `old` has copied it.
 async fn start_mirror() -> (SmallCluster, SmallCluster) {
     let (source, own) = (SmallCluster::start().await, SmallCluster::start().await);

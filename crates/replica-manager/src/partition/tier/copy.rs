@@ -3,11 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_link::{controller_link::ControllerLink, image::SharedImage};
-use common::{BackOff, BrokerId, LeaderEpoch, MetadataVersion, TierPointer};
+use common::{BackOff, BrokerId, LeaderEpoch, TierPointer};
 use futures_util::{StreamExt as _, stream};
 use http_api::tiers::PublishTierRequest;
 use metadata_client::{CallError, MetadataClient, api};
-use metadata_core::{command::TierChange, recovery::is_recovered_between};
+use metadata_core::command::TierChange;
 use object_storage::{ObjectStorage, StorageError};
 use runtime::{TaskKind, Tasks, blocking, budget::memory_headroom};
 use tiered_storage::{PointerStore, PublishError, TierError, TierReader, TierWriter};
@@ -234,14 +234,6 @@ async fn expire(
     Ok(has_records)
 }
 
-/// Whether the store can have a newer manifest that was once published. Without a recovery of the
-/// metadata, all manifests of an empty tier are unpublished or deleted. They may contain records
-/// that were deleted or compacted since.
-fn may_lack_pointer(pointer: Option<TierPointer>, version: MetadataVersion) -> bool {
-    pointer.as_ref().is_some_and(TierPointer::has_objects)
-        || is_recovered_between(MetadataVersion(0), version)
-}
-
 /// Checks that the store has the manifest. If it is lost, only a deletion that a client has
 /// requested changes the pointer.
 async fn check_pointer(
@@ -250,8 +242,8 @@ async fn check_pointer(
     is_clean: bool,
 ) -> Result<(), TierError> {
     let checked = async {
-        if !is_clean && may_lack_pointer(writer.pointer, writer.pointers.storage.image.version()) {
-            writer.recover_pointer(&plan.log).await?;
+        if !is_clean {
+            writer.recover_pointer(&plan.log, plan.recovery).await?;
         }
         writer.check_manifest().await
     };

@@ -4,7 +4,7 @@ use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use commit_log::{AbortedTransaction, Log, LogError, ReadPlan, RetentionOptions};
-use common::{LeaderEpoch, Offset};
+use common::{LeaderEpoch, Offset, TierRecovery};
 use runtime::blocking;
 use tiered_storage::{LocalLog, OBJECT_BYTES, TierError, TierRetention};
 
@@ -23,6 +23,7 @@ const READ_BYTES: usize = 1 << 20;
 pub(in crate::partition) struct TierPlan {
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) tier: TierRange,
+    pub(super) recovery: Option<TierRecovery>,
     /// The offsets in the local log.
     pub(super) log: Range<Offset>,
     /// Whether the local log continues the copied records. Otherwise nothing is copied or deleted.
@@ -79,6 +80,7 @@ impl Partition {
             return None;
         }
         let config = Arc::clone(&state.desired.config);
+        let recovery = state.desired.metadata.partition.tier_recovery.as_deref().copied();
         // The object store may end up holding the only copy of the records.
         let has_disk = state.data_dir_failure.is_none();
         let running = state.running().ok()?;
@@ -109,6 +111,7 @@ impl Partition {
         Some(TierPlan {
             leader_epoch,
             tier,
+            recovery,
             limit,
             is_continued,
             is_overdue,
