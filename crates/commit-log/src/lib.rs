@@ -36,9 +36,10 @@ pub use error::{Damage, DiskError, Fence, LogError};
 pub use log::{
     AgeCheck, AgeCheckResult, AppendedBatch, CheckpointJob, CheckpointResult, CleanMarkRemoval,
     CleanMarkRemoved, CompactionJob, CompactionOptions, CompactionStep, DurableOffset, FileRange, FillError,
-    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, Log, LogStartJob, Origin, ReadPlan,
-    ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch, ReplicaError, RetentionOptions, ScrubJob,
-    ScrubResult, SwapJob, TimestampMatch, TimestampQuery, TimestampSpec, TransactionGuard, TransactionMarker,
+    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, Log, LogStartJob, Origin, ProducerSnapshot,
+    ReadPlan, ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch, ReplicaError, RetentionOptions,
+    ScrubJob, ScrubResult, SwapJob, TimestampMatch, TimestampQuery, TimestampSpec, TransactionGuard,
+    TransactionMarker,
 };
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};

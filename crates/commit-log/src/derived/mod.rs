@@ -90,6 +90,11 @@ impl DerivedState {
         }
     }
 
+    /// Returns the state with which an empty log at `start` recognizes retries of earlier batches.
+    pub(crate) fn producers_below(&self, start: Offset) -> Self {
+        Self { producers: self.producers.below(start), ..Self::default() }
+    }
+
     /// Removes state that only concerns records below `start`, the new log start offset.
     pub(crate) fn advance_start(&mut self, start: Offset) {
         self.epochs.advance_start(start);

@@ -556,14 +556,23 @@ impl Producers {
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let entries = read_all(reader, |reader| Some((ProducerId(reader.i64()?), Entry::decode(reader)?)))?;
-        let entries: BTreeMap<ProducerId, Entry> = entries.into_iter().collect();
+        Some(Self::from_entries(entries.into_iter().collect()))
+    }
+
+    /// Returns the producers with only their batches below `end`, and without transactions.
+    pub(super) fn below(&self, end: Offset) -> Self {
+        let entries = self.entries.iter().filter_map(|(id, entry)| Some((*id, entry.below(end)?)));
+        Self::from_entries(entries.collect())
+    }
+
+    fn from_entries(entries: BTreeMap<ProducerId, Entry>) -> Self {
         let mut requests: BTreeMap<i16, BTreeMap<Offset, ProducerId>> = BTreeMap::new();
         for (id, entry) in entries.iter().filter(|(id, _)| id.is_of_request()) {
             if let Some(RequestProducer { source, offset }) = entry.as_request() {
                 requests.entry(source).or_default().insert(offset, *id);
             }
         }
-        Some(Self { entries, requests })
+        Self { entries, requests }
     }
 }
 
@@ -577,6 +586,14 @@ impl Entry {
             batches: VecDeque::with_capacity(BATCHES_MAX),
             idle_ms: None,
         }
+    }
+
+    fn below(&self, end: Offset) -> Option<Self> {
+        let batches = self.batches.iter().filter(|batch| batch.last_offset < end);
+        let batches: VecDeque<_> = batches.take(BATCHES_MAX).copied().collect();
+        let last_timestamp_ms = batches.back()?.timestamp_ms;
+        // The last marker can be above `end`, where it may still be truncated.
+        Some(Self { coordinator_epoch: -1, open: None, last_timestamp_ms, batches, ..*self })
     }
 
     fn open_transaction(&self, producer: ProducerId) -> Option<OpenTransaction> {

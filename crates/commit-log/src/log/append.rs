@@ -203,7 +203,7 @@ impl Log {
             batches.push((BatchSummary::of(&batch)?, records.slice_ref(batch.bytes())));
         }
         if let Some(start) = begins_at {
-            self.reset(start)?;
+            self.reset_keeping_producers(start)?;
         }
         self.guards.invalidate();
         self.begin_changes()?;

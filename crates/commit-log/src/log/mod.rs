@@ -7,6 +7,7 @@
 //! - `append`, `read`, `truncate`: the basic operations.
 //! - `transactional`, `transaction_guards`: transactional batches and markers on the leader.
 //! - `eviction`: frees the memory of producers.
+//! - `producer_snapshot`: passes producers to a new replica.
 //! - `flush`, `recovery_point`, `clean_mark`: durability.
 //! - `open`, `salvage`, `read_only`: recovery after a crash.
 //! - `retention`, `log_start`, `deleted_files`: delete old records.
@@ -23,6 +24,7 @@ mod index_rebuild;
 mod log_start;
 mod open;
 mod positions;
+mod producer_snapshot;
 mod ranges;
 mod read;
 mod read_only;
@@ -48,6 +50,7 @@ pub use index_rebuild::{IndexRebuildJob, RebuiltIndex};
 pub use log_start::LogStartJob;
 pub use open::RecoveryReport;
 pub use positions::DurableOffset;
+pub use producer_snapshot::ProducerSnapshot;
 pub use read::{FileRange, ReadPlan, ReadResult, TimestampMatch, TimestampQuery, TimestampSpec};
 pub use recovery_point::{CheckpointJob, CheckpointResult};
 pub use repair::{FillError, FillJob, FilledRange};

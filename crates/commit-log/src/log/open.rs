@@ -152,6 +152,14 @@ impl LogRecovery {
         if self.checkpoint.state == State::Emptying {
             self.remove_segments(std::mem::take(&mut segment_files).into_iter())?;
             self.report = RecoveryReport::default();
+            // The interrupted reset may not have stored the state with which the log begins.
+            let start = self.checkpoint.log_start;
+            write_snapshot(
+                &self.files,
+                &self.dir.join(file_name(start, "snapshot")),
+                &self.checkpoint.derived,
+            )?;
+            self.snapshots.push(start);
         }
         self.find_recovery_point(segment_files.keys().next().copied())?;
         self.recover_segments(&segment_files)?;

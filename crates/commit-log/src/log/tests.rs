@@ -11,6 +11,7 @@ mod damage;
 mod golden;
 mod inspect;
 mod model;
+mod producer_snapshot;
 mod repair;
 mod segment_age;
 mod segment_swap;

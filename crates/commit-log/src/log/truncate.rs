@@ -14,7 +14,7 @@ use super::{
     Log, positions::Positions, read::with_index, recovery_point::Snapshots, unapplied::UnappliedLoss,
 };
 use crate::{
-    checkpoint::{State, decode_derived, encode_derived, read_snapshot},
+    checkpoint::{State, decode_derived, encode_derived, read_snapshot, write_snapshot},
     derived::{BatchSummary, DerivedState},
     error::{DiskError, IndexError, LogError},
     segment::{Segment, file_name},
@@ -77,13 +77,15 @@ impl Log {
         Ok(end)
     }
 
-    /// Removes all records and restarts the log at `start`. Followers do this when they fall too
-    /// far behind the leader.
+    /// Removes all records and producers, and restarts the log at `start`.
     pub fn reset(&mut self, start: Offset) -> Result<(), LogError> {
+        self.reset_with_state(start, DerivedState::default())
+    }
+
+    pub(super) fn reset_with_state(&mut self, start: Offset, derived: DerivedState) -> Result<(), LogError> {
         self.finish_swap()?;
         self.begin_changes()?;
         self.guards.clear();
-        let derived = DerivedState::default();
         self.truncate_cleaned(start)?;
         self.cancel_jobs();
         self.truncating_to = Some(start);
@@ -113,6 +115,12 @@ impl Log {
         self.tail.restart(start);
         self.roll(start)?;
         self.snapshots = Snapshots::default();
+        if self.derived.producers.len() > 0 {
+            // A later truncation cannot derive these producers from batches.
+            let path = self.dir.join(file_name(start, "snapshot"));
+            self.fence_on_error(|| write_snapshot(&self.files, &path, &encode_derived(&self.derived)))?;
+            self.snapshots = Snapshots::stored(vec![start]);
+        }
         self.fence_on_error(|| {
             self.sync_dir()?;
             self.context.checkpoint.write(|next| next.state = State::Open)

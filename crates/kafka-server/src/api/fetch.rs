@@ -353,7 +353,7 @@ impl Fetch {
                     Ok(partition) => self
                         .read_partition(&partition, requested, readable, &mut result)
                         .await
-                        .map_err(|error| self.failed_partition(requested.partition, &error)),
+                        .map_err(|error| self.failed_partition(&partition, requested, &error, &mut result)),
                     Err(code) => Err(FetchedPartition::failed(requested.partition, code)),
                 };
                 result.urgent |= fetched.is_err();
@@ -402,11 +402,25 @@ impl Fetch {
     }
 
     /// Returns the response for a partition that cannot be read. If a follower's fetch offset is
-    /// not in the log, the response contains the offset at which it can resume.
-    fn failed_partition(&self, partition: i32, error: &PartitionError) -> FetchedPartition {
-        let mut failed = FetchedPartition::failed(partition, errors::from_partition_error(error));
-        if let (Some(_), PartitionError::OffsetOutOfRange { range, .. }) = (self.follower, error) {
+    /// not in the log, the response contains the offset at which it can resume, and the producer
+    /// snapshot for that offset in place of records. A full response has neither, so the follower
+    /// retries.
+    fn failed_partition(
+        &self,
+        partition: &Partition,
+        requested: &FetchPartition,
+        error: &PartitionError,
+        result: &mut FetchResult,
+    ) -> FetchedPartition {
+        let mut failed = FetchedPartition::failed(requested.partition, errors::from_partition_error(error));
+        let epoch = LeaderEpoch(requested.current_leader_epoch);
+        if let (Some(_), PartitionError::OffsetOutOfRange { range, .. }) = (self.follower, error)
+            && result.bytes <= result.bytes_max
+            && let Ok(snapshot) = partition.producer_snapshot(epoch, range.start)
+        {
             failed.data.log_start_offset = range.start.0;
+            result.bytes += snapshot.len();
+            failed.records.push(snapshot);
         }
         failed
     }

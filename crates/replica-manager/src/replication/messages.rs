@@ -25,7 +25,7 @@ pub(super) struct RequestedPartition {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PartitionResponse {
-    /// A result for the replica, with the fetched records.
+    /// A result for the replica, with the fetched records or the producer snapshot.
     Fetched(LeaderResponse, bytes::Bytes),
     /// An error. The fetch may succeed later, for example after a metadata change.
     Refused(ErrorCode),
@@ -84,6 +84,8 @@ pub(super) fn partition_responses(
 
 fn interpret(data: PartitionData) -> PartitionResponse {
     let log_start = Offset(data.log_start_offset);
+    // Received records are always in one piece.
+    let records = data.records.bytes().cloned().unwrap_or_default();
     match data.error_code {
         ErrorCode::NONE if data.diverging_epoch.epoch >= 0 => {
             let end = EpochEnd {
@@ -94,12 +96,10 @@ fn interpret(data: PartitionData) -> PartitionResponse {
         }
         ErrorCode::NONE => {
             let high_watermark = Offset(data.high_watermark);
-            // Received records are always in one piece.
-            let records = data.records.bytes().cloned().unwrap_or_default();
             PartitionResponse::Fetched(LeaderResponse::Records { high_watermark, log_start }, records)
         }
         ErrorCode::OFFSET_OUT_OF_RANGE if log_start.0 >= 0 => {
-            PartitionResponse::Fetched(LeaderResponse::OutOfRange { log_start }, bytes::Bytes::new())
+            PartitionResponse::Fetched(LeaderResponse::OutOfRange { log_start }, records)
         }
         error => PartitionResponse::Refused(error),
     }

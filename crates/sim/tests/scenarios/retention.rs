@@ -1,7 +1,7 @@
 //! Safeguards that keep retention and compaction from removing records.
 
 use http_api::{CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
-use metadata_client::{HttpClient, api};
+use metadata_client::{HttpClient, HttpRequest, api};
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
@@ -270,6 +270,31 @@ fn writes_during_a_jump_back_survive_the_correction() {
         assert!(has_all_records(&broker, "orders").await);
         let group: Value = broker.get("/api/v1/groups/g").await.json().unwrap();
         assert_eq!(group["offsets"][0]["offset"], 2, "{group}");
+    });
+}
+
+#[test]
+fn a_new_replica_recognizes_the_retry_of_an_expired_record() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &FREQUENT_CHECKS).await;
+        cluster.start_brokers(&[102, 103], &FREQUENT_CHECKS).await;
+        fill(&broker, "orders", &[("retention.ms", "1000")]).await;
+        reassign(cluster, "orders", &[101]).await;
+        let write = async || {
+            let url = format!("{}/api/v1/topics/orders/records", broker.url());
+            let mut request = HttpRequest::post_json(url, &json!({"records": [{"value": "v"}]}));
+            let key = uuid::Uuid::from_u128(1).to_string().parse().unwrap();
+            request.headers.push((http::HeaderName::from_static("idempotency-key"), key));
+            let written: Value = HttpClient::default().send(request).await.unwrap().json().unwrap();
+            assert_eq!(written[0]["offset"], 3, "{written}");
+        };
+        write().await;
+        let path = "/api/v1/topics/orders/partitions/0/records?offset=3";
+        eventually("the record expires", async || broker.get(path).await.status == 416).await;
+        for replica in [102, 103] {
+            reassign(cluster, "orders", &[replica]).await;
+            write().await;
+        }
     });
 }
 

@@ -111,7 +111,7 @@ impl Partition {
             event = "partition.renewed", partition = %self.name(), log_end = %end,
             "the leader has compacted records that this replica lacks; fetching all records again",
         );
-        let emptied = log.reset(log_start);
+        let emptied = log.reset_keeping_producers(log_start);
         follower.on_truncate(&LogView(log));
         self.finish_change(state, emptied)?;
         Ok(Some(FetchOutcome::Progress))

@@ -77,7 +77,7 @@ impl Partition {
         else {
             return;
         };
-        let emptied = log.reset(log.log_start());
+        let emptied = log.reset_keeping_producers(log.log_start());
         follower.on_truncate(&LogView(log));
         *rebuilding = false;
         match self.finish_change(state, emptied) {

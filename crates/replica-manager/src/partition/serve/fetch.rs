@@ -275,6 +275,19 @@ impl Partition {
 }
 
 impl Partition {
+    /// Returns the encoded producers for a follower that restarts its log at `start`.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`] if the leader epoch has changed, or the log is not open.
+    pub fn producer_snapshot(&self, epoch: LeaderEpoch, start: Offset) -> Result<Bytes, PartitionError> {
+        let mut state = self.lock_in_same_revision();
+        let Running { log, replica, .. } = state.running()?;
+        replica.check_epoch(Some(epoch))?;
+        let snapshot = log.producer_snapshot(start);
+        drop(state);
+        Ok(snapshot.encode())
+    }
+
     /// Whether the topic throttles this broker's replication traffic to followers.
     fn is_throttled_here(&self, state: &PartitionState) -> bool {
         let me = self.services.settings.broker_id;

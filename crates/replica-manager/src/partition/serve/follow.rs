@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commit_log::LogError;
+use commit_log::{LogError, ProducerSnapshot};
 use common::{BrokerId, Offset};
 use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
 use settings::broker_config;
@@ -92,6 +92,8 @@ impl Partition {
     }
 
     /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
+    /// With [`LeaderResponse::OutOfRange`], `records` is the leader's
+    /// [producer snapshot](Self::producer_snapshot).
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -101,6 +103,7 @@ impl Partition {
         response: &LeaderResponse,
         records: &Bytes,
     ) -> Result<FetchOutcome, PartitionError> {
+        let producers = leader_producers(response, records)?;
         let mut state = self.lock();
         if let Some(outcome) = self.rebuild_if_overtaken(&mut state, position, response, records)? {
             return Ok(outcome);
@@ -141,7 +144,7 @@ impl Partition {
                 (Ok(()), FetchOutcome::Progress)
             }
             LogAction::Truncate { to } => (log.truncate(to).map(drop), FetchOutcome::Progress),
-            LogAction::Reset { to } => (log.reset(to), FetchOutcome::Progress),
+            LogAction::Reset { to } => (log.reset_with_producers(to, &producers), FetchOutcome::Progress),
             LogAction::CommittedLost { to } => (Ok(()), FetchOutcome::CommittedLost { to }),
             LogAction::Ignore => (Ok(()), FetchOutcome::NoProgress),
         };
@@ -178,6 +181,12 @@ impl Partition {
             }
         }
     }
+}
+
+fn leader_producers(response: &LeaderResponse, bytes: &[u8]) -> Result<ProducerSnapshot, PartitionError> {
+    let LeaderResponse::OutOfRange { .. } = response else { return Ok(ProducerSnapshot::default()) };
+    ProducerSnapshot::decode(bytes)
+        .ok_or_else(|| PartitionError::Storage("the leader's producer snapshot is damaged".to_owned()))
 }
 
 #[cfg(test)]

@@ -516,7 +516,8 @@ async fn followers_and_new_replicas_skip_only_records_that_are_in_their_store() 
     let other_store = TierReader::new(SimulatedStorage::new().into(), &Tasks::new(), 0);
     let configs = [("remote.storage.enable".to_owned(), "true".to_owned())].into();
     let deleted = LeaderResponse::Records { high_watermark: log_start, log_start };
-    for response in [deleted, LeaderResponse::OutOfRange { log_start }] {
+    for (response, records) in [(deleted, records), (LeaderResponse::OutOfRange { log_start }, Bytes::new())]
+    {
         for (reader, expected) in [(&writer.reader, END), (&other_store, 0)] {
             let replicas = [BrokerId(2), ME];
             let follower = testing::partition(&SimDisk::new(), &configs, &[], &replicas, &replicas);
