@@ -70,6 +70,8 @@ struct PartitionCopy {
     last_epoch: Option<LeaderEpoch>,
     /// The local log start offset.
     log_start: Offset,
+    /// The offset at which the current fetches began.
+    fetched_from: Offset,
     /// Whether the next import must advance the log start offset.
     moves_start: bool,
     /// The number of consecutive errors.
@@ -245,6 +247,8 @@ impl Copier {
         let batches = take_request(&mut copy.queue);
         let bytes = batches.as_ref().map_or(0, |batches| batches.records.len());
         let start = std::mem::take(&mut copy.moves_start).then_some(copy.log_start);
+        // The first batch can contain deleted records. A protected copy cannot remove them later.
+        let start = start.or_else(|| (copy.end == Offset(0)).then_some(copy.fetched_from));
         let import = PartitionImport {
             clients: self.clients.clone(),
             partition: partition.clone(),
@@ -282,6 +286,7 @@ impl Copier {
             StepResult::Located(Ok(located)) => {
                 let Located { target, end, last_epoch, position } = located;
                 (copy.target, copy.end, copy.last_epoch) = (Some(target), end, last_epoch);
+                copy.fetched_from = position;
                 if end > Offset(0) && position > end {
                     let missing =
                         MissingRecords { partition: partition.partition, start: end, end: position };
@@ -363,6 +368,7 @@ impl PartitionCopy {
             end: Offset(0),
             last_epoch: None,
             log_start: Offset(0),
+            fetched_from: Offset(0),
             moves_start: false,
             failures: 0,
             rejects_records: false,

@@ -93,7 +93,8 @@ pub(crate) async fn import(
     };
     let (records, memory) = read?;
     let (own, end, bytes) = (Arc::clone(&replica), query.end, records.len());
-    let mut log_end = blocking::run(move || own.import(end, &records)).await.map_err(problem)?;
+    let import = move || own.import(end, &own.trim_first_import(end, start, records));
+    let mut log_end = blocking::run(import).await.map_err(problem)?;
     drop(memory);
     if let Some(earlier) = required_commit(end, log_end, bytes) {
         await_commit(&replica, earlier).await.map_err(problem)?;

@@ -353,6 +353,20 @@ async fn a_tier_that_is_newer_than_the_copy_keeps_exactly_its_records() {
     assert_eq!(topic.partitions[0].tier_recovery, None);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_protected_mirror_lacks_the_deleted_records_of_its_first_batch() {
+    let (source, own) = (SmallCluster::start().await, SmallCluster::start().await);
+    source.run("topic create orders -p 1").await;
+    produce(&source.shell, "orders", "trimmed\nkept\n").await;
+    let partition = kafka_client::TopicPartition::new("orders", common::PartitionId(0));
+    client(&source.cluster).delete_records(&partition, common::Offset(1)).await.unwrap();
+    source.run("topic config orders -c deletion.protection=true").await;
+    own.run(&format!("mirror start old --from {}", addresses(&source.cluster))).await;
+    own.wait_for_output("consume orders", "kept\n").await;
+    own.run("mirror promote old --quiet 1s").await;
+    assert_eq!(run(&own.shell, &["consume", "orders"]).await.stdout, "kept\n");
+}
+
 /// Returns a source with one record in `orders`, and a cluster whose mirror `old` has copied it.
 async fn start_mirror() -> (SmallCluster, SmallCluster) {
     let (source, own) = (SmallCluster::start().await, SmallCluster::start().await);

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commit_log::{RejectedBatch, TransactionMarker, TransactionVersion};
 use common::{LeaderEpoch, Offset};
-use record_batch::{Batch, BatchBuilder, BatchHeader, InvalidBatch, TransactionResult};
+use record_batch::{
+    Batch, BatchBuilder, CompactedBatchBuilder, InvalidBatch, TransactionResult, buffer_bytes_max,
+    encode_without_records,
+};
 
 use crate::partition::{Partition, PartitionError, options::retention_limits, state::PartitionState};
 
@@ -34,6 +37,15 @@ impl Partition {
         let end = log.log_end();
         self.handle_append(&mut state);
         Ok(end)
+    }
+
+    /// Removes the records below `start` from the first batch that a protected topic imports. The
+    /// source has deleted them, and the protection would keep them after the import. Blocks.
+    pub fn trim_first_import(&self, end: Offset, start: Offset, records: Bytes) -> Bytes {
+        if end > Offset(0) || !self.lock().desired.config.deletion_protection {
+            return records;
+        }
+        trim_first_batch(&records, start).unwrap_or(records)
     }
 
     /// Returns the leader epoch of the last record.
@@ -107,12 +119,10 @@ impl Partition {
         if start <= expired_end.max(log.log_start()) {
             return Ok(start);
         }
-        // The source's log can begin inside the first batch, whose earlier records are deleted.
+        // The start can skip the offsets before the first record.
         let first = log.plan_read(log.log_start(), leader.high_watermark(), 1)?.read()?;
-        let first = first.pieces.first().and_then(|batch| BatchHeader::parse(batch).ok());
-        let is_first_start =
-            first.is_some_and(|it| log.log_start() <= it.base_offset && start <= it.last_offset());
-        Ok(if is_first_start { start } else { expired_end })
+        let removes_nothing = first_record_offset(&first.pieces.concat()).is_some_and(|first| start <= first);
+        Ok(if removes_nothing { start } else { expired_end })
     }
 
     /// Sets the start offset of an imported log, which may fall inside its first batch. All records
@@ -140,6 +150,37 @@ impl Partition {
         drop(state);
         job.map_or(Ok(0), |job| self.advance_log_start(job)).map(drop)
     }
+}
+
+/// Returns the offset of the first record, or the end of the first batch if it is empty.
+fn first_record_offset(records: &[u8]) -> Option<Offset> {
+    let (batch, _) = Batch::split_first(records).ok()?;
+    let mut stream = batch.stream(buffer_bytes_max()).ok()?;
+    let first = stream.next().transpose().ok()?;
+    Some(first.map_or_else(|| batch.header().next_offset(), |record| record.offset))
+}
+
+/// Returns `None` unless the first batch is readable and spans `start`.
+fn trim_first_batch(records: &[u8], start: Offset) -> Option<Bytes> {
+    let (batch, rest) = Batch::split_first(records).ok()?;
+    let header = batch.header();
+    batch.check_crc().ok()?;
+    header.check_offsets().ok()?;
+    if start <= header.base_offset || header.last_offset() < start {
+        return None;
+    }
+    let (mut builder, mut is_empty) = (CompactedBatchBuilder::new(header, None).ok()?, true);
+    let mut stream = batch.stream(buffer_bytes_max()).ok()?;
+    while let Some(record) = stream.next_with_bytes() {
+        let (record, bytes) = record.ok()?;
+        if record.offset >= start {
+            builder.keep(&record, bytes).ok()?;
+            is_empty = false;
+        }
+    }
+    let mut trimmed = if is_empty { encode_without_records(header).ok()? } else { builder.build().ok()? };
+    trimmed.extend_from_slice(rest);
+    Some(trimmed.into())
 }
 
 /// Returns the batches that begin at `end` or later.
@@ -221,16 +262,19 @@ mod tests {
     }
 
     #[test]
-    fn a_protected_copy_can_begin_inside_its_first_batch_once() {
+    fn a_protected_copy_begins_inside_its_first_batch_only_at_the_start_of_its_source() {
         let settings = [("read.only", "true"), ("deletion.protection", "true"), ("retention.ms", "-1")];
         let partition = leader(&SimDisk::new(), &settings);
         let mut builder = BatchBuilder::default().leader_epoch(LeaderEpoch(0));
         for _ in 0..10 {
             builder.record(1_000, None, Some(b"value"));
         }
-        partition.import(Offset(0), &builder.build(Offset(20)).unwrap().into()).unwrap();
+        let records = builder.build(Offset(20)).unwrap().into();
+        partition.import(Offset(0), &partition.trim_first_import(Offset(0), Offset(25), records)).unwrap();
         while partition.flush() {}
-        assert!(partition.allowed_import_start(Offset(30)).unwrap() <= Offset(20));
+        for start in [26, 30] {
+            assert!(partition.allowed_import_start(Offset(start)).unwrap() <= Offset(20));
+        }
         assert_eq!(partition.set_import_start(Offset(25)), Ok(()));
         assert_eq!(partition.allowed_import_start(Offset(27)), Ok(Offset(25)));
     }
