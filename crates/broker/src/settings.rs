@@ -12,8 +12,8 @@ use cluster_link::{
 };
 use commit_log::disk::{Disk, RealDisk};
 use common::{
-    BrokerId, ClusterId, ClusterMember, DirectoryId, DirectoryStamp, Endpoint, IncarnationId, Listener,
-    NodeName, endpoint::plain_host,
+    BrokerCapacity, BrokerId, ClusterId, ClusterMember, DirectoryId, DirectoryStamp, Endpoint, IncarnationId,
+    Listener, NodeName, endpoint::plain_host,
 };
 use coordinator_runtime::TopicOptions;
 use http_api::RegisterBrokerRequest;
@@ -37,6 +37,9 @@ use crate::{
     listeners::{InvalidListeners, kafka_listeners},
     options::Options,
 };
+
+/// The memory of a replica with one segment, including its replication, in bytes.
+const REPLICA_BYTES: usize = 12 << 10;
 
 /// Upper limit for the number of threads of one kind, regardless of the settings. The runtime has
 /// 512 threads for all blocking work.
@@ -323,6 +326,13 @@ impl Settings {
             listeners,
             rack: self.rack.clone(),
             remote_storage: self.tier_storage().is_some(),
+            capacity: Some(BrokerCapacity {
+                memory_bytes: self
+                    .config
+                    .get_within(broker_config::PARTITION_MEMORY_MAX_BYTES, memory_headroom() / 8),
+                replica_bytes: REPLICA_BYTES,
+                user_replicas: self.config.get(broker_config::MAX_USER_REPLICAS),
+            }),
             incarnation_id,
             directory_id: Some(directory_id),
             directory_stamps: directory_stamps.to_vec(),

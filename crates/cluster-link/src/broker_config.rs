@@ -256,6 +256,7 @@ mod tests {
             listeners: Vec::new(),
             rack: None,
             remote_storage: false,
+            capacity: None,
             status: common::BrokerStatus::Online,
         };
         apply(Event::BrokerRegistered { broker: registered });

@@ -23,7 +23,7 @@ use http_api::{
 use metadata_client::{CallError, ControllerDiscovery, HttpClient, api};
 use metadata_core::{
     State,
-    command::{BROKER_KEYS_LEVEL, LISTENERS_LEVEL, TIERED_STORAGE_LEVEL},
+    command::{BROKER_KEYS_LEVEL, LISTENERS_LEVEL, SHARES_LEVEL, TIERED_STORAGE_LEVEL},
 };
 use runtime::{TaskKind, Tasks, blocking, lock::abort_if_poisoned};
 use tokio::{
@@ -344,7 +344,7 @@ impl ControllerLinkTask {
     }
 
     /// Whether this process registered before the feature level was raised. Its registration then
-    /// lacks the key, the listeners or the object store.
+    /// lacks the key, the listeners, the object store or the capacity.
     fn is_registration_outdated(&self, state: &State) -> bool {
         let own = state.broker(self.config.broker_id);
         let Some(own) = own.filter(|broker| broker.incarnation_id == self.registration.incarnation_id) else {
@@ -354,6 +354,7 @@ impl ControllerLinkTask {
         level >= BROKER_KEYS_LEVEL && own.public_key.is_none()
             || level >= LISTENERS_LEVEL && own.listeners.is_empty() && !self.registration.listeners.is_empty()
             || level >= TIERED_STORAGE_LEVEL && own.remote_storage != self.registration.remote_storage
+            || level >= SHARES_LEVEL && own.capacity != self.registration.capacity
     }
 
     /// Applies metadata. Large changes are applied on another thread, so that they do not delay

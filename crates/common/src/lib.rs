@@ -58,7 +58,8 @@ pub use ids::{
 };
 pub use listener::{Listener, ListenerName, SecurityProtocol};
 pub use model::{
-    Broker, BrokerStatus, MinInsyncReplicas, Partition, Reassignment, TierPointer, TierRecovery, Topic,
+    Broker, BrokerCapacity, BrokerStatus, MinInsyncReplicas, Partition, Reassignment, TierPointer,
+    TierRecovery, Topic,
 };
 pub use mutant::Mutant;
 pub use node_name::{ClusterMember, NodeName};

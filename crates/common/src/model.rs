@@ -185,6 +185,18 @@ impl fmt::Display for BrokerStatus {
     }
 }
 
+/// How many topics and replicas a broker can hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokerCapacity {
+    /// Memory for the broker's replicas and for its copy of all topics, in bytes.
+    pub memory_bytes: usize,
+    /// Estimated memory of one replica, in bytes.
+    pub replica_bytes: usize,
+    /// Number of replicas above which only administrators can add partitions.
+    pub user_replicas: usize,
+}
+
 /// A registered broker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -224,6 +236,9 @@ pub struct Broker {
     /// Whether the broker has an object store for tiered topics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub remote_storage: bool,
+    /// The limits on topics and replicas. Without them, the broker accepts any number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<BrokerCapacity>,
     /// Status of the broker.
     pub status: BrokerStatus,
 }

@@ -1,8 +1,8 @@
 //! Brokers: their registration, and the controller's information about them.
 
 use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, DirectoryId, DirectoryStamp, Endpoint,
-    IncarnationId, Listener, MetadataVersion,
+    Broker, BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, DirectoryId,
+    DirectoryStamp, Endpoint, IncarnationId, Listener, MetadataVersion,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -37,6 +37,9 @@ pub struct RegisterBrokerRequest {
     /// reject this field if it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub remote_storage: bool,
+    /// The limits on topics and replicas. Without them, the broker accepts any number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<BrokerCapacity>,
     /// Random ID that identifies this run of the process.
     pub incarnation_id: IncarnationId,
     /// Random id assigned to the data directory when it is created. If it differs from the id in
@@ -56,7 +59,7 @@ impl RegisterBrokerRequest {
     /// Returns the forms of the registration that controllers of earlier versions accept, newest
     /// first.
     pub fn for_earlier_versions(&self) -> [Self; 3] {
-        let without_storage = Self { remote_storage: false, ..self.clone() };
+        let without_storage = Self { remote_storage: false, capacity: None, ..self.clone() };
         let without_listeners = Self { listeners: Vec::new(), ..without_storage.clone() };
         let without_stamps = Self { directory_stamps: Vec::new(), ..without_listeners.clone() };
         [without_storage, without_listeners, without_stamps]
@@ -115,6 +118,9 @@ pub struct BrokerInfo {
     /// Whether the broker has an object store for tiered topics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub remote_storage: bool,
+    /// The limits on topics and replicas. Without them, the broker accepts any number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<BrokerCapacity>,
     /// Status of the broker.
     pub status: BrokerStatus,
     /// Time of the last heartbeat, in Unix milliseconds. Only the controller returns it, and only
@@ -152,6 +158,7 @@ impl BrokerInfo {
             listeners: broker.listeners.clone(),
             rack: broker.rack.clone(),
             remote_storage: broker.remote_storage,
+            capacity: broker.capacity,
             status: broker.status,
             last_heartbeat: None,
             metadata_version: None,
@@ -191,6 +198,7 @@ impl From<BrokerInfo> for Broker {
             listeners: info.listeners,
             rack: info.rack,
             remote_storage: info.remote_storage,
+            capacity: info.capacity,
             status: info.status,
         }
     }
@@ -217,6 +225,7 @@ mod tests {
             json!([{"name": "INTERNAL", "protocol": "PLAINTEXT", "host": "broker-101", "port": 9092}]);
         let mut current = level_4.clone();
         current["remoteStorage"] = json!(true);
+        current["capacity"] = json!({"memoryBytes": 9, "replicaBytes": 1, "userReplicas": 3});
         let request: RegisterBrokerRequest = serde_json::from_value(current.clone()).unwrap();
         assert_eq!(serde_json::to_value(&request).unwrap(), current);
         let earlier: Vec<Value> =

@@ -44,6 +44,7 @@ impl Cluster {
                 listeners: Vec::new(),
                 rack: Some(format!("rack-{}", id % 3)),
                 remote_storage: false,
+                capacity: None,
                 public_key: None,
                 directory_id: None,
                 directory_stamps: Vec::new(),

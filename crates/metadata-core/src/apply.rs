@@ -22,6 +22,7 @@ impl State {
         self.check_level(command)?;
         let (outcome, events) = self.dispatch(sender, index, command)?;
         self.check_shares(sender, &events)?;
+        self.check_capacity(sender, &events)?;
         Ok((outcome, events))
     }
 
@@ -65,11 +66,7 @@ impl State {
             Ok((outcome, events)) => (Ok(outcome), events),
             Err(rejection) => (Err(rejection), Vec::new()),
         };
-        for event in &events {
-            if let Some((object, amounts)) = self.owner_change(event) {
-                self.owners.set(object, &sender.owner, amounts);
-            }
-        }
+        let owners: Vec<_> = events.iter().filter_map(|event| self.owner_change(sender, event)).collect();
         let author: Arc<str> = proposal.author.as_str().into();
         let changes = (0..).zip(events).map(|(seq, event)| Change {
             version: index,
@@ -81,6 +78,9 @@ impl State {
             event: Arc::new(event),
         });
         let changes = changes.collect();
+        for (object, owner) in owners {
+            self.charge_owner(object, &owner);
+        }
         if let Some((request_id, fingerprint)) = request {
             let result = result.clone();
             self.requests.remember(RememberedRequest {

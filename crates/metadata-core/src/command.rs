@@ -17,8 +17,9 @@ use access::{
     users::DecoyKey,
 };
 use common::{
-    BrokerEpoch, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, IncarnationId, LeaderEpoch,
-    Listener, PartitionEpoch, PartitionId, PrincipalName, QuorumId, TierPointer, TopicId, TopicName,
+    BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, IncarnationId,
+    LeaderEpoch, Listener, PartitionEpoch, PartitionId, PrincipalName, QuorumId, TierPointer, TopicId,
+    TopicName,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -229,6 +230,9 @@ pub enum Command {
         /// Whether the broker has an object store, since [`TIERED_STORAGE_LEVEL`].
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         remote_storage: bool,
+        /// The limits on topics and replicas, since [`SHARES_LEVEL`]. `None`: unlimited.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        capacity: Option<BrokerCapacity>,
         /// The id of the data directory. If it differs from that of the previous incarnation, the
         /// broker has lost its data. `None`: unknown.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -392,6 +396,7 @@ impl Command {
     pub fn feature_level(&self) -> u16 {
         match self {
             Self::AlterGroupConfigs { .. } => GROUP_CONFIGS_LEVEL,
+            Self::RegisterBroker { capacity: Some(_), .. } => SHARES_LEVEL,
             Self::PublishTier { .. } | Self::RegisterBroker { remote_storage: true, .. } => {
                 TIERED_STORAGE_LEVEL
             }
@@ -630,6 +635,7 @@ mod tests {
             listeners: Vec::new(),
             rack: None,
             remote_storage: false,
+            capacity: None,
             public_key: None,
             directory_id: None,
             directory_stamps: Vec::new(),

@@ -202,6 +202,9 @@ fn broker_without_listeners(broker: &Broker) -> u64 {
     // Hash the stamp only if there is one. The previous release does not support stamps, and no
     // broker has one while such nodes exist.
     let hash = broker.directory_stamp.map_or(hash, |stamp| hash.bytes(stamp.0.as_bytes()));
+    let hash = broker.capacity.map_or(hash, |it| {
+        hash.word(it.memory_bytes as u64).word(it.replica_bytes as u64).word(it.user_replicas as u64)
+    });
     let (directory, lost) = (broker.directory_id, broker.disk_lost_at);
     if directory.is_none() && lost.is_none() && broker.public_key.is_none() {
         return hash.finish();

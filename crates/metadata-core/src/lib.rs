@@ -46,5 +46,6 @@ pub use sender::{Allowance, Sender};
 pub use sessions::BrokerSessions;
 pub use snapshot::Record;
 pub use state::{
-    AccessControl, BrokerConfigs, DeletedTopic, DeletedTopics, GroupConfigs, MetadataPool, OwnedObject, State,
+    AccessControl, BrokerConfigs, BrokerPool, DeletedTopic, DeletedTopics, GroupConfigs, MetadataPool,
+    OwnedObject, State,
 };

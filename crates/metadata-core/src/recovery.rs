@@ -258,6 +258,7 @@ fn new_broker(logs: &BrokerLogs) -> Broker {
         listeners: Vec::new(),
         rack: None,
         remote_storage: false,
+        capacity: None,
         status: BrokerStatus::Offline,
     }
 }

@@ -91,6 +91,7 @@ impl Controller {
                 listeners: Vec::new(),
                 rack: None,
                 remote_storage: false,
+                capacity: None,
                 public_key: None,
                 directory_id: None,
                 directory_stamps: Vec::new(),

@@ -65,6 +65,11 @@ impl Shares {
         self.owners.get(owner).copied().unwrap_or(0)
     }
 
+    /// Returns the owners that hold memory.
+    pub fn owners(&self) -> impl Iterator<Item = &Owner> {
+        self.owners.keys()
+    }
+
     /// Returns the owner that holds the most, with its bytes. Takes time linear in the owners.
     pub fn largest(&self) -> Option<(&Owner, usize)> {
         self.owners.iter().map(|(owner, bytes)| (owner, *bytes)).max_by_key(|(_, bytes)| *bytes)

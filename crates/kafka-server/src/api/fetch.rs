@@ -638,6 +638,7 @@ mod tests {
                 listeners,
                 rack: Some("a".to_owned()),
                 remote_storage: false,
+                capacity: None,
                 status: BrokerStatus::Online,
             };
             state.evolve(MetadataVersion(1), &Event::BrokerRegistered { broker });

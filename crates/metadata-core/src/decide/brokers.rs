@@ -46,6 +46,7 @@ pub(super) fn register(state: &State, index: MetadataVersion, command: &Command)
         listeners,
         rack,
         remote_storage,
+        capacity,
         directory_id,
         public_key,
         directory_stamps,
@@ -68,6 +69,7 @@ pub(super) fn register(state: &State, index: MetadataVersion, command: &Command)
         listeners: listeners.clone(),
         rack: rack.clone(),
         remote_storage: *remote_storage,
+        capacity: *capacity,
         status: BrokerStatus::Online,
     };
     replace(state, broker, directory_stamps, *previous_is_gone)
@@ -143,6 +145,7 @@ pub(super) fn expect(state: &State, index: MetadataVersion, command: &Command) -
         listeners: listeners.clone(),
         rack: rack.clone(),
         remote_storage: false,
+        capacity: None,
         status: BrokerStatus::Offline,
     };
     validate(&broker)?;

@@ -70,6 +70,7 @@ fn register(state: &mut State, id: i32) {
         listeners: Vec::new(),
         rack: None,
         remote_storage: false,
+        capacity: None,
         directory_id: Some(common::DirectoryId(Uuid::from_u128(2))),
         public_key: None,
         directory_stamps: Vec::new(),

@@ -36,6 +36,7 @@ impl Cluster {
                 listeners: Vec::new(),
                 rack: None,
                 remote_storage: false,
+                capacity: None,
                 status: BrokerStatus::Online,
             },
         });

@@ -6,6 +6,7 @@
 mod access;
 mod broker_configs;
 mod brokers;
+mod capacity;
 mod deleted_topics;
 mod features;
 mod group_configs;
@@ -22,6 +23,7 @@ use common::{ClusterId, MetadataVersion, QuorumId};
 pub use self::{
     access::AccessControl,
     broker_configs::BrokerConfigs,
+    capacity::BrokerPool,
     deleted_topics::{DeletedTopic, DeletedTopics},
     group_configs::{GroupConfigConflict, GroupConfigs},
     owners::{MetadataPool, OwnedObject},

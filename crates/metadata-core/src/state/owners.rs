@@ -4,7 +4,7 @@
 //! of events, so only the metadata nodes know them. All other objects belong to the cluster.
 
 use common::{
-    CowMap, Topic, TopicId,
+    BrokerId, CowMap, Partition, Topic, TopicId,
     limits::{
         DELETED_PARTITIONS_MAX, DELETED_TOPICS_MAX, GROUPS_WITH_CONFIGS_MAX, PARTITIONS_MAX, TOPICS_MAX,
     },
@@ -12,7 +12,10 @@ use common::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::State;
+use super::{
+    State,
+    capacity::{image_amounts, replica_amounts},
+};
 use crate::{
     Allowance, Event, Rejection, Sender,
     digest::Digest,
@@ -112,11 +115,23 @@ pub(crate) fn deleted_size(topic: &Topic) -> usize {
     topic.partitions.len().max(DELETED_PARTITIONS_MAX / DELETED_TOPICS_MAX)
 }
 
-/// The parts of the pools that an object takes. Deleted topics have none, because they are few
-/// enough to be counted on demand.
-type Amounts = Vec<(MetadataPool, usize)>;
+/// A quantity that is counted for each owner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Resource {
+    /// A pool other than that of deleted topics, which are few enough to be counted on demand.
+    Pool(MetadataPool),
+    /// The memory of topics and partitions in the image of each broker.
+    ImageBytes,
+    /// The memory of large settings of topics in that image.
+    SettingsBytes,
+    /// The replicas on a broker.
+    Replicas(BrokerId),
+}
 
-fn topic_amounts(partitions: usize) -> Amounts {
+/// The resources that an object takes.
+pub(super) type Amounts = Vec<(Resource, usize)>;
+
+fn topic_amounts(partitions: usize) -> Vec<(MetadataPool, usize)> {
     vec![(MetadataPool::Topics, 1), (MetadataPool::Partitions, partitions)]
 }
 
@@ -124,7 +139,7 @@ fn topic_amounts(partitions: usize) -> Amounts {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Owners {
     objects: CowMap<OwnedObject, (Owner, Amounts)>,
-    shares: CowMap<MetadataPool, Shares>,
+    shares: CowMap<Resource, Shares>,
     /// The sum of the digests of all objects with their owners.
     digest: u64,
 }
@@ -144,7 +159,7 @@ impl Owners {
     }
 
     /// Assigns an object to `owner`, or removes it if it has no amounts.
-    pub(crate) fn set(&mut self, object: OwnedObject, owner: &Owner, amounts: Option<Amounts>) {
+    fn set(&mut self, object: OwnedObject, owner: &Owner, amounts: Option<Amounts>) {
         if let Some((former, amounts)) = self.objects.remove(&object) {
             self.digest = self.digest.wrapping_sub(digest(&object, &former));
             self.change_shares(&former, &amounts, Shares::refund);
@@ -157,17 +172,35 @@ impl Owners {
     }
 
     fn change_shares(&mut self, owner: &Owner, amounts: &Amounts, change: fn(&mut Shares, &Owner, usize)) {
-        for (pool, amount) in amounts {
-            let mut shares = self.shares.remove(pool).unwrap_or_default();
+        for (resource, amount) in amounts.iter().filter(|(_, amount)| *amount > 0) {
+            let mut shares = self.shares.remove(resource).unwrap_or_default();
             change(&mut shares, owner, *amount);
-            self.shares.insert(*pool, shares);
+            if shares.used() > 0 {
+                self.shares.insert(*resource, shares);
+            }
         }
     }
 
+    pub(super) fn used(&self, resource: Resource) -> usize {
+        self.shares.get(&resource).map_or(0, Shares::used)
+    }
+
+    pub(super) fn held(&self, owner: &Owner, resource: Resource) -> usize {
+        self.shares.get(&resource).map_or(0, |shares| shares.held(owner))
+    }
+
+    pub(super) fn holders(&self, resource: Resource) -> impl Iterator<Item = &Owner> {
+        self.shares.get(&resource).into_iter().flat_map(Shares::owners)
+    }
+
     /// Returns how much of a pool `owner` is charged for an object.
-    fn held(&self, object: &OwnedObject, owner: &Owner, pool: MetadataPool) -> usize {
+    fn held_for(&self, object: &OwnedObject, owner: &Owner, pool: MetadataPool) -> usize {
         let amounts = self.objects.get(object).filter(|(it, _)| it == owner).map(|(_, amounts)| amounts);
-        amounts.into_iter().flatten().find(|(it, _)| *it == pool).map_or(0, |(_, amount)| *amount)
+        amounts
+            .into_iter()
+            .flatten()
+            .find(|(it, _)| *it == Resource::Pool(pool))
+            .map_or(0, |(_, amount)| *amount)
     }
 }
 
@@ -202,7 +235,7 @@ impl State {
 
     /// Returns the shares of a pool, including that of the cluster.
     pub(crate) fn shares(&self, pool: MetadataPool) -> Shares {
-        let mut shares = self.owners.shares.get(&pool).cloned().unwrap_or_default();
+        let mut shares = self.owners.shares.get(&Resource::Pool(pool)).cloned().unwrap_or_default();
         let total = match pool {
             MetadataPool::Topics => self.topic_count(),
             MetadataPool::Partitions => self.total_partitions(),
@@ -220,32 +253,30 @@ impl State {
 
     /// Checks that the objects which `events` create or enlarge fit into the sender's shares.
     pub(crate) fn check_shares(&self, sender: &Sender, events: &[Event]) -> Result<(), Rejection> {
-        for (object, amounts) in events.iter().filter_map(|event| self.owner_change(event)) {
-            for (pool, amount) in amounts.into_iter().flatten() {
-                let growth = amount.saturating_sub(self.owners.held(&object, &sender.owner, pool));
+        for (object, amounts) in events.iter().filter_map(|event| self.claim(event)) {
+            for (pool, amount) in amounts {
+                let growth = amount.saturating_sub(self.owners.held_for(&object, &sender.owner, pool));
                 pool.check_growth(sender, &self.shares(pool), growth)?;
             }
         }
         Ok(())
     }
 
-    /// Returns the object that an event assigns to its sender, with its new amounts. They are
-    /// `None` if the object ceases to exist. The event must not have been applied yet.
-    pub(crate) fn owner_change(&self, event: &Event) -> Option<(OwnedObject, Option<Amounts>)> {
+    /// Returns the object that an event assigns to its sender, with its new parts of the pools.
+    fn claim(&self, event: &Event) -> Option<(OwnedObject, Vec<(MetadataPool, usize)>)> {
         let (topic_id, amounts) = match event {
-            Event::TopicCreated { topic } => (topic.topic_id, Some(topic_amounts(topic.partitions.len()))),
+            Event::TopicCreated { topic } => (topic.topic_id, topic_amounts(topic.partitions.len())),
             Event::PartitionsAdded { topic_id, partitions, .. } => {
                 let before = self.topic_by_id(*topic_id)?.partitions.len();
-                (*topic_id, Some(topic_amounts(before + partitions.len())))
+                (*topic_id, topic_amounts(before + partitions.len()))
             }
-            Event::TopicDeleted { topic_id, restorable_until_ms, .. } => {
-                (*topic_id, restorable_until_ms.map(|_| Amounts::new()))
+            Event::TopicDeleted { topic_id, .. } | Event::TopicPurged { topic_id, .. } => {
+                (*topic_id, Vec::new())
             }
-            Event::TopicPurged { topic_id, .. } => (*topic_id, None),
             Event::GroupConfigsChanged { group_id, configs }
                 if configs.is_empty() || self.group_configs.get(group_id).is_none() =>
             {
-                let amounts = (!configs.is_empty()).then(|| vec![(MetadataPool::GroupConfigs, 1)]);
+                let amounts = vec![(MetadataPool::GroupConfigs, usize::from(!configs.is_empty()))];
                 return Some((OwnedObject::GroupConfigs(group_id.clone()), amounts));
             }
             _ => return None,
@@ -253,14 +284,50 @@ impl State {
         Some((OwnedObject::Topic(topic_id), amounts))
     }
 
+    /// Returns the object whose size or owner an event changes, with its next owner. The event must
+    /// not have been applied yet.
+    pub(crate) fn owner_change(&self, sender: &Sender, event: &Event) -> Option<(OwnedObject, Owner)> {
+        let resized = match event {
+            Event::TopicConfigsChanged { topic_id, .. } => *topic_id,
+            Event::PartitionsChanged { topic_id, partitions, .. } => {
+                let topic = self.topic_by_id(*topic_id)?;
+                let has_moved = |after: &Partition| {
+                    let before =
+                        usize::try_from(after.id.0).ok().and_then(|index| topic.partitions.get(index));
+                    before.is_none_or(|before| before.replicas != after.replicas)
+                };
+                partitions.iter().any(has_moved).then_some(*topic_id)?
+            }
+            _ => return self.claim(event).map(|(object, _)| (object, sender.owner.clone())),
+        };
+        Some((OwnedObject::Topic(resized), self.owners.of_topic(resized)))
+    }
+
+    /// Charges `owner` for the current size of an object, or forgets an object that is gone.
+    pub(crate) fn charge_owner(&mut self, object: OwnedObject, owner: &Owner) {
+        let amounts = self.measure(&object);
+        self.owners.set(object, owner, amounts);
+    }
+
     /// Assigns an object of a snapshot to its owner. The object must have been restored.
     pub(crate) fn restore_owner(&mut self, object: OwnedObject, owner: &Owner) {
-        let amounts = match &object {
-            OwnedObject::Topic(id) => {
-                self.topic_by_id(*id).map(|topic| topic_amounts(topic.partitions.len())).unwrap_or_default()
-            }
-            OwnedObject::GroupConfigs(_) => vec![(MetadataPool::GroupConfigs, 1)],
-        };
+        let amounts = self.measure(&object).unwrap_or_default();
         self.owners.set(object, owner, Some(amounts));
+    }
+
+    fn measure(&self, object: &OwnedObject) -> Option<Amounts> {
+        match object {
+            OwnedObject::Topic(id) => {
+                let Some(topic) = self.topic_by_id(*id) else {
+                    return self.deleted_topics.get(*id).map(|deleted| image_amounts(&deleted.topic));
+                };
+                let pools = topic_amounts(topic.partitions.len()).into_iter();
+                let pools = pools.map(|(pool, amount)| (Resource::Pool(pool), amount));
+                Some(pools.chain(image_amounts(topic)).chain(replica_amounts(topic)).collect())
+            }
+            OwnedObject::GroupConfigs(id) => {
+                self.group_configs.get(id).map(|_| vec![(Resource::Pool(MetadataPool::GroupConfigs), 1)])
+            }
+        }
     }
 }

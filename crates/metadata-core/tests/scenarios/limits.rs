@@ -3,15 +3,15 @@
 use std::convert::Infallible;
 
 use common::{
-    BrokerEpoch, BrokerId, ClusterId, IncarnationId, LeaderEpoch, MetadataVersion, Offset, PartitionEpoch,
-    PartitionId, TierPointer, TopicId, TopicName,
+    BrokerCapacity, BrokerEpoch, BrokerId, ClusterId, IncarnationId, LeaderEpoch, MetadataVersion, Offset,
+    PartitionEpoch, PartitionId, TierPointer, TopicId, TopicName,
     limits::{
         BROKERS_MAX, DELETED_TOPICS_MAX, ELECTIONS_PER_COMMAND_MAX, GROUPS_WITH_CONFIGS_MAX,
         ISR_CHANGES_PER_COMMAND_MAX, REASSIGNMENTS_PER_COMMAND_MAX,
     },
 };
 use metadata_core::{
-    Allowance, Command, CommandOutcome, MetadataPool, Proposal, Rejection, Sender, State,
+    Allowance, BrokerPool, Command, CommandOutcome, MetadataPool, Proposal, Rejection, Sender, State,
     command::{
         GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove, SHARES_LEVEL, TIERED_STORAGE_LEVEL, TOPIC_RESTORE_LEVEL,
         TierChange,
@@ -36,6 +36,7 @@ fn register(id: usize) -> Command {
         listeners: Vec::new(),
         rack: None,
         remote_storage: false,
+        capacity: None,
         public_key: None,
         directory_id: None,
         directory_stamps: Vec::new(),
@@ -201,7 +202,7 @@ fn no_deleted_topic_makes_room_for_another_while_the_cleanup_is_paused() {
     assert_eq!(state.deleted_topics().len(), DELETED_TOPICS_MAX);
 }
 
-/// A cluster with one broker, whose commands come from ordinary users.
+/// A cluster with one broker, whose commands come from ordinary users and from `admin`.
 struct SharedCluster {
     state: State,
     topics: u128,
@@ -215,9 +216,17 @@ impl SharedCluster {
         Self { state, topics: 0 }
     }
 
+    fn set_capacity(&mut self, broker: usize, memory_bytes: usize, user_replicas: usize) {
+        let mut command = register(broker);
+        if let Command::RegisterBroker { capacity, .. } = &mut command {
+            *capacity = Some(BrokerCapacity { memory_bytes, replica_bytes: 10_000, user_replicas });
+        }
+        apply(&mut self.state, command).unwrap();
+    }
+
     fn send(&mut self, user: &str, command: Command) -> Result<CommandOutcome, Rejection> {
-        let sender =
-            Some(Sender { owner: format!("User:{user}").parse().unwrap(), allowance: Allowance::Share });
+        let allowance = if user == "admin" { Allowance::Reserve } else { Allowance::Share };
+        let sender = Some(Sender { owner: format!("User:{user}").parse().unwrap(), allowance });
         let author = user.to_owned();
         let proposal = Proposal { time_ms: 0, author, principal: None, sender, request_id: None, command };
         self.state.apply(MetadataVersion(self.state.version().0 + 1), &proposal).result
@@ -250,6 +259,9 @@ impl SharedCluster {
         let loaded = State::from_records(self.state.records().map(Ok::<_, Infallible>)).unwrap();
         for pool in MetadataPool::ALL {
             assert_eq!(loaded.pool_usage(pool), self.state.pool_usage(pool), "{pool:?}");
+        }
+        for pool in BrokerPool::ALL {
+            assert_eq!(loaded.broker_pool_usage(pool), self.state.broker_pool_usage(pool), "{pool:?}");
         }
         self.state = loaded;
     }
@@ -316,4 +328,83 @@ fn a_user_leaves_partitions_and_settings_of_groups_for_others() {
     cluster.send("alice", set(8_000, Some("50000"))).unwrap();
     cluster.send("eve", set(8_000, Some("51000"))).unwrap();
     cluster.send("eve", set(0, None)).unwrap();
+}
+
+#[test]
+fn users_share_the_replicas_of_each_broker() {
+    let mut cluster = SharedCluster::new();
+    cluster.set_capacity(1, usize::MAX, 100);
+    let (topic_name, _) = cluster.create("eve", 75).unwrap();
+    assert_eq!(
+        cluster.create("eve", 1).unwrap_err().to_string(),
+        "replicas of partitions in your share of broker 1 (delete topics, or raise `max.user.replicas`): 76 \
+         exceeds the maximum of 75"
+    );
+    cluster.create("alice", 18).unwrap();
+    cluster.create("admin", 1_000).unwrap();
+
+    // A move is never refused, and its replica counts against the owner of the topic.
+    cluster.set_capacity(1, usize::MAX, 10_000);
+    cluster.set_capacity(2, usize::MAX, 0);
+    let replicas = Some(vec![BrokerId(2)]);
+    let moves = vec![ReplicaMove { topic_name, partition: PartitionId(0), replicas }];
+    cluster.send("admin", Command::ReassignPartitions { moves }).unwrap();
+    assert_eq!(value_and_limit(Err(cluster.create("eve", 2).unwrap_err())), (2, 1));
+    cluster.restart();
+}
+
+#[test]
+fn partitions_fit_into_the_memory_of_brokers() {
+    let mut cluster = SharedCluster::new();
+    cluster.set_capacity(1, 4 << 20, usize::MAX);
+    for user in ["eve", "alice", "bob", "admin"] {
+        cluster.create(user, 5).unwrap();
+        let refusal = (0..1_000).find_map(|_| cluster.create(user, 1).err()).unwrap();
+        assert!(BrokerPool::Memory.has_caused(&refusal), "{refusal}");
+    }
+    assert!(cluster.state.broker_pool_usage(BrokerPool::Memory).bytes <= 4 << 20);
+    let alter = |num_partitions, throttled: usize| Command::AlterTopic {
+        topic_name: TopicName::new("eve-1").unwrap(),
+        num_partitions,
+        configs: [(
+            "leader.replication.throttled.replicas".to_owned(),
+            Some(vec!["0:1"; throttled].join(",")),
+        )]
+        .into(),
+        assignments: None,
+        placement_seed: 0,
+    };
+    for growth in [alter(Some(6), 1), alter(None, 1_000)] {
+        assert!(BrokerPool::Memory.has_caused(&cluster.send("eve", growth).unwrap_err()));
+    }
+    cluster.send("eve", alter(None, 1)).unwrap();
+    let internal = Command::CreateTopic {
+        topic_name: TopicName::new("__consumer_offsets").unwrap(),
+        topic_id: TopicId(Uuid::max()),
+        num_partitions: 50,
+        replication_factor: 1,
+        configs: [].into(),
+        assignments: None,
+        placement_seed: 0,
+        internal: true,
+    };
+    apply(&mut cluster.state, internal).unwrap();
+    cluster.set_capacity(1, 8 << 20, usize::MAX);
+    cluster.send("eve", alter(None, 1_000)).unwrap();
+    cluster.restart();
+}
+
+#[test]
+fn deleted_topics_take_memory_until_they_are_purged() {
+    let mut cluster = SharedCluster::new();
+    cluster.set_capacity(1, 4 << 20, usize::MAX);
+    let topic_ids: Vec<_> = (0..500).map_while(|_| cluster.create_and_delete("eve", 100).ok()).collect();
+    assert_eq!(topic_ids.len(), 35);
+    cluster.restart();
+    cluster.create("alice", 100).unwrap();
+    let restore =
+        Command::RestoreTopic { topic_id: topic_ids[0], topic_name: TopicName::new("again").unwrap() };
+    assert!(BrokerPool::Memory.has_caused(&cluster.send("eve", restore).unwrap_err()));
+    cluster.send("admin", Command::PurgeTopics { topic_ids }).unwrap();
+    cluster.create("eve", 100).unwrap();
 }

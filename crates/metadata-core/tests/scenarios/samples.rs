@@ -171,6 +171,7 @@ fn broker() -> Broker {
         listeners: Vec::new(),
         rack: Some("a".to_owned()),
         remote_storage: false,
+        capacity: None,
         status: BrokerStatus::Online,
     }
 }
@@ -258,6 +259,7 @@ fn registered() -> Command {
         listeners: Vec::new(),
         rack: Some("a".to_owned()),
         remote_storage: false,
+        capacity: None,
         directory_id: Some(directory_id()),
         public_key: Some(public_key()),
         directory_stamps: vec![directory_stamp()],
@@ -276,6 +278,7 @@ fn registered_minimal() -> Command {
         listeners: Vec::new(),
         rack: None,
         remote_storage: false,
+        capacity: None,
         directory_id: None,
         public_key: None,
         directory_stamps: Vec::new(),

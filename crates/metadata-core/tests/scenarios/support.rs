@@ -268,6 +268,7 @@ impl Step {
             listeners: self.listeners(state),
             rack: (!self.seed.is_multiple_of(5)).then(|| format!("rack-{}", self.broker % 3)),
             remote_storage: state.feature_level() >= TIERED_STORAGE_LEVEL && self.number.is_multiple_of(2),
+            capacity: None,
             public_key: None,
             directory_id: match self.seed / 5 % 8 {
                 0 => None,

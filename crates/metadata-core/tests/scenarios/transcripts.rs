@@ -199,6 +199,7 @@ impl Transcript {
             listeners: words.listeners(),
             rack: words.value("rack").map(str::to_owned),
             remote_storage: words.0.contains(&"storage"),
+            capacity: None,
             public_key: None,
             directory_id: words.value("disk").map(|disk| DirectoryId(Uuid::from_u128(to_number(disk)))),
             directory_stamps: words.value("stamps").map_or_else(Vec::new, |stamps| {

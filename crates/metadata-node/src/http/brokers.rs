@@ -14,7 +14,9 @@ use http_api::{
 };
 use metadata_core::{
     Command, CommandOutcome, Rejection, State as Metadata,
-    command::{BROKER_KEYS_LEVEL, DIRECTORY_STAMPS_LEVEL, LISTENERS_LEVEL, TIERED_STORAGE_LEVEL},
+    command::{
+        BROKER_KEYS_LEVEL, DIRECTORY_STAMPS_LEVEL, LISTENERS_LEVEL, SHARES_LEVEL, TIERED_STORAGE_LEVEL,
+    },
 };
 use runtime::{Permissions, http::JsonBody};
 use uuid::Uuid;
@@ -88,6 +90,7 @@ pub(super) async fn register(
         listeners: if level >= LISTENERS_LEVEL { request.listeners } else { Vec::new() },
         rack: request.rack,
         remote_storage: request.remote_storage && level >= TIERED_STORAGE_LEVEL,
+        capacity: request.capacity.filter(|_| level >= SHARES_LEVEL),
         directory_id: request.directory_id,
         // Nodes of older releases cannot read the key. The broker registers again after all nodes
         // have been upgraded.

@@ -8,7 +8,7 @@ use std::{
 
 use common::pool::{Charge, Class, Owner, Pool, PoolUsage};
 use metadata_core::{
-    MetadataPool, Rejection, State,
+    BrokerPool, MetadataPool, Rejection, State,
     kv::{KeyValueStore, KvCommand, KvRejection},
 };
 use runtime::budget::{Budget, PoolCollector};
@@ -79,6 +79,9 @@ impl Pools {
 
     /// Counts a rejected metadata change if a full share has caused it.
     pub(super) fn count_rejection(&self, rejection: &Rejection) {
+        if let Some(pool) = BrokerPool::ALL.into_iter().find(|pool| pool.has_caused(rejection)) {
+            self.refusals.add(pool.name(), 1);
+        }
         if let Some(pool) = MetadataPool::ALL.into_iter().find(|pool| pool.has_caused(rejection)) {
             self.refusals.add(pool.name(), 1);
         }
@@ -116,6 +119,13 @@ impl Pools {
         add_kv_pool(SESSIONS_POOL, KeyValueStore::session_usage);
         add_kv_pool("kv_idempotency_keys", KeyValueStore::request_usage);
         add_kv_pool("kv_results", KeyValueStore::result_usage);
+        for pool in BrokerPool::ALL {
+            let (consensus, refusals) = (kv.consensus().clone(), self.refusals.clone());
+            collector.add(pool.name(), move || PoolUsage {
+                refusals: refusals.add(pool.name(), 0),
+                ..consensus.read(|state| state.broker_pool_usage(pool))
+            });
+        }
         for pool in MetadataPool::ALL {
             let (consensus, refusals) = (kv.consensus().clone(), self.refusals.clone());
             collector.add(pool.name(), move || PoolUsage {

@@ -69,6 +69,7 @@ mod tests {
             listeners: Vec::new(),
             rack: None,
             remote_storage: false,
+            capacity: None,
             status: BrokerStatus::Online,
         }
     }

@@ -859,3 +859,21 @@ fn all_operations_are_authorized() {
         }
     });
 }
+
+#[test]
+fn topics_beyond_the_memory_of_a_broker_are_refused() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &["partition.memory.max.bytes=1048576"]).await;
+        for (num_partitions, expected) in [(100, ErrorCode::POLICY_VIOLATION), (10, ErrorCode::NONE)] {
+            let topic = CreatableTopic {
+                name: "wide".into(),
+                num_partitions,
+                replication_factor: 1,
+                ..Default::default()
+            };
+            let request =
+                CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, validate_only: false };
+            assert_eq!(broker.call(7, &request).await.topics[0].error_code, expected);
+        }
+    });
+}

@@ -115,6 +115,7 @@ async fn forged_requests_to_controllers_change_nothing(cluster: &mut Cluster) {
         listeners: Vec::new(),
         rack: None,
         remote_storage: false,
+        capacity: None,
         incarnation_id,
         directory_id: before.directory_id,
         directory_stamps: Vec::new(),

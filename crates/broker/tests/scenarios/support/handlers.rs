@@ -20,7 +20,7 @@ use http_api::{
 };
 use metadata_core::{
     Command, CommandOutcome,
-    command::{BROKER_KEYS_LEVEL, IsrChange, LISTENERS_LEVEL},
+    command::{BROKER_KEYS_LEVEL, IsrChange, LISTENERS_LEVEL, SHARES_LEVEL},
 };
 use uuid::Uuid;
 
@@ -58,6 +58,7 @@ pub(super) fn registration(
         listeners: Vec::new(),
         rack: None,
         remote_storage: false,
+        capacity: None,
         public_key: None,
         directory_id,
         directory_stamps: Vec::new(),
@@ -140,6 +141,7 @@ async fn register(
         incarnation_id,
         directory_id,
         directory_stamps,
+        capacity,
         ..
     } = request;
     let mut command = registration(broker_id, incarnation_id.0, host, port, directory_id, previous_is_gone);
@@ -148,10 +150,12 @@ async fn register(
         listeners: named,
         public_key,
         directory_stamps: stamps,
+        capacity: stored_capacity,
         ..
     } = &mut command
     {
         *port = kafka_port;
+        *stored_capacity = capacity.filter(|_| state.metadata.feature_level() >= SHARES_LEVEL);
         *stamps = if state.stores_stamps { directory_stamps } else { Vec::new() };
         *named = if state.metadata.feature_level() >= LISTENERS_LEVEL { listeners } else { Vec::new() };
         let proof = headers.get(http_api::headers::BROKER_PROOF).unwrap().to_str().unwrap();

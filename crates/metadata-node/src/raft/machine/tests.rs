@@ -36,6 +36,7 @@ fn sample() -> AppliedState {
                 listeners: Vec::new(),
                 rack: Some("r".into()),
                 remote_storage: false,
+                capacity: None,
                 public_key: None,
                 directory_id: None,
                 directory_stamps: Vec::new(),

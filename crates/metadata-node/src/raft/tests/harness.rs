@@ -267,6 +267,7 @@ pub(super) fn proposal(request_id: Uuid) -> Proposal {
             listeners: Vec::new(),
             rack: None,
             remote_storage: false,
+            capacity: None,
             public_key: None,
             directory_id: None,
             directory_stamps: Vec::new(),

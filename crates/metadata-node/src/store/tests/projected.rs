@@ -61,6 +61,7 @@ impl Cluster {
             listeners: Vec::new(),
             rack: (id % 2 == 1).then(|| format!("rack \"{id}\"")),
             remote_storage: false,
+            capacity: None,
             public_key: None,
             directory_id: (id % 2 == 0).then(|| DirectoryId(Uuid::from_u128(self.index.into()))),
             directory_stamps: Vec::new(),

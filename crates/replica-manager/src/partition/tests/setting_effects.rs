@@ -356,6 +356,7 @@ fn register(id: i32) -> Command {
         listeners: Vec::new(),
         rack: None,
         remote_storage: false,
+        capacity: None,
         public_key: None,
         directory_id: None,
         directory_stamps: Vec::new(),

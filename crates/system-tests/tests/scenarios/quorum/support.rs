@@ -204,6 +204,7 @@ impl Quorum {
             listeners: Vec::new(),
             rack: None,
             remote_storage: false,
+            capacity: None,
             incarnation_id,
             directory_id: None,
             directory_stamps: Vec::new(),
