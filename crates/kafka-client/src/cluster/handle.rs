@@ -29,7 +29,10 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
+    connections: Arc<Mutex<BrokerConnections>>,
 }
+
+type BrokerConnections = BTreeMap<BrokerId, Arc<SharedConnection<ClusterError>>>;
 
 #[derive(Debug)]
 struct Inner {
@@ -46,7 +49,6 @@ struct Inner {
     /// The index of the broker to try first when connecting to any broker; it advances each time.
     /// The initial value is random because all clients use the same bootstrap list.
     next_broker: AtomicUsize,
-    connections: Mutex<BTreeMap<BrokerId, Arc<SharedConnection<ClusterError>>>>,
 }
 
 /// Retries an operation for up to `max.block.ms`.
@@ -89,9 +91,14 @@ impl Cluster {
             refresh: SingleFlight::default(),
             any_broker: SharedConnection::default(),
             next_broker: AtomicUsize::new(fastrand::usize(..)),
-            connections: Mutex::default(),
         };
-        Self { inner: Arc::new(inner) }
+        Self { inner: Arc::new(inner), connections: Arc::default() }
+    }
+
+    /// Returns a client with the same metadata, but with its own [connections](Self::connection).
+    #[must_use]
+    pub fn with_own_connections(&self) -> Self {
+        Self { inner: Arc::clone(&self.inner), connections: Arc::default() }
     }
 
     /// The options of this client.
@@ -370,7 +377,7 @@ impl Cluster {
     pub async fn connection(&self, broker: BrokerId) -> Result<Arc<Connection>, ClusterError> {
         let address = self.address(broker)?;
         let shared = {
-            let mut connections = self.inner.connections.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
             connections.entry(broker).or_default().clone()
         };
         let cluster = self.clone();

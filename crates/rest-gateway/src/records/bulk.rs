@@ -72,7 +72,8 @@ pub(super) async fn write(
             checked_at = Instant::now();
         }
         if number.is_multiple_of(ROTATION_RECORDS) {
-            (default_partition, admissions) = (gateway.next_partition(topic), gateway.admissions());
+            default_partition = gateway.next_partition(topic);
+            admissions.renew();
         }
         let pending = match parse(&line) {
             Ok(record) => {

@@ -13,13 +13,12 @@ use axum::http::{HeaderName, HeaderValue, Method};
 use cluster_link::{image::SharedImage, wall_clock::WallClock};
 use common::{
     BrokerId, MetadataVersion, PartitionId, Topic,
-    pool::{Charge, Pool},
+    pool::{Charge, Owner, Pool},
 };
 use futures_util::future::{BoxFuture, join_all};
 use http_api::{ErrorCode, Problem, headers, records::Acks};
 use kafka_client::{
-    Address, Cluster, ClusterOptions, ConnectionOptions, Leader, Producer, ProducerOptions,
-    cluster::LeaderHint,
+    Address, Cluster, ClusterOptions, ConnectionOptions, Leader, Producer, cluster::LeaderHint,
 };
 use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse};
 use replica_manager::partition::Partitions;
@@ -35,8 +34,12 @@ use settings::topic_config::TopicConfig;
 use tokio::time::Instant;
 
 use super::{
-    buffer_share::BufferShare, problems, read::READ_BYTES_MAX, search_budget::SearchBudget,
+    buffer_share::BufferShare,
+    problems,
+    read::READ_BYTES_MAX,
+    search_budget::SearchBudget,
     transactional_producers::TransactionalProducers,
+    user_clients::{UserClient, UserClients},
 };
 use crate::breaker::CircuitBreakers;
 
@@ -62,6 +65,12 @@ const STREAMS_BYTES_MAX: usize = 768 << 20;
 /// The maximum number of pages that are being read and converted for one owner.
 const READS_PER_OWNER_MAX: usize = 64;
 
+/// The maximum number of users with their own Kafka client.
+const USER_CLIENTS_MAX: usize = 32;
+
+/// The part of the memory limit that allows one such client, in bytes.
+const LIMIT_BYTES_PER_CLIENT: usize = 64 << 20;
+
 /// Writes and reads records for the REST API. All requests of a broker share it.
 #[derive(Debug)]
 pub struct RecordGateway {
@@ -71,12 +80,10 @@ pub struct RecordGateway {
     /// Client for requests to other brokers.
     http: HttpClient,
     pub(super) shutdown: Shutdown,
-    cluster: OnceLock<Cluster>,
-    /// The change count of the image whose leaders `cluster` has received.
+    clients: OnceLock<UserClients>,
+    /// The change count of the image whose leaders `clients` have received.
     leaders_as_of: AtomicU64,
-    /// One producer for each `acks` value, created when it is first needed.
-    producers: [OnceLock<Producer>; 3],
-    /// The records in `producers`.
+    /// The records in the producers of `clients`.
     buffer: Budget,
     pub(super) transactional_producers: TransactionalProducers,
     breakers: CircuitBreakers<BrokerId>,
@@ -88,14 +95,26 @@ pub struct RecordGateway {
     large_records: Turns,
 }
 
-/// The decisions of the circuit breakers for one request, and its memory in the producers.
+/// The decisions of the circuit breakers for one request, its producers, and its memory in them.
 pub(super) struct Admissions<'a> {
     gateway: &'a RecordGateway,
     decisions: BTreeMap<BrokerId, Result<(), Problem>>,
+    client: Option<Arc<UserClient>>,
     pub(super) buffer: BufferShare,
 }
 
 impl Admissions<'_> {
+    /// Forgets the decisions. The producers stay the same, so that records keep their order.
+    pub(super) fn renew(&mut self) {
+        *self = Self { client: self.client.take(), ..self.gateway.admissions() };
+    }
+
+    /// Returns the user's producer for this `acks` value.
+    pub(super) fn producer(&mut self, acks: Acks) -> Result<&Producer, Problem> {
+        let clients = self.gateway.clients()?;
+        Ok(self.client.get_or_insert_with(|| clients.of(current_client().0)).producer(acks))
+    }
+
     pub(super) fn admit(&mut self, leader: BrokerId) -> Result<(), Problem> {
         self.decisions.entry(leader).or_insert_with(|| self.gateway.admit(leader)).clone()
     }
@@ -117,9 +136,8 @@ impl RecordGateway {
             partitions: partitions.clone(),
             http: http.clone(),
             shutdown: shutdown.clone(),
-            cluster: OnceLock::new(),
+            clients: OnceLock::new(),
             leaders_as_of: AtomicU64::new(0),
-            producers: Default::default(),
             buffer: Budget::new("rest_writes", BUFFER_BYTES_MAX.min(memory_limit() / 32)),
             transactional_producers: TransactionalProducers::new(broker_id),
             breakers: CircuitBreakers::default(),
@@ -192,11 +210,21 @@ impl RecordGateway {
         choose_partition(topic.partitions.len(), fastrand::usize(..), is_available)
     }
 
-    /// Returns a Kafka client for this cluster. It connects to this broker first.
-    pub(crate) fn cluster(&self) -> Result<&Cluster, Problem> {
-        if let Some(cluster) = self.cluster.get() {
-            self.update_leaders(cluster);
-            return Ok(cluster);
+    /// Returns a Kafka client with the connections of the current user.
+    pub(crate) fn cluster(&self) -> Result<Cluster, Problem> {
+        Ok(self.client_of(current_client().0)?.cluster.clone())
+    }
+
+    /// Returns the client of a user, who keeps it until the result is dropped.
+    pub(super) fn client_of(&self, user: Owner) -> Result<Arc<UserClient>, Problem> {
+        Ok(self.clients()?.of(user))
+    }
+
+    /// Returns the Kafka clients for this cluster. They connect to this broker first.
+    fn clients(&self) -> Result<&UserClients, Problem> {
+        if let Some(clients) = self.clients.get() {
+            self.update_leaders(&clients.shared.cluster);
+            return Ok(clients);
         }
         let address = self.image.kafka_address_of(self.broker_id).map(Address::from).ok_or_else(|| {
             Problem::new(ErrorCode::NotReady, "this broker is not registered with a Kafka listener yet")
@@ -206,12 +234,13 @@ impl RecordGateway {
         let options = ClusterOptions {
             connection: ConnectionOptions { client_id, ..ConnectionOptions::default() },
             max_block: DELIVERY_TIMEOUT,
-            // Short, because REST clients wait for the result. Each broker has only one of these
+            // Short, because REST clients wait for the result. Each broker has only a few of these
             // clients.
             retry_backoff_max: Duration::from_millis(100),
             ..ClusterOptions::default()
         };
-        Ok(self.cluster.get_or_init(|| Cluster::new([address], options)))
+        let count = (memory_limit() / LIMIT_BYTES_PER_CLIENT).min(USER_CLIENTS_MAX);
+        Ok(self.clients.get_or_init(|| UserClients::new(&Cluster::new([address], options), count)))
     }
 
     /// Passes new leaders to the client. It would notice a leader that hangs only after a timeout.
@@ -232,30 +261,11 @@ impl RecordGateway {
         }
     }
 
-    /// Returns the shared producer for this `acks` value.
-    pub(super) fn producer(&self, acks: Acks) -> Result<&Producer, Problem> {
-        let [all, leader, none] = &self.producers;
-        let (slot, acks) = match acks {
-            Acks::All => (all, kafka_client::Acks::All),
-            Acks::Leader => (leader, kafka_client::Acks::Leader),
-            Acks::None => (none, kafka_client::Acks::None),
-        };
-        let cluster = self.cluster()?.clone();
-        // Only `buffer` limits the memory, because the producer's own limit has no shares.
-        let options = ProducerOptions {
-            acks,
-            buffer_bytes: usize::MAX,
-            delivery_timeout: DELIVERY_TIMEOUT,
-            ..ProducerOptions::default()
-        };
-        Ok(slot.get_or_init(|| Producer::new(cluster, options)))
-    }
-
     /// Returns the circuit breakers' decisions for a new request. Each leader is checked only once.
     pub(super) fn admissions(&self) -> Admissions<'_> {
         let (owner, class) = current_client();
         let buffer = BufferShare::new(self.buffer.account(owner, class));
-        Admissions { gateway: self, decisions: BTreeMap::new(), buffer }
+        Admissions { gateway: self, decisions: BTreeMap::new(), client: None, buffer }
     }
 
     /// Sends a GET request to other brokers, which must not forward it again. Returns the responses

@@ -65,9 +65,10 @@ pub(crate) async fn write(
     records: &[NewRecord],
     key: Uuid,
 ) -> Vec<RecordOutcome> {
-    let source = RequestKind::Keyed.source(&current_client().0);
+    let (owner, _) = current_client();
+    let source = RequestKind::Keyed.source(&owner);
     let identity = ProducerIdentity::new(key, topic, &to_json(records), source);
-    write_within(gateway, topic, records, identity, Compression::None, &|_| DELIVERY_TIMEOUT).await
+    write_within(gateway, &owner, topic, records, identity, Compression::None, &|_| DELIVERY_TIMEOUT).await
 }
 
 /// Writes the copy of a record from another topic. A repeated call with the same key and record
@@ -91,7 +92,7 @@ pub(crate) async fn write_copy(
     let bytes_max = gateway.settings_of(topic).max_message_bytes.min(COMPRESSED_BYTES_MIN);
     let is_large = u32::try_from(bytes).unwrap_or(u32::MAX) >= bytes_max;
     let codec = if is_large { Compression::Zstd } else { Compression::None };
-    match write_within(gateway, topic, records, identity, codec, time_limit).await.pop() {
+    match write_within(gateway, owner, topic, records, identity, codec, time_limit).await.pop() {
         Some(RecordOutcome::Written(written)) => Ok(written),
         Some(RecordOutcome::Problem { problem }) => Err(*problem),
         None => Err(Problem::new(ErrorCode::Internal, "the write returned no result for the record")),
@@ -100,6 +101,7 @@ pub(crate) async fn write_copy(
 
 async fn write_within(
     gateway: &RecordGateway,
+    owner: &Owner,
     topic: &Topic,
     records: &[NewRecord],
     identity: ProducerIdentity,
@@ -116,7 +118,7 @@ async fn write_within(
     }
     let written = batches.into_iter().map(async |(partition, batch)| {
         let delivery = Delivery::new(gateway, topic, partition, time_limit(partition));
-        (partition, delivery.write(batch, identity).await)
+        (partition, delivery.write(owner, batch, identity).await)
     });
     let written: BTreeMap<PartitionId, Result<Offset, Problem>> =
         join_all(written).await.into_iter().collect();
@@ -216,7 +218,12 @@ impl<'a> Delivery<'a> {
 
     /// Tries to write the batch until it succeeds, is rejected or times out. Returns the offset of
     /// the first record.
-    async fn write(mut self, mut batch: BatchBuilder, identity: ProducerIdentity) -> Result<Offset, Problem> {
+    async fn write(
+        mut self,
+        owner: &Owner,
+        mut batch: BatchBuilder,
+        identity: ProducerIdentity,
+    ) -> Result<Offset, Problem> {
         batch = batch.producer(identity.stamp());
         let batch = batch.build(Offset(0)).map_err(|error| {
             Problem::new(ErrorCode::RecordTooLarge, format!("cannot build a record batch: {error}"))
@@ -241,10 +248,11 @@ impl<'a> Delivery<'a> {
             }],
             ..ProduceRequest::default()
         };
-        let cluster = self.gateway.cluster()?.clone();
+        let client = self.gateway.client_of(owner.clone())?;
+        let cluster = &client.cluster;
         loop {
             let generation = cluster.generation();
-            match self.attempt(&cluster, &request).await {
+            match self.attempt(cluster, &request).await {
                 Ok(offset) => return Ok(offset),
                 Err(DeliveryError::Retry(_)) if Instant::now() + RETRY_PAUSE < self.deadline => {
                     tokio::time::sleep(RETRY_PAUSE).await;

@@ -66,7 +66,7 @@ impl LargeRecord {
             record_bytes_max: convert::DECOMPRESSED_BYTES_MAX,
             ..ConsumerOptions::default()
         };
-        let mut consumer = Consumer::new(gateway.cluster()?.clone(), options);
+        let mut consumer = Consumer::new(gateway.cluster()?, options);
         let fetch = async {
             let start = (TopicPartition::new(topic, partition), StartAt::Offset(self.offset));
             consumer.assign([start]).await?;

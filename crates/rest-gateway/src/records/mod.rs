@@ -13,8 +13,8 @@
 //! | `GET /api/v1/topics/{topic}/writers`: the clients that write to a topic | [`writers`] |
 //! | `GET /api/v1/topics/{topic}/stream`, server-sent events | [`stream`] |
 //!
-//! Every broker accepts every request. Writes use Kafka producers that all requests of a broker
-//! share ([`gateway`]). They are idempotent and retry, so a leader failure does not duplicate
+//! Every broker accepts every request. Writes use Kafka producers that all requests of a user
+//! share ([`user_clients`]). They are idempotent and retry, so a leader failure does not duplicate
 //! records. Reads are served by the partition leader. Other brokers forward the request once. A
 //! [circuit breaker](crate::breaker) rejects requests to leaders that keep failing. Transactions
 //! use producers of their own ([`transactional_producers`]). All writes decode records with
@@ -40,6 +40,7 @@ mod stream;
 mod trace;
 mod transaction;
 mod transactional_producers;
+mod user_clients;
 mod writers;
 
 pub use gateway::RecordGateway;

@@ -203,7 +203,7 @@ impl PendingRecord {
         let record = decoded.with_headers(&headers);
         let name = topic.topic_name.as_str();
         let memory = admissions.buffer.reserve(estimate_size(&record)).await;
-        let delivery = gateway.producer(acks)?.send(name, Some(partition), &record).await;
+        let delivery = admissions.producer(acks)?.send(name, Some(partition), &record).await;
         let delivery = delivery.map_err(|error| problems::from_produce_error(&error))?;
         delivery.hold(memory);
         Ok(Self { delivery, leader, timestamp: decoded.visible_timestamp(topic) })

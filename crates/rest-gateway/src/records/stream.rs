@@ -369,7 +369,7 @@ fn new_consumer(context: &Context, isolation: IsolationLevel) -> Result<Consumer
         record_bytes_max: convert::RECORD_BYTES_MAX,
         ..ConsumerOptions::default()
     };
-    Ok(Consumer::new(context.records.cluster()?.clone(), options))
+    Ok(Consumer::new(context.records.cluster()?, options))
 }
 
 fn leader_epochs(topic: &Topic) -> Vec<LeaderEpoch> {

@@ -84,7 +84,7 @@ async fn commit(
     topics: &[(Arc<Topic>, &[NewRecord])],
 ) -> Result<TransactionResponse, Problem> {
     let mut reserved = gateway.transactional_producers.reserve(&current_client().0).await?;
-    let mut producer = reserved.take(gateway.cluster()?).await.map_err(|error| not_committed(&error))?;
+    let mut producer = reserved.take(&gateway.cluster()?).await.map_err(|error| not_committed(&error))?;
     let written = match send(gateway, &mut producer, topics).await {
         Ok(written) => written,
         Err(problem) => {

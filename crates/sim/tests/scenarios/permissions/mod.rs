@@ -4,6 +4,7 @@ mod audit;
 mod copies;
 mod dead_letters;
 mod job_owners;
+mod neighbors;
 mod transactions;
 
 use std::collections::BTreeMap;
