@@ -93,6 +93,7 @@ fn beat(
         subscribed_topic_names: joins,
         subscribed_topic_regex: None,
         visible_topics: None,
+        matches: None,
         server_assignor: None,
         topic_partitions: if is_joining { Some(Vec::new()) } else { client.has.clone() },
         client_id: String::new(),

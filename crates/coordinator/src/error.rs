@@ -3,7 +3,7 @@
 use common::limits::GROUP_ID_BYTES_MAX;
 use thiserror::Error;
 
-use crate::InvalidRegularExpression;
+use crate::{InvalidRegularExpression, api::TopicSearch};
 
 /// An error of a group request. Each variant names its Kafka error code; the caller maps them one
 /// to one.
@@ -130,6 +130,9 @@ pub enum GroupError {
     /// INVALID_REGULAR_EXPRESSION (128).
     #[error(transparent)]
     InvalidRegularExpression(#[from] InvalidRegularExpression),
+    /// Not for clients: the caller runs the search and repeats the heartbeat.
+    #[error("the topics that match the regular expression are not known yet")]
+    NeedsTopicSearch(Box<TopicSearch>),
     /// INVALID_REQUEST (42).
     #[error("{reason}")]
     InvalidRequest {

@@ -232,8 +232,7 @@ pub struct CurrentMemberAssignmentValue {
 pub struct RegularExpressionValue {
     /// The matching topics, in ascending order.
     pub topics: Vec<String>,
-    /// In Kafka, the metadata version at which the expression was resolved. This coordinator writes
-    /// -1 if it has omitted topics that a client may not see, and 0 otherwise.
+    /// In Kafka, the metadata version at which the expression was resolved. Always 0 here.
     pub version: i64,
     /// The time at which the expression was resolved, in ms since 1970.
     pub timestamp_ms: i64,

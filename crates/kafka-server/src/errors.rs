@@ -104,6 +104,7 @@ pub(super) fn from_group_error(error: &GroupError) -> ErrorCode {
         GroupError::UnreleasedInstanceId => ErrorCode::UNRELEASED_INSTANCE_ID,
         GroupError::UnsupportedAssignor { .. } => ErrorCode::UNSUPPORTED_ASSIGNOR,
         GroupError::InvalidRegularExpression { .. } => ErrorCode::INVALID_REGULAR_EXPRESSION,
+        GroupError::NeedsTopicSearch(_) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
         GroupError::InvalidRequest { .. } => ErrorCode::INVALID_REQUEST,
         GroupError::UnsupportedVersion => ErrorCode::UNSUPPORTED_VERSION,
     }

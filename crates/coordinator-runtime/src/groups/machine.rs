@@ -108,7 +108,8 @@ impl StateMachine for GroupMachine {
             Request::ConsumerGroupHeartbeat(it)
                 if it.member_epoch > 0
                     && it.subscribed_topic_names.is_none()
-                    && it.subscribed_topic_regex.is_none() =>
+                    && it.subscribed_topic_regex.is_none()
+                    && it.matches.is_none() =>
             {
                 1
             }

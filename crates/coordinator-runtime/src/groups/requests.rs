@@ -6,13 +6,19 @@ use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use commit_log::{RejectedBatch, TransactionGuard, TransactionMarker, TransactionVersion};
 use common::{PartitionId, pool::Requester};
 use coordinator::{
-    CoordinatorConfig, TopicInfo, Topics, Transaction,
-    api::{Call, CollectGroupStats, GroupStats, TxnOffsetCommit, TxnOffsetCommitReply},
+    CoordinatorConfig, GroupError, TopicInfo, Topics, Transaction,
+    api::{
+        Call, CollectGroupStats, ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, GroupStats,
+        TxnOffsetCommit, TxnOffsetCommitReply,
+    },
 };
 use futures_util::future::join_all;
 use record_batch::{ProducerId, ProducerStamp};
 use replica_manager::partition::{PartitionError, Partitions};
-use runtime::{Tasks, budget::PoolCollector};
+use runtime::{
+    Tasks, blocking,
+    budget::{PoolCollector, Turns},
+};
 use settings::broker_config;
 use tokio::time::timeout;
 
@@ -22,6 +28,9 @@ use crate::{
     memory::{self, CoordinatorMemory, MemoryUsage},
     topic::CoordinatorTopic,
 };
+
+/// The number of users whose regular expressions are matched at the same time.
+const SEARCHES_MAX: usize = 8;
 
 /// The groups that this broker coordinates. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -34,6 +43,7 @@ struct Shared {
     config: LiveConfig,
     host: Arc<Host<GroupMachine>>,
     memory: CoordinatorMemory,
+    searches: Turns,
 }
 
 /// The result of [`Groups::survey`].
@@ -66,7 +76,7 @@ impl Groups {
         );
         let inputs = GroupInputs { config: config.clone(), image: Arc::clone(image) };
         host.follow_leadership(image, partitions, inputs);
-        Self { shared: Arc::new(Shared { config, host, memory }) }
+        Self { shared: Arc::new(Shared { config, host, memory, searches: Turns::new(SEARCHES_MAX, 1) }) }
     }
 
     /// Returns how long to wait for an offset commit to become durable
@@ -92,6 +102,31 @@ impl Groups {
         request: C,
     ) -> Result<C::Reply, CoordinatorError> {
         self.submit(requester, group_id, request).await?.reply().await
+    }
+
+    /// Like [`call`](Self::call), for the heartbeat of a consumer. If its regular expression must
+    /// be matched, this happens on another thread, and each user has one at a time.
+    ///
+    /// # Errors
+    /// Returns [`CoordinatorError`].
+    pub async fn consumer_heartbeat(
+        &self,
+        requester: Requester,
+        request: ConsumerGroupHeartbeat,
+    ) -> Result<ConsumerGroupHeartbeatReply, CoordinatorError> {
+        let partition = self.shared.host.partition_of(request.group_id.as_str())?;
+        let search = match self.submit_to(requester.clone(), partition, request, None).await?.reply().await? {
+            Err(GroupError::NeedsTopicSearch(search)) => search,
+            reply => return Ok(reply),
+        };
+        let turn = self.shared.searches.take(&requester.owner).await;
+        let topics = self.shared.host.context();
+        // The turn outlasts a client that disconnects, and also bounds the results in memory.
+        let pending = match blocking::run(move || (search.run(topics), turn)).await {
+            (Ok(request), _turn) => self.submit_to(requester, partition, request, None).await?,
+            (Err(invalid), _) => return Ok(Err(invalid.into())),
+        };
+        pending.reply().await
     }
 
     /// Queues a request for the group's owner. [`PendingReply::reply`] waits for the reply.

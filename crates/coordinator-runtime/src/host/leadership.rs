@@ -137,7 +137,10 @@ fn led_partitions(topic: &str, image: &SharedImage, partitions: &Partitions) -> 
 fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, now: T) {
     sender.send_if_modified(|before| {
         let has_changed = *before != now;
-        *before = now;
+        // Keep an equal value, because a search for topics compares the addresses of contexts.
+        if has_changed {
+            *before = now;
+        }
         has_changed
     });
 }

@@ -117,6 +117,11 @@ impl<M: StateMachine> Host<M> {
         &self.topic
     }
 
+    /// Returns the latest context of the state machines.
+    pub(crate) fn context(&self) -> M::Context {
+        self.context.borrow().clone()
+    }
+
     /// Returns the partitions that have an owner on this broker.
     pub(crate) fn partitions(&self) -> Vec<PartitionId> {
         self.read(|owners| owners.keys().copied().collect())

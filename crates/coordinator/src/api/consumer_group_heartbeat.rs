@@ -6,6 +6,7 @@ use std::{fmt, sync::Arc};
 use common::TopicId;
 use uuid::Uuid;
 
+use super::TopicMatches;
 use crate::{GroupError, GroupId, InstanceId, MemberId};
 
 /// A heartbeat of a member. Fields that are `None` have not changed since the last heartbeat.
@@ -31,6 +32,8 @@ pub struct ConsumerGroupHeartbeat {
     pub subscribed_topic_regex: Option<String>,
     /// The topics that the client may see. `None`: all.
     pub visible_topics: Option<TopicFilter>,
+    /// Set if the heartbeat is repeated after [`GroupError::NeedsTopicSearch`].
+    pub matches: Option<Box<TopicMatches>>,
     /// `uniform` or `range`.
     pub server_assignor: Option<String>,
     /// The partitions that the member owns.
@@ -44,7 +47,7 @@ pub struct ConsumerGroupHeartbeat {
 }
 
 /// Decides, by topic name, which topics a regular expression may match. The coordinator keeps the
-/// filter and calls it again later, so that permission changes take effect.
+/// filter for later searches, so that permission changes take effect.
 #[derive(Clone)]
 pub struct TopicFilter(Arc<dyn Fn(&str) -> bool + Send + Sync>);
 

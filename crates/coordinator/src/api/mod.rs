@@ -21,6 +21,7 @@ mod share_group_describe;
 mod share_group_heartbeat;
 mod share_group_states;
 mod sync_group;
+mod topic_search;
 mod txn_offset_commit;
 
 pub use call::{Call, Reply, Request};
@@ -52,4 +53,5 @@ pub use share_group_states::{
     DeleteConvertedOffsets, DeleteConvertedOffsetsReply,
 };
 pub use sync_group::{SyncGroup, SyncGroupReply, SyncedAssignment};
+pub use topic_search::{TopicMatches, TopicSearch};
 pub use txn_offset_commit::{TxnOffsetCommit, TxnOffsetCommitReply};

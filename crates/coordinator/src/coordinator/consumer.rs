@@ -3,7 +3,7 @@
 use super::Coordinator;
 use crate::{
     Decision, GroupError, GroupId, Now,
-    api::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply},
+    api::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, TopicFilter, TopicSearch},
     context::Context,
     group::{
         ClassicGroup, ConsumerGroup, Group, can_downgrade, can_upgrade, check_heartbeat, downgrade, upgrade,
@@ -18,6 +18,10 @@ impl Coordinator {
         now: Now,
     ) -> ConsumerGroupHeartbeatReply {
         check_heartbeat(&request, &self.config)?;
+        if let Some((expression, filter)) = self.needed_search(&request, now) {
+            let search = TopicSearch { heartbeat: request, expression, filter };
+            return Err(GroupError::NeedsTopicSearch(Box::new(search)));
+        }
         let group_id = request.group_id.clone();
         if request.member_epoch == 0 {
             self.check_memory_for_consumer(&request)?;
@@ -29,6 +33,24 @@ impl Coordinator {
         };
         self.complete_step(decision, &group_id, now);
         reply
+    }
+
+    /// Returns the regular expression that must be matched before a heartbeat, with its filter.
+    fn needed_search(
+        &self,
+        request: &ConsumerGroupHeartbeat,
+        now: Now,
+    ) -> Option<(String, Option<TopicFilter>)> {
+        let sent = request.subscribed_topic_regex.as_deref();
+        if request.matches.is_some() || request.member_epoch < 0 || sent == Some("") {
+            return None;
+        }
+        match self.groups.get(&request.group_id) {
+            Some(Group::Consumer(group)) => group.needed_search(request, now),
+            Some(Group::Classic(_) | Group::Share(_)) | None => {
+                Some((sent?.to_owned(), request.visible_topics.clone()))
+            }
+        }
     }
 
     /// Makes sure that a consumer group exists before a consumer joins with ConsumerGroupHeartbeat.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use coordinator::{
-    CoordinatorConfig,
+    CoordinatorConfig, GroupError, Reply, Token,
     api::{ConsumerGroupDescribe, ConsumerGroupHeartbeat, TopicFilter},
 };
 
@@ -78,6 +78,7 @@ fn new_topics_are_filtered() {
     let mut subscriber = Subscriber::join(&["t1", "t3"]);
     subscriber.harness.set_topics(topics(&[("t1", 1, 1), ("t3", 3, 1), ("t4", 4, 1)]));
     subscriber.harness.wait(1_000);
+    subscriber.heartbeat();
     assert_eq!(subscriber.target(), [1, 3]);
 }
 
@@ -92,4 +93,38 @@ fn failover_reveals_no_topics() {
     subscriber.heartbeat();
     assert_eq!(subscriber.target(), [1, 3]);
     subscriber.harness.check_log();
+}
+
+#[test]
+fn the_coordinator_matches_no_topics_and_notices_changes_during_a_search() {
+    let mut harness = Harness::new(CoordinatorConfig::default());
+    harness.set_topics(topics(&[("t1", 1, 1)]));
+    let visited = Arc::new(Mutex::new(Vec::new()));
+    let visits = Arc::clone(&visited);
+    let join = ConsumerGroupHeartbeat {
+        subscribed_topic_names: None,
+        subscribed_topic_regex: Some("t.*".to_owned()),
+        visible_topics: Some(TopicFilter::new(move |name| {
+            visits.lock().unwrap().push(name.to_owned());
+            true
+        })),
+        ..heartbeat("m", 0, &[])
+    };
+    let now = harness.now();
+    let (_, reply) = harness.coordinator.handle(Token(0), join.into(), now).replies.remove(0);
+    assert!(visited.lock().unwrap().is_empty());
+    let Reply::ConsumerGroupHeartbeat(Err(GroupError::NeedsTopicSearch(search))) = reply else {
+        panic!("{reply:?}")
+    };
+    let join = search.run(Arc::clone(&harness.topics)).unwrap();
+    harness.set_topics(topics(&[("t1", 1, 1), ("t2", 2, 1)]));
+    let epoch = harness.ask(join).unwrap().member_epoch;
+
+    let mut subscriber = Subscriber { harness, visible: Arc::default(), epoch };
+    subscriber.heartbeat();
+    assert_eq!(subscriber.target(), [1, 2]);
+    subscriber.heartbeat();
+    subscriber.harness.set_topics(topics(&[("t3", 3, 1)]));
+    subscriber.harness.wait(1_000);
+    assert_eq!(*visited.lock().unwrap(), ["t1", "t1", "t2"], "only the two searches visit topics");
 }

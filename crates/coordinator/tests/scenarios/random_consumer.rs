@@ -275,6 +275,7 @@ impl World {
                 .then(|| Self::reads(client).iter().map(|name| (*name).to_owned()).collect()),
             subscribed_topic_regex: None,
             visible_topics: None,
+            matches: None,
             server_assignor: (client == 0).then(|| "uniform".to_owned()),
             topic_partitions: owned,
             client_id: format!("c{client}"),

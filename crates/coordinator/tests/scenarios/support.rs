@@ -8,8 +8,8 @@ use common::{
     pool::{Pool, Requester},
 };
 use coordinator::{
-    Call, Coordinator, CoordinatorConfig, Decision, GroupId, GroupState, Now, Record, Reply, Request, Token,
-    TopicInfo, Topics, Transaction,
+    Call, Coordinator, CoordinatorConfig, Decision, GroupError, GroupId, GroupState, Now, Record, Reply,
+    Request, Token, TopicInfo, Topics, Transaction,
     api::{
         ConsumerGroupDescribe, ConsumerGroupHeartbeat, DescribeGroup, GroupDescription, ListGroups,
         OffsetFetch, TopicPartitions,
@@ -92,6 +92,15 @@ impl Harness {
         self.tokens += 1;
         let token = Token(self.tokens);
         let decision = self.coordinator.handle_for(self.requester.clone(), token, request.into(), self.now());
+        if let [(_, Reply::ConsumerGroupHeartbeat(Err(GroupError::NeedsTopicSearch(search))))] =
+            &decision.replies[..]
+        {
+            assert!(decision.records.is_empty());
+            return match search.clone().run(Arc::clone(&self.topics)) {
+                Ok(heartbeat) => self.send(heartbeat),
+                Err(invalid) => (token, vec![(token, Reply::ConsumerGroupHeartbeat(Err(invalid.into())))]),
+            };
+        }
         (token, self.append(decision))
     }
 
@@ -252,6 +261,7 @@ pub(crate) fn heartbeat(member_id: &str, member_epoch: i32, has: &[i32]) -> Cons
         subscribed_topic_names: joins.then(|| vec!["t".to_owned()]),
         subscribed_topic_regex: None,
         visible_topics: None,
+        matches: None,
         server_assignor: None,
         topic_partitions: Some(if has.partitions.is_empty() { Vec::new() } else { vec![has] }),
         client_id: String::new(),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use access::ResourceType;
 use common::TopicId;
 use coordinator::api::{ConsumerGroupHeartbeat, MemberUpdate, TopicFilter, TopicPartitions};
+use coordinator_runtime::CoordinatorError;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -33,9 +34,8 @@ pub(super) async fn handle(
     if let Err(reason) = check(&context, &request) {
         return reject(ErrorCode::INVALID_REQUEST, Some(reason.to_owned()));
     }
-    let group_id = request.group_id.clone();
-    let heartbeat = heartbeat(&context, request);
-    match context.call_coordinator(&group_id, heartbeat).await {
+    let reply = context.server.groups.consumer_heartbeat(context.requester(), heartbeat(&context, request));
+    match context.client.stop.or(reply).await.unwrap_or(Err(CoordinatorError::NotCoordinator)) {
         Ok(Ok(update)) => respond(update),
         Ok(Err(error)) => reject(errors::from_group_error(&error), Some(error.to_string())),
         Err(error) => reject(errors::from_coordinator_error(error), None),
@@ -72,6 +72,7 @@ fn heartbeat(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -
         subscribed_topic_names: request.subscribed_topic_names,
         subscribed_topic_regex: request.subscribed_topic_regex,
         visible_topics: visible_topics(context),
+        matches: None,
         server_assignor: request.server_assignor,
         topic_partitions: request.topic_partitions.map(|topics| topics.into_iter().map(partitions).collect()),
         client_id: context.client_id().to_owned(),

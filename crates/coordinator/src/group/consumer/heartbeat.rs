@@ -4,7 +4,6 @@ use super::{
     assignor::Assignor,
     group::ConsumerGroup,
     member::{CurrentAssignment, Delivery, LEAVE_EPOCH, Member, TEMPORARY_LEAVE_EPOCH, no_metadata},
-    target::TargetChange,
 };
 use crate::{
     CoordinatorConfig, GroupError, MemberId, Now,
@@ -13,7 +12,6 @@ use crate::{
     context::Context,
     memory::of_consumer_metadata,
     records::ConsumerGroupMemberMetadataValue,
-    regular_expression::compile,
     sizes,
 };
 
@@ -54,10 +52,7 @@ pub(crate) fn check(request: &ConsumerGroupHeartbeat, config: &CoordinatorConfig
     {
         return Err(GroupError::UnsupportedAssignor { name: name.clone() });
     }
-    match &request.subscribed_topic_regex {
-        Some(expression) if !expression.is_empty() => Ok(compile(expression).map(drop)?),
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 fn check_join(request: &ConsumerGroupHeartbeat) -> Result<(), GroupError> {
@@ -92,12 +87,9 @@ impl ConsumerGroup {
         let owned = request.topic_partitions.as_deref().map(Assignment::from);
         self.find_or_add(ctx, &request, &member_id, owned.as_ref())?;
         let is_new_subscription = self.update(ctx, &member_id, |metadata| describe(metadata, &request))?;
-        let outdated = self.note_filter(ctx.now, &member_id, &request);
-        if is_new_subscription || self.needs_new_target {
+        let has_new_matches = request.matches.is_some_and(|it| self.store_matches(ctx, &member_id, *it));
+        if is_new_subscription || has_new_matches || self.needs_new_target {
             self.members_changed(ctx);
-        }
-        if let Some(expression) = outdated {
-            self.update_target(ctx, TargetChange::Visibility(&expression));
         }
         let is_new_assignment = self.reconcile(ctx, &member_id, owned.as_ref());
         self.restart_session(ctx, &member_id);
@@ -110,22 +102,6 @@ impl ConsumerGroup {
         let (member_epoch, heartbeat_interval_ms) = (current.epoch, self.heartbeat_interval_ms(ctx, current));
         let assignment = (is_complete || needs_assignment).then(|| current.assigned.to_wire());
         Ok(MemberUpdate { member_id, member_epoch, heartbeat_interval_ms, assignment })
-    }
-
-    /// Records which topics a member's regular expression may match. Returns the expression if its
-    /// matches must be checked again.
-    fn note_filter(
-        &mut self,
-        now: Now,
-        member_id: &MemberId,
-        request: &ConsumerGroupHeartbeat,
-    ) -> Option<String> {
-        let metadata = self.members.get(member_id).map(|member| &member.metadata);
-        let expression = metadata?.subscribed_topic_regex.as_deref()?;
-        let (filter, is_sent) = (request.visible_topics.as_ref(), request.subscribed_topic_regex.is_some());
-        self.subscriptions
-            .note_filter(expression, filter, is_sent, now.monotonic_ms)
-            .then(|| expression.to_owned())
     }
 
     /// Whether the response must contain the assignment.

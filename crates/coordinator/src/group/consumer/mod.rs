@@ -20,6 +20,7 @@
 pub(super) mod assignor;
 mod classic_member;
 mod describe;
+mod expressions;
 mod group;
 mod heartbeat;
 mod interval;

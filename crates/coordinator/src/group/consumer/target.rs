@@ -15,13 +15,11 @@ use crate::{
 
 /// The reason for a new target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TargetChange<'a> {
+pub(super) enum TargetChange {
     /// A member joined, left or changed its subscription.
     Members,
     /// Topics were created or deleted, or gained partitions.
     Topics,
-    /// Topics may have become visible or hidden for this regular expression.
-    Visibility(&'a str),
 }
 
 impl ConsumerGroup {
@@ -38,23 +36,17 @@ impl ConsumerGroup {
     }
 
     /// Bumps the group epoch and computes a new target assignment, if necessary.
-    pub(super) fn update_target(&mut self, ctx: &mut Context<'_>, cause: TargetChange<'_>) {
+    pub(super) fn update_target(&mut self, ctx: &mut Context<'_>, cause: TargetChange) {
         let was_outdated = std::mem::take(&mut self.needs_new_target);
-        let owners = self.members.values().map(|member| &member.metadata.owner);
-        let partitions_max = self.assigned_partitions.filter(|_| ctx.defers_growth(owners));
-        let is_outdated = |expression: &str| {
-            partitions_max.is_none()
-                && (cause == TargetChange::Topics || cause == TargetChange::Visibility(expression))
-        };
-        let has_new_matches = self.refresh_expressions(ctx, is_outdated);
+        let partitions_max = self.partitions_max(ctx);
+        self.remove_obsolete_matches(ctx);
         if partitions_max.is_some_and(|max| self.count_subscribed_partitions(ctx.topics) > max) {
             self.needs_new_target = true;
             return;
         }
         let metadata_hash = self.subscriptions.hash(ctx.topics);
         let is_new = was_outdated || self.epoch == 0 || self.assignment_epoch < self.epoch;
-        if cause == TargetChange::Members || has_new_matches || metadata_hash != self.metadata_hash || is_new
-        {
+        if cause == TargetChange::Members || metadata_hash != self.metadata_hash || is_new {
             let value = ConsumerGroupMetadataValue { epoch: self.epoch.saturating_add(1), metadata_hash };
             let group_id = self.id.clone();
             self.write(ctx, Record::ConsumerGroupMetadata { group_id, value: Some(value) });
@@ -62,6 +54,12 @@ impl ConsumerGroup {
             self.assign(ctx);
         }
         self.note_assigned_partitions();
+    }
+
+    /// Returns the number of partitions that the group must not exceed while it waits for memory.
+    pub(super) fn partitions_max(&self, ctx: &mut Context<'_>) -> Option<usize> {
+        let owners = self.members.values().map(|member| &member.metadata.owner);
+        self.assigned_partitions.filter(|_| ctx.defers_growth(owners))
     }
 
     fn count_subscribed_partitions(&self, topics: &Topics) -> usize {
@@ -73,23 +71,11 @@ impl ConsumerGroup {
         self.assigned_partitions = Some(self.targets.values().map(|target| target.iter().count()).sum());
     }
 
-    fn refresh_expressions(&mut self, ctx: &mut Context<'_>, is_outdated: impl Fn(&str) -> bool) -> bool {
+    fn remove_obsolete_matches(&mut self, ctx: &mut Context<'_>) {
         for expression in self.subscriptions.obsolete() {
             let group_id = self.id.clone();
             self.write(ctx, Record::ConsumerGroupRegularExpression { group_id, expression, value: None });
         }
-        let owner_of = |expression: &str| {
-            let mut members = self.members.values().map(|member| &member.metadata);
-            let subscriber = members.find(|it| it.subscribed_topic_regex.as_deref() == Some(expression));
-            subscriber.map(|metadata| metadata.owner.clone()).unwrap_or_default()
-        };
-        let changed = self.subscriptions.resolve(ctx.topics, is_outdated, ctx.now.unix_ms, owner_of);
-        let has_changed = !changed.is_empty();
-        for (expression, value) in changed {
-            let (group_id, value) = (self.id.clone(), Some(value));
-            self.write(ctx, Record::ConsumerGroupRegularExpression { group_id, expression, value });
-        }
-        has_changed
     }
 
     fn assign(&mut self, ctx: &mut Context<'_>) {

@@ -47,6 +47,7 @@ impl ConsumerGroup {
     /// Handles topic changes.
     pub(crate) fn topics_changed(&mut self, ctx: &mut Context<'_>) {
         if !self.members.is_empty() {
+            self.expire_matches();
             self.update_target(ctx, TargetChange::Topics);
         }
     }

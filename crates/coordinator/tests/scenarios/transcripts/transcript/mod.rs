@@ -269,6 +269,7 @@ impl Transcript {
             subscribed_topic_names: topics.map(|list| list.split(',').map(str::to_owned).collect()),
             subscribed_topic_regex: words.get("regex").map(str::to_owned),
             visible_topics: None,
+            matches: None,
             server_assignor: words.get("assignor").map(str::to_owned),
             topic_partitions: owned,
             client_id: words.at(1).to_owned(),
