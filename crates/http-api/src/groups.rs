@@ -22,7 +22,7 @@ pub struct GroupSummary {
 }
 
 /// Parameters of `GET /api/v1/groups`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct GroupsQuery {
@@ -30,6 +30,24 @@ pub struct GroupsQuery {
     #[serde(default)]
     #[param(required = false)]
     pub lag: bool,
+    /// Return at most this many groups. A page with fewer is the last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<usize>,
+    /// Return only groups with a higher id. Pass the last id of the previous page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+}
+
+impl GroupsQuery {
+    /// The first page of all groups with their lag. Even with the longest names, a page stays below
+    /// the 256 MiB that clients accept.
+    pub const FIRST_WITH_LAG: Self = Self { lag: true, limit: Some(20_000), after: None };
+
+    /// Returns the query for the groups after `page`, or `None` if that is the last page.
+    pub fn next(self, page: &[GroupListEntry]) -> Option<Self> {
+        let last = page.last().filter(|_| self.limit == Some(page.len()))?;
+        Some(Self { after: Some(last.summary.group_id.clone()), ..self })
+    }
 }
 
 /// A consumer group in the response to `GET /api/v1/groups`. Unknown values are absent. Without

@@ -364,10 +364,9 @@ pub fn create_internal_topic(request: &CreateInternalTopicRequest) -> Call<Topic
     Call::write(Method::POST, paths::INTERNAL_TOPICS).json(request)
 }
 
-/// Returns the consumer groups with their member counts and lag. Only brokers handle this and the
-/// other group calls.
-pub fn groups_with_lag() -> Call<Vec<GroupListEntry>> {
-    Call::read(paths::GROUPS).query(&GroupsQuery { lag: true })
+/// Returns a page of groups. Only brokers handle this and the other group calls.
+pub fn groups(query: &GroupsQuery) -> Call<Vec<GroupListEntry>> {
+    Call::read(paths::GROUPS).query(query)
 }
 
 /// Returns a consumer group with its members and offsets.

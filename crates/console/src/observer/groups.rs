@@ -4,9 +4,10 @@ use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use explain::{ObservedGroups, groups::is_behind};
 use http_api::{
-    groups::{GroupInfo, GroupListEntry},
+    groups::{GroupInfo, GroupListEntry, GroupsQuery},
     paths,
 };
+use metadata_client::api;
 use tokio::time::{Instant, sleep};
 
 use super::Observer;
@@ -15,7 +16,7 @@ use crate::{
     upstream::{READ_TIMEOUT, Upstream, UpstreamError},
 };
 
-/// How long a broker may take to list all groups with their lag.
+/// How long a broker may take to list a page of groups with their lag.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of groups whose lag is explained. The remaining groups are only counted.
@@ -67,9 +68,14 @@ async fn read(upstream: &Upstream, login: &Login) -> Result<ListedGroups, Upstre
     let brokers = upstream.brokers(login).await?;
     // Only brokers know the groups. If none is ONLINE, the overview reports it.
     let Some(broker) = brokers.first() else { return Ok(ListedGroups::default()) };
-    let path = format!("{}?lag=true", paths::GROUPS);
-    let listed = upstream.get::<Vec<GroupListEntry>>(login, broker, &path, LIST_TIMEOUT).await;
-    let mut all = listed.inspect_err(|_| upstream.avoid_broker(broker))?;
+    let (mut all, mut next) = (Vec::new(), Some(GroupsQuery::FIRST_WITH_LAG));
+    while let Some(query) = next {
+        let call = api::groups(&query);
+        let listed = upstream.get::<Vec<GroupListEntry>>(login, broker, &call.path, LIST_TIMEOUT).await;
+        let page = listed.inspect_err(|_| upstream.avoid_broker(broker))?;
+        next = query.next(&page);
+        all.extend(page);
+    }
     all.sort_by_key(|group| Reverse((group.lag_ms, group.lag)));
     let mut behind = Vec::new();
     for group in all.iter().filter(|group| is_behind(group)).take(EXPLAINED_MAX) {

@@ -211,11 +211,16 @@ impl Groups {
     /// Returns this broker's groups for metrics. All coordinators are asked in parallel, so that
     /// one whose replies wait for a commit does not delay the others.
     pub async fn survey(&self, with_offsets: bool, time_limit: Duration) -> GroupSurvey {
+        self.survey_with(&CollectGroupStats { with_offsets, ids: None }, time_limit).await
+    }
+
+    /// Like [`survey`](Self::survey), for the groups that `request` selects.
+    pub async fn survey_with(&self, request: &CollectGroupStats, time_limit: Duration) -> GroupSurvey {
         let partitions = self.shared.host.partitions();
         let replies = partitions.into_iter().map(|partition| {
             let reply = async move {
                 // This takes no places, so that no backlog of requests blinds the monitoring.
-                let request = (Requester::CLUSTER, CollectGroupStats { with_offsets }.into());
+                let request = (Requester::CLUSTER, request.clone().into());
                 let reply = self.shared.host.call(partition, request).await?;
                 CollectGroupStats::reply(reply).ok_or(CoordinatorError::NotCoordinator)
             };

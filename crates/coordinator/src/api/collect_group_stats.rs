@@ -1,5 +1,7 @@
 //! Statistics of all groups for metrics. This request is not part of Kafka's protocol.
 
+use std::ops::RangeInclusive;
+
 use common::{Offset, TopicName};
 
 use crate::{GroupId, share_records::SharedTopic};
@@ -9,6 +11,8 @@ use crate::{GroupId, share_records::SharedTopic};
 pub struct CollectGroupStats {
     /// Whether to return the committed offsets.
     pub with_offsets: bool,
+    /// The ids of the groups to return. `None`: all.
+    pub ids: Option<RangeInclusive<GroupId>>,
 }
 
 /// The reply to [`CollectGroupStats`], sorted by group id.

@@ -36,7 +36,9 @@ impl Coordinator {
     }
 
     pub(super) fn collect_group_stats(&self, request: &CollectGroupStats) -> CollectGroupStatsReply {
-        let groups = self.groups.iter().map(|(group_id, group)| GroupStats {
+        let requested =
+            self.groups.iter().filter(|(id, _)| request.ids.as_ref().is_none_or(|ids| ids.contains(*id)));
+        let groups = requested.map(|(group_id, group)| GroupStats {
             group_id: group_id.clone(),
             members: group.size(),
             offsets: if request.with_offsets { self.offsets.list(group_id) } else { Vec::new() },

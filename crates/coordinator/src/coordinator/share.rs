@@ -191,7 +191,8 @@ mod tests {
             Coordinator::new(CoordinatorConfig::default()),
         );
         let unused_since = |coordinator: &Coordinator| {
-            let groups = coordinator.collect_group_stats(&CollectGroupStats { with_offsets: false });
+            let groups =
+                coordinator.collect_group_stats(&CollectGroupStats { with_offsets: false, ids: None });
             groups.first().and_then(|group| group.unused_since_ms)
         };
         let name = TopicName::new("t").unwrap();

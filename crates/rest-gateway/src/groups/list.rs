@@ -22,6 +22,7 @@ use http_api::{
     groups::{GroupListEntry, GroupSummary, GroupsQuery},
     headers, paths,
 };
+use metadata_client::api;
 use runtime::{
     Permissions,
     budget::KeyedSemaphore,
@@ -67,7 +68,8 @@ impl Default for ListLimits {
 ///
 /// Groups are sorted by id. Groups that the user may not see are omitted. The request fails if a
 /// coordinator is not available. With `?lag=true`, it can take several seconds to query the leaders
-/// of all partitions. Unknown values are omitted.
+/// of all partitions. Unknown values are omitted. Read long lists in pages, with `limit` and
+/// `after`.
 #[utoipa::path(
     get,
     path = paths::GROUPS,
@@ -92,21 +94,30 @@ pub(crate) async fn list(
     let was_large = if is_forwarded { of_own } else { of_all };
     let permits = if was_large.load(Ordering::Relaxed) { CONCURRENT_LISTS } else { 1 };
     let _permits = of_users.acquire((requester().owner, is_forwarded), permits).await;
-    let attempt = || find_groups(&context, query, &permissions, &request_headers);
+    let attempt = || find_groups(&context, &query, &permissions, &request_headers);
     let mut groups = forward::retry_until(Instant::now() + retry_time, attempt).await?;
     let bytes: usize = groups.iter().map(|group| size_of_val(group) + group.summary.group_id.len()).sum();
     // A short list of a user with few permissions must not reset this for all others.
     was_large.fetch_or(bytes > LARGE_LIST_BYTES, Ordering::Relaxed);
-    groups.retain(|group| permissions.sees_group(&group.summary.group_id));
-    groups.sort_by(|one, other| one.summary.group_id.cmp(&other.summary.group_id));
+    keep_page(&mut groups, &query, &permissions);
     Ok(Json(groups))
+}
+
+/// Sorts the groups, and keeps the visible ones that belong to the requested page.
+fn keep_page(groups: &mut Vec<GroupListEntry>, query: &GroupsQuery, permissions: &Permissions) {
+    groups.retain(|group| {
+        let id = &group.summary.group_id;
+        query.after.as_ref().is_none_or(|after| id > after) && permissions.sees_group(id)
+    });
+    groups.sort_by(|one, other| one.summary.group_id.cmp(&other.summary.group_id));
+    groups.truncate(query.limit.unwrap_or(usize::MAX));
 }
 
 /// Returns the groups of all coordinators, or only those of this broker if another broker has
 /// forwarded the request.
 async fn find_groups(
     context: &Context,
-    query: GroupsQuery,
+    query: &GroupsQuery,
     permissions: &Permissions,
     request_headers: &HeaderMap,
 ) -> Result<Vec<GroupListEntry>, Problem> {
@@ -129,7 +140,7 @@ async fn find_groups(
 
 async fn list_local(
     context: &Context,
-    query: GroupsQuery,
+    query: &GroupsQuery,
     permissions: &Permissions,
 ) -> Result<Vec<GroupListEntry>, Problem> {
     let groups = context.groups.call_all(requester(), &ListGroups::default()).await;
@@ -151,7 +162,7 @@ async fn list_local(
     };
     let mut groups: Vec<GroupListEntry> = groups.into_iter().flatten().map(entry).collect();
     if query.lag {
-        groups.retain(|group| permissions.sees_group(&group.summary.group_id));
+        keep_page(&mut groups, query, permissions);
         total_lag::fill_in(context, permissions, &mut groups).await;
     }
     Ok(groups)
@@ -160,14 +171,13 @@ async fn list_local(
 async fn list_remote(
     context: &Context,
     coordinator: BrokerId,
-    query: GroupsQuery,
+    query: &GroupsQuery,
     request_headers: &HeaderMap,
 ) -> Result<Vec<GroupListEntry>, Problem> {
-    let path = if query.lag { format!("{}?lag=true", paths::GROUPS) } else { paths::GROUPS.to_owned() };
-    let mut reply = forward::get(context, coordinator, &path, request_headers).await?;
-    if query.lag && reply.status == StatusCode::BAD_REQUEST {
-        // Older brokers reject the parameter, so retry without it. Their groups are listed without
-        // lag.
+    let call = api::groups(query);
+    let mut reply = forward::get(context, coordinator, &call.path, request_headers).await?;
+    if reply.status == StatusCode::BAD_REQUEST {
+        // Older brokers reject the parameters. Their groups are listed without lag.
         reply = forward::get(context, coordinator, paths::GROUPS, request_headers).await?;
     }
     if reply.status.is_success() {

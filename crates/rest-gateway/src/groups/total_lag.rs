@@ -6,7 +6,7 @@ use std::{
 };
 
 use access::ResourceType;
-use coordinator::api::DescribeGroup;
+use coordinator::api::{CollectGroupStats, DescribeGroup};
 use futures_util::{StreamExt as _, stream};
 use http_api::groups::{GroupListEntry, GroupOffset};
 use runtime::Permissions;
@@ -31,15 +31,16 @@ const TIME_LAG_READS_MAX: usize = 1_000;
 
 /// Fills in the members and the lag of groups that this broker coordinates. Values that are not
 /// available before the timeout are omitted. Topics that the user may not see do not count.
+/// `entries` must be sorted by id.
 pub(super) async fn fill_in(context: &Context, permissions: &Permissions, entries: &mut [GroupListEntry]) {
-    if entries.is_empty() {
-        return;
-    }
+    let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
+    let ids = Some(first.summary.group_id.as_str().into()..=last.summary.group_id.as_str().into());
+    let request = CollectGroupStats { with_offsets: true, ids };
     let _permit = context.group_lists.with_lag.acquire().await;
     let mut entries: BTreeMap<String, &mut GroupListEntry> =
         entries.iter_mut().map(|entry| (entry.summary.group_id.clone(), entry)).collect();
     let mut groups = Vec::new();
-    for group in context.groups.survey(true, COORDINATOR_TIMEOUT).await.groups {
+    for group in context.groups.survey_with(&request, COORDINATOR_TIMEOUT).await.groups {
         if entries.contains_key(group.group_id.as_str()) {
             let mut group = GroupProgress::from(group);
             group.committed.retain(|offset| permissions.sees(ResourceType::Topic, offset.topic.as_str()));

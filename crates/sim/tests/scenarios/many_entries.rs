@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use common::Offset;
 use futures_util::future::join_all;
+use http_api::groups::GroupsQuery;
 use kafka_client::{ClusterOptions, ProducerOptions, TransactionOptions, TransactionalProducer};
 use kafka_wire::{
     ErrorCode,
@@ -15,6 +16,7 @@ use kafka_wire::{
         share_fetch::{FetchPartition, FetchTopic},
     },
 };
+use metadata_client::{HttpClient, api};
 use record_batch::BatchBuilder;
 use runtime::clock::unix_ms;
 use serde_json::{Value, json};
@@ -88,6 +90,18 @@ fn metrics_and_lists_show_the_lag_of_more_groups_than_the_limit() {
         let listed: Vec<Value> = broker.get("/api/v1/groups?lag=true").await.json().unwrap();
         assert_eq!(listed.iter().map(|group| group["lag"].as_i64()).sum::<Option<i64>>(), Some(total));
         assert!(listed.iter().all(|group| group["lagMs"].is_i64()));
+
+        let mut next = Some(GroupsQuery { limit: Some(1_000), ..GroupsQuery::FIRST_WITH_LAG });
+        let mut pages = Vec::new();
+        while let Some(query) = next {
+            let page = api::groups(&query).send(&HttpClient::default(), &broker.url()).await.unwrap();
+            next = query.next(&page);
+            pages.push(page);
+        }
+        assert_eq!(Vec::from_iter(pages.iter().map(Vec::len)), [1_000, 1_000, 100]);
+        for (paged, whole) in pages.iter().flatten().zip(&listed) {
+            assert_eq!(json!([paged.summary.group_id, paged.lag]), json!([whole["groupId"], whole["lag"]]));
+        }
         broker.stop().await;
     });
 }

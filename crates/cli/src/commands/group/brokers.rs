@@ -176,7 +176,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let urls = vec![format!("http://{}", listener.local_addr().unwrap())];
         let brokers = Brokers { http: HttpClient::new(HttpOptions::default()), urls, retry_time };
-        let call = api::groups_with_lag();
+        let call = api::groups(&http_api::groups::GroupsQuery::FIRST_WITH_LAG);
         tokio::select! {
             listed = brokers.call(&call) => listed,
             () = respond(&listener, responses) => panic!("the broker does not end"),

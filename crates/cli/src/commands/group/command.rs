@@ -1,8 +1,8 @@
 //! Arguments and execution of `dmq group`.
 
 use clap::{Args, Subcommand};
-use http_api::groups::{GroupListEntry, ResetGroupRequest, ResetTo, ResetTopic};
-use metadata_client::{Call, api};
+use http_api::groups::{GroupListEntry, GroupsQuery, ResetGroupRequest, ResetTo, ResetTopic};
+use metadata_client::api;
 
 use super::{
     brokers::Brokers,
@@ -82,9 +82,9 @@ impl GroupCommand {
         match self {
             Self::Config { group, change } => change.run(ConfigOwner::Group(group), connection).await,
             Self::List { prefix, watch } => {
-                let (mut brokers, call) = (None, list_groups(connection));
+                let mut brokers = None;
                 let fetch = async || {
-                    let groups = Brokers::find_and_call(&mut brokers, connection, &call).await?;
+                    let groups = list_groups(&mut brokers, connection).await?;
                     Ok::<_, Failure>(GroupList::new(groups, &prefix))
                 };
                 watch.emit(connection.output, fetch).await
@@ -128,10 +128,19 @@ impl ResetArgs {
     }
 }
 
-/// The broker queries the leaders of many partitions, so this call needs a longer timeout than
-/// others.
-fn list_groups(connection: &ConnectionArgs) -> Call<Vec<GroupListEntry>> {
-    api::groups_with_lag().timeout(connection.retry_time())
+async fn list_groups(
+    brokers: &mut Option<Brokers>,
+    connection: &ConnectionArgs,
+) -> Result<Vec<GroupListEntry>, Failure> {
+    let (mut groups, mut next) = (Vec::new(), Some(GroupsQuery::FIRST_WITH_LAG));
+    while let Some(query) = next {
+        // The broker queries the leaders of many partitions, so the usual timeout is too short.
+        let call = api::groups(&query).timeout(connection.retry_time());
+        let page = Brokers::find_and_call(brokers, connection, &call).await?;
+        next = query.next(&page);
+        groups.extend(page);
+    }
+    Ok(groups)
 }
 
 fn parse_target(text: &str) -> Result<ResetTo, String> {
