@@ -6,8 +6,9 @@ use axum::http::Method;
 use http_api::{ErrorCode, Problem};
 use runtime::{
     Shutdown, Tasks,
-    budget::{Budget, memory_limit},
-    http::{HttpLimits, KnownHosts},
+    budget::{Budget, PoolCollector, memory_limit},
+    http::{HttpLimits, HttpServer, KnownHosts},
+    metrics::Metrics,
     open_files,
 };
 use transport::{Listener, Tls};
@@ -87,10 +88,21 @@ pub fn start(options: ConsoleOptions, tasks: &Tasks) {
     if let Ok(address) = options.listener.local_addr() {
         tracing::info!(event = "console.started", %address, "the console is accepting connections");
     }
-    let router = server::router(Arc::new(console));
     // Each connection may need a second one to the cluster.
     let limits = HttpLimits::within(open_files::connections_max(open_files::limit()) / 2, memory_limit() / 4);
-    runtime::http::serve(tasks, options.listener, router, limits, options.hosts.with_links());
+    let (console, http) = (Arc::new(console), HttpServer::new(limits));
+    let metrics = pool_metrics(&console, &http);
+    http.serve(tasks, options.listener, server::router(console, metrics), options.hosts.with_links());
+}
+
+fn pool_metrics(console: &Arc<Console>, http: &HttpServer) -> Metrics {
+    let mut pools = PoolCollector::default();
+    http.report_pools(&mut pools);
+    pools.add_budget(&console.large_bodies);
+    let [for_logins, for_sessions] = [console; 2].map(Arc::clone);
+    pools.add("console_logins", move || for_logins.observers.usage());
+    pools.add("console_sessions", move || for_sessions.sessions.usage());
+    Metrics::new(|registry| registry.register_collector(Box::new(pools)))
 }
 
 impl Console {

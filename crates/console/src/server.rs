@@ -16,6 +16,7 @@ use runtime::{
     budget::Class,
     connections::record_request,
     http::{JsonBytesMax, ProblemResponse, method_not_allowed, path_not_found},
+    metrics::{self, Metrics},
 };
 
 use crate::{
@@ -63,8 +64,10 @@ const START_PAGE: &str = "the console's start page is `/`";
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Creates the router.
-pub(crate) fn router(console: Arc<Console>) -> Router {
+pub(crate) fn router(console: Arc<Console>, pools: Metrics) -> Router {
+    let encode = move || async move { ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], pools.encode()) };
     Router::new()
+        .route(paths::METRICS, get(encode))
         .route(
             "/api/v1/session",
             get(session_api::describe).post(session_api::log_in).delete(session_api::log_out),

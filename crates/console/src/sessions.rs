@@ -6,12 +6,15 @@
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
-use common::pool::{Owner, Shares};
+use common::pool::{Owner, PoolUsage, Shares};
 use http_api::{ErrorCode, Problem};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -40,6 +43,7 @@ const SESSIONS_MAX: usize = 1_000;
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     open: Mutex<BTreeMap<String, Session>>,
+    evictions: AtomicU64,
 }
 
 /// A browser that has logged in.
@@ -76,10 +80,23 @@ impl Sessions {
             let Some(id) = first.map(|(id, _)| id.clone()) else { break };
             if let Some(evicted) = open.remove(&id) {
                 shares.refund(&evicted.owner, evicted.bytes());
+                self.evictions.fetch_add(1, Ordering::Relaxed);
             }
         }
         open.insert(id.clone(), session);
         cookie(&id, SESSION_TIME)
+    }
+
+    /// Returns the memory of the sessions. An eviction counts as a refusal.
+    pub(crate) fn usage(&self) -> PoolUsage {
+        let mut shares = Shares::default();
+        for session in self.open().values() {
+            shares.charge(&session.owner, session.bytes());
+        }
+        PoolUsage {
+            refusals: self.evictions.load(Ordering::Relaxed),
+            ..shares.usage(SESSIONS_MAX * SESSION_BYTES)
+        }
     }
 
     /// Returns the session of the browser that sent these headers.

@@ -343,3 +343,13 @@ async fn reads_do_not_wait_for_a_broker_that_went_offline() {
     let (response, _connections) = tokio::join!(console.http.send(request), broker);
     assert_eq!(code(&response.unwrap()), ErrorCode::NotFound, "the response of the other broker");
 }
+
+#[tokio::test]
+async fn pools_have_metrics() {
+    let console = Fixture::start(false, false).await;
+    let text = String::from_utf8(console.get(paths::METRICS).await.body.to_vec()).unwrap();
+    for pool in ["console_bodies", "console_logins", "console_sessions", "http_connections"] {
+        assert!(text.contains(&format!("dmq_pool_refusals_total{{pool=\"{pool}\"}} 0\n")), "{text}");
+    }
+    assert!(text.contains("dmq_pool_bytes{pool=\"console_logins\"} 1048576\n"), "{text}");
+}

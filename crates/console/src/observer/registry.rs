@@ -2,10 +2,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
-use common::pool::{Owner, Shares};
+use common::pool::{Owner, PoolUsage, Shares};
 use http_api::{ErrorCode, Problem};
 use runtime::{TaskKind, Tasks, connections::current_client};
 
@@ -15,6 +18,9 @@ use crate::{login::Login, login_attempts::LoginAttempts, upstream::Upstream};
 /// The maximum number of logins with an observer.
 const OBSERVERS_MAX: usize = 100;
 
+/// The size of an observer in metrics, in bytes. Its actual memory depends on the cluster.
+const OBSERVER_BYTES: usize = 1 << 20;
+
 /// The observers of all logins.
 #[derive(Debug)]
 pub(crate) struct Observers {
@@ -23,6 +29,7 @@ pub(crate) struct Observers {
     tasks: Tasks,
     shared_reading: SharedReading,
     running: Arc<Mutex<RunningObservers>>,
+    refusals: AtomicU64,
 }
 
 /// The observer of each login, with the client that has started it.
@@ -45,7 +52,14 @@ fn find_evictable(running: &RunningObservers, owner: &Owner) -> Option<Login> {
 impl Observers {
     pub(crate) fn new(upstream: Upstream, login_attempts: Arc<LoginAttempts>, tasks: Tasks) -> Self {
         let shared_reading = SharedReading::default();
-        Self { upstream, login_attempts, tasks, shared_reading, running: Arc::default() }
+        Self {
+            upstream,
+            login_attempts,
+            tasks,
+            shared_reading,
+            running: Arc::default(),
+            refusals: AtomicU64::new(0),
+        }
     }
 
     /// Returns the observer of a login. Starts it if necessary. At the limit, evicts another one.
@@ -63,9 +77,11 @@ impl Observers {
             let (_, ended) = find_evictable(&running, &owner)
                 .and_then(|login| running.remove(&login))
                 .ok_or_else(|| {
+                    self.refusals.fetch_add(1, Ordering::Relaxed);
                     let detail = format!("the console already has the maximum of {OBSERVERS_MAX} users");
                     Problem::new(ErrorCode::Overloaded, detail)
                 })?;
+            self.refusals.fetch_add(ended.is_watched().into(), Ordering::Relaxed);
             ended.end();
         }
         let observer = Arc::new(Observer::new());
@@ -73,6 +89,18 @@ impl Observers {
         drop(running);
         self.start(login.clone(), Arc::clone(&observer));
         Ok(observer)
+    }
+
+    /// Returns the usage of the pool. The eviction of an open page counts as a refusal.
+    pub(crate) fn usage(&self) -> PoolUsage {
+        let mut shares = Shares::default();
+        for (owner, _) in self.running.lock().unwrap_or_else(PoisonError::into_inner).values() {
+            shares.charge(owner, OBSERVER_BYTES);
+        }
+        PoolUsage {
+            refusals: self.refusals.load(Ordering::Relaxed),
+            ..shares.usage(OBSERVERS_MAX * OBSERVER_BYTES)
+        }
     }
 
     /// Stops the observer of a user who has logged out.
